@@ -1,4 +1,4 @@
-"""A server with Awa in the schema `awa`, and a queue of its own for each test: cli/tests/python.rs starts both."""
+"""A server with Awa in the schema `awa`, and a queue of its own for each test: cli/tests/it/python.rs starts both."""
 
 import itertools
 import os

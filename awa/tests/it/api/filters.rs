@@ -1,0 +1,415 @@
+//! Tests filters of jobs: lists, and changes of all jobs that match.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use awa::engine::Ring;
+use awa::engine::ops::Finished;
+use awa::{
+    CancelOutcome, Client, Failure, Job, JobFilter, JobId, JobRow, JobState, Kind, ListFilter,
+    QueueName, TerminalFilter, Worker, testing,
+};
+
+use crate::common::Bench;
+use crate::common::faults::soon;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Fails as its args say: an even number for good, an odd one is tried again in an hour.
+async fn run(job: u64) -> Result<(), Failure> {
+    match job % 5 {
+        0 => Ok(()),
+        1 => Err(Failure::permanent("no such address: \"ada\"\n100%_")),
+        2 => Err(Failure::retry_after("no such host", HOUR)),
+        3 => Err(Failure::permanent("No such address")),
+        _ => Err(Failure::snooze(HOUR)),
+    }
+}
+
+fn job(queue: &str, kind: &str, number: u64) -> Job {
+    Job::new(kind, &number).queue(queue)
+}
+
+async fn drain(client: &Client, queue: &str) {
+    let worker = Worker::new(client.clone()).queue(queue, 1);
+    testing::drain(worker.handler_of("a", |_, n| run(n)).handler_of("b", |_, n| run(n)))
+        .await
+        .unwrap();
+}
+
+/// Makes jobs of two queues and two kinds in most states, some of them after an error.
+async fn fill(client: &Client) {
+    for queue in ["q", "r"] {
+        for kind in ["a", "b"] {
+            client.enqueue_many((0..10).map(|n| job(queue, kind, n))).await.unwrap();
+        }
+        drain(client, queue).await;
+    }
+    testing::advance(client, HOUR).await.unwrap();
+    // Jobs that failed once are due again, and wait now. Some are cancelled.
+    client.promote_due(100).await.unwrap();
+    client.enqueue(job("q", "a", 1).run_in(HOUR)).await.unwrap();
+    let waiting = client.list(ListFilter::newest(JobState::Available, 100)).await.unwrap();
+    let ids: Vec<JobId> = waiting.iter().map(|row| row.as_ref().unwrap().job).collect();
+    client.cancel(&ids[..3], HOUR).await.unwrap();
+    drain(client, "r").await;
+}
+
+async fn all(client: &Client, filter: ListFilter) -> Vec<JobRow> {
+    client.list(filter).await.unwrap().into_iter().map(Result::unwrap).collect()
+}
+
+fn at(row: &JobRow) -> awa::Instant {
+    row.finalized_at.unwrap_or(row.created_at)
+}
+
+fn fits(jobs: &JobFilter, row: &JobRow) -> bool {
+    let JobFilter { queue, kind, error, since, until } = jobs;
+    let found = |text: &String| row.last_error.as_ref().is_some_and(|error| error.contains(text));
+    queue.as_ref().is_none_or(|queue| queue.as_str() == row.queue)
+        && kind.as_ref().is_none_or(|kind| kind.as_str() == row.kind)
+        && error.as_ref().is_none_or(found)
+        && since.is_none_or(|since| at(row) >= since)
+        && until.is_none_or(|until| at(row) <= until)
+}
+
+/// Filters by each condition, by some together, and by times in the middle of those of `rows`.
+fn filters(rows: &[JobRow]) -> Vec<JobFilter> {
+    let all = JobFilter::default();
+    let queue = JobFilter::of_queue(QueueName::new("q").unwrap());
+    let kind = JobFilter::of_kind(Kind::new("b").unwrap());
+    let mut filters = vec![all.clone(), queue.clone(), kind.clone()];
+    for text in ["no such", "address: \"ada\"\n", "%_", "absent"] {
+        filters.push(JobFilter { error: Some(text.to_owned()), ..all.clone() });
+        filters.push(JobFilter { error: Some(text.to_owned()), ..queue.clone() });
+    }
+    let middle = rows.get(rows.len() / 2).map(at);
+    filters.push(JobFilter { since: middle, ..kind.clone() });
+    filters.push(JobFilter { until: middle, ..all.clone() });
+    filters.push(JobFilter { since: middle, until: middle, error: Some("no".to_owned()), ..queue });
+    filters
+}
+
+/// Lists have the jobs that fit the filter, in both orders and page by page.
+#[tokio::test]
+async fn a_list_has_the_jobs_that_fit() {
+    for client in [testing::client(&["q", "r"]).await.unwrap(), Bench::new().await.client] {
+        client.declare_queue("r", 1).await.unwrap();
+        fill(&client).await;
+        for state in JobState::ALL {
+            let rows = all(&client, ListFilter::newest(state, 1_000)).await;
+            assert!(rows.is_sorted_by(|a, b| a.job > b.job));
+            for jobs in filters(&rows) {
+                let mut expected: Vec<_> = rows.iter().filter(|row| fits(&jobs, row)).collect();
+                for oldest_first in [false, true] {
+                    let newest = ListFilter::newest(state, 2);
+                    let mut page = ListFilter { jobs: jobs.clone(), oldest_first, ..newest };
+                    let mut listed = Vec::new();
+                    loop {
+                        let found = all(&client, page.clone()).await;
+                        let Some(last) = found.last() else { break };
+                        page.after = Some(last.job);
+                        listed.extend(found);
+                    }
+                    assert!(listed.iter().eq(expected.iter().copied()), "{page}: {listed:?}");
+                    expected.reverse();
+                }
+            }
+        }
+    }
+}
+
+/// A change takes the jobs that the same filter has counted, and not those that fail later.
+#[tokio::test]
+async fn a_change_takes_what_was_counted() {
+    for client in [testing::client(&["q", "r"]).await.unwrap(), Bench::new().await.client] {
+        client.declare_queue("r", 1).await.unwrap();
+        fill(&client).await;
+        let address = JobFilter { error: Some("address".to_owned()), ..JobFilter::default() };
+        let until = Some(client.database_time().await.unwrap());
+        let counted = JobFilter { until, ..address.clone() };
+        let failed = |jobs: &JobFilter| TerminalFilter::Failed(jobs.clone());
+        assert_eq!(client.retry_failed(failed(&counted)).count().await.unwrap(), 16);
+        testing::advance(&client, Duration::from_millis(1)).await.unwrap();
+        client.enqueue(job("q", "a", 1)).await.unwrap();
+        drain(&client, "q").await;
+
+        let reached = AtomicU64::new(0);
+        let follow = |jobs| reached.store(jobs, Ordering::Relaxed);
+        let some =
+            client.retry_failed(failed(&counted)).limit(5).on_progress(follow).await.unwrap();
+        assert_eq!((some.matched, some.retried.len(), some.raced()), (5, 5, 0));
+        assert_eq!(reached.load(Ordering::Relaxed), 5);
+        let rest = client.retry_failed(failed(&counted)).await.unwrap();
+        assert_eq!(
+            (rest.retried.len(), some.retried.iter().max() < rest.retried.iter().min()),
+            (11, true)
+        );
+        assert_eq!(client.discard_failed(failed(&counted)).await.unwrap().matched, 0);
+        assert_eq!(client.discard_failed(failed(&address)).await.unwrap().discarded.len(), 1);
+
+        let cancelled = JobFilter::of_queue(QueueName::new("r").unwrap());
+        let again =
+            client.retry_failed(TerminalFilter::Cancelled(cancelled.clone())).await.unwrap();
+        assert!(!again.retried.is_empty());
+        assert_eq!(
+            client.retry_failed(TerminalFilter::Cancelled(cancelled)).count().await.unwrap(),
+            0
+        );
+    }
+}
+
+/// All open jobs that match are cancelled, whatever they wait for, and others stay.
+#[tokio::test]
+async fn open_jobs_are_cancelled_by_a_filter() {
+    // In memory, a thousand jobs take long.
+    let in_memory = testing::client(&["q", "r"]).await.unwrap();
+    for (client, more) in [(in_memory, 20), (Bench::new().await.client, 1_500)] {
+        client.declare_queue("r", 1).await.unwrap();
+        fill(&client).await;
+        client.enqueue_many((0..more).map(|n| job("q", "a", n))).await.unwrap();
+        let before = client.counts("q").await.unwrap();
+        let open = before.available + before.scheduled + before.retryable;
+        let all_of = |queue| JobFilter::of_queue(QueueName::new(queue).unwrap());
+        let cancel = || client.cancel_all(None, all_of("q"), HOUR);
+        assert_eq!(cancel().count().await.unwrap(), open.unsigned_abs());
+        assert_eq!(cancel().limit(7).await.unwrap().len(), 7);
+        let scheduled =
+            client.cancel_all(Some(JobState::Scheduled), all_of("q"), HOUR).await.unwrap();
+        assert_eq!(scheduled.len() as i64, before.scheduled);
+        let done = cancel().await.unwrap();
+        assert!(done.values().all(|outcome| *outcome == CancelOutcome::Cancelled), "{done:?}");
+        let after = client.counts("q").await.unwrap();
+        assert_eq!((after.available, after.scheduled, after.retryable), (0, 0, 0));
+        assert_eq!(after.cancelled, before.cancelled + open);
+        assert!(client.counts("r").await.unwrap().scheduled > 0);
+        let other = client.cancel_all(None, all_of("nowhere"), HOUR).await.unwrap_err();
+        assert!(other.as_user_error().is_some(), "{other}");
+    }
+}
+
+/// A cancel of jobs in one state takes those that are in it when it begins: not the next ones that workers claim, nor
+/// those that have begun to run.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancel_by_state_keeps_to_it() {
+    let bench = Bench::new().await;
+    let worker = Worker::new(bench.client.clone()).queue("q", 1);
+    let worker = worker.fallback(|attempt| async move {
+        attempt.cancelled().await;
+        Err(Failure::retry("stopped"))
+    });
+    let worker = worker.start().await.unwrap();
+    bench.enqueue(10).await;
+    let running = "select count(*) from S.lease_claim_batches";
+    bench.until(running, |claims| claims == 1).await;
+    let cancel = |state| bench.client.cancel_all(Some(state), JobFilter::default(), HOUR);
+    let stopped = soon("a cancel of what runs", cancel(JobState::Running)).await.unwrap();
+    assert_eq!(stopped.into_values().collect::<Vec<_>>(), [CancelOutcome::Stopped]);
+    // The next one runs by now, or soon.
+    bench.until(running, |claims| claims == 2).await;
+    let waiting = soon("a cancel of what waits", cancel(JobState::Available)).await.unwrap();
+    assert_eq!((waiting.len(), bench.client.counts("q").await.unwrap().running), (8, 1));
+    soon("a stop", worker.shutdown(Duration::ZERO)).await.unwrap();
+}
+
+/// H30: a failure whose args are lost is told apart from one that another session has taken. The parts add up.
+#[tokio::test]
+async fn the_parts_of_a_retry_add_up() {
+    let bench = Bench::new().await;
+    let failed = bench.fail(4).await;
+    bench.execute(&format!("delete from S.ready_entries where job_id = {}", failed[1].0)).await;
+    let all = TerminalFilter::Failed(JobFilter::default());
+    let done = bench.client.retry_failed(all).await.unwrap();
+    assert_eq!((done.matched, done.retried.len(), done.lost, done.raced()), (4, 3, 1, 0));
+    assert_eq!(
+        bench.client.discard_failed(TerminalFilter::Jobs(failed)).await.unwrap().discarded.len(),
+        1
+    );
+}
+
+/// A text that the server can't search for is refused in each call.
+#[tokio::test]
+async fn an_error_text_is_checked() {
+    let client = testing::client(&["q"]).await.unwrap();
+    for text in ["", "a\0b"] {
+        let jobs = JobFilter { error: Some(text.to_owned()), ..JobFilter::default() };
+        let failed = TerminalFilter::Failed(jobs.clone());
+        let list = ListFilter { jobs: jobs.clone(), ..ListFilter::newest(JobState::Failed, 1) };
+        for refused in [
+            client.list(list).await.err(),
+            client.retry_failed(failed.clone()).await.err(),
+            client.retry_failed(failed.clone()).count().await.err(),
+            client.discard_failed(failed).await.err(),
+            client.cancel_all(None, jobs, HOUR).await.err(),
+        ] {
+            assert!(refused.unwrap().as_user_error().is_some());
+        }
+    }
+}
+
+/// A search finds what a list does, also in turns so short that the server ends each range but the narrowest.
+#[tokio::test]
+async fn a_search_finds_the_jobs_of_the_list() {
+    let bench = Bench::new().await;
+    bench.client.declare_queue("r", 1).await.unwrap();
+    for _ in 0..2 {
+        fill(&bench.client).await;
+        bench.execute("select setval('S.position_seq', nextval('S.position_seq') + 3950)").await;
+    }
+    let (jobs, mut found) = (JobFilter::of_kind(Kind::new("b").unwrap()), 0);
+    for state in JobState::ALL {
+        for (oldest_first, limit) in [(false, 1_000), (true, 1_000), (false, 10)] {
+            let filter =
+                ListFilter { jobs: jobs.clone(), oldest_first, ..ListFilter::newest(state, limit) };
+            let mut search = bench.client.search(filter.clone(), Duration::ZERO).await.unwrap();
+            search.advance().await.unwrap();
+            assert!(search.reached().is_some(), "{filter} takes more than one turn");
+            while search.reached().is_some() {
+                search.advance().await.unwrap();
+            }
+            assert_eq!(search.found(), bench.client.list(filter).await.unwrap());
+            found += search.found().len();
+        }
+    }
+    assert!(found > 80, "{found}");
+}
+
+/// A turn ends though the server doesn't get on, and the search goes on from the same place.
+#[tokio::test]
+async fn the_server_ends_a_range_that_takes_too_long() {
+    let bench = Bench::new().await;
+    let failed = bench.fail(1).await;
+    bench.execute("select setval('S.position_seq', 5000)").await;
+    let filter = ListFilter::newest(JobState::Failed, 50);
+    let mut search = bench.client.search(filter, Duration::ZERO).await.unwrap();
+    search.advance().await.unwrap();
+    let reached = search.reached();
+    bench.execute("begin; lock table S.done_entries").await;
+    soon("the turn", search.advance()).await.unwrap();
+    assert_eq!(search.reached(), reached);
+    bench.execute("rollback").await;
+    while search.reached().is_some() {
+        search.advance().await.unwrap();
+    }
+    assert!(search.found().iter().map(|row| row.as_ref().unwrap().job).eq(failed));
+}
+
+/// Jobs are found by their key in each state, also when they hold it no more.
+#[tokio::test]
+async fn a_list_by_key_has_ended_jobs_too() {
+    for client in [testing::client(&["q"]).await.unwrap(), Bench::new().await.client] {
+        let mut expected = Vec::new();
+        for (number, state) in
+            [(0, JobState::Completed), (1, JobState::Failed), (2, JobState::Retryable)]
+        {
+            expected.push((state, client.enqueue(job("q", "a", number).key("7")).await.unwrap()));
+            for other in [
+                job("q", "a", number).key("8"),
+                job("q", "b", number).key("7"),
+                job("q", "a", number),
+            ] {
+                client.enqueue(other).await.unwrap();
+            }
+            drain(&client, "q").await;
+        }
+        let key = Some(awa::key_digest(&Kind::new("a").unwrap(), "7"));
+        for (state, job) in expected {
+            let rows = all(&client, ListFilter { key, ..ListFilter::newest(state, 9) }).await;
+            assert!(rows.iter().map(|row| row.job).eq([job]), "{state}: {rows:?}");
+        }
+    }
+}
+
+/// H12: many jobs are cancelled by few rows of evidence, in two slots, and with those that have moved, wait for a time, or
+/// are too large for one transaction. Jobs between them are claimed as before.
+#[tokio::test]
+async fn many_cancels_write_few_rows_of_evidence() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let mixed = |n: u64| job("q", if n % 100 == 7 { "b" } else { "a" }, n);
+    client.enqueue_many((0..1_500).map(mixed)).await.unwrap();
+    let claimed = bench.claim(3).await;
+    bench.finish(claimed.iter().map(|job| Finished::failed_for_good(job, b"no")).collect()).await;
+    client.rotate(Ring::Queue).await.unwrap();
+    client.retry_failed_by_queue("q").await.unwrap();
+    client.enqueue_many((0..1_000).map(mixed)).await.unwrap();
+    client.enqueue_many((0..150).map(|n| job("q", "a", n).run_in(HOUR))).await.unwrap();
+    let large = "select S.enqueue('q', 'a', to_jsonb(t.text))
+                   from generate_series(1, 20), (select string_agg(md5(n::text), '') as text from generate_series(1, 32000) n) t";
+    bench.execute(large).await;
+    let kind = JobFilter::of_kind(Kind::new("a").unwrap());
+    let outcomes = client.cancel_all(None, kind, HOUR).await.unwrap();
+    assert!(outcomes.values().all(|outcome| *outcome == CancelOutcome::Cancelled));
+    let counts = client.counts("q").await.unwrap();
+    assert_eq!(
+        (outcomes.len(), counts.cancelled, counts.available, counts.scheduled),
+        (2_645, 2_645, 25, 0)
+    );
+    // Three pieces: the first two lie in both slots, and the last one has more than 16 MB.
+    assert_eq!(
+        bench.number("select count(*) from S.ready_claim_attempt_batches where n = 0").await,
+        6
+    );
+    assert_eq!(bench.claim(100).await.len() + bench.claim(100).await.len(), 25);
+    assert_eq!(client.rebuild_counts().await.unwrap().miscounts, []);
+}
+
+/// A worker that claims as fast as jobs are cancelled doesn't stay ahead of the cancel: the two meet in the middle.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancel_does_not_trail_a_worker() {
+    let bench = Bench::new().await;
+    bench.enqueue(4_000).await;
+    let claims = |_| {
+        let runtime = tokio::runtime::Handle::current();
+        tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
+    };
+    let cancel = bench.client.cancel_all(Some(JobState::Available), JobFilter::default(), HOUR);
+    let outcomes = cancel.on_progress(claims).await.unwrap();
+    let expected = [[CancelOutcome::Running; 2_000], [CancelOutcome::Cancelled; 2_000]].concat();
+    assert!(outcomes.into_values().eq(expected));
+}
+
+/// The view `live_jobs` has the jobs that the lists of the library have.
+#[tokio::test]
+async fn live_jobs_has_each_job_that_has_not_ended() {
+    let bench = Bench::new().await;
+    bench.client.declare_queue("r", 1).await.unwrap();
+    fill(&bench.client).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    let new = bench.enqueue(3).await;
+    bench.client.cancel_waiting(new[1]).await.unwrap();
+    let claimed = bench.claim(4).await;
+    bench
+        .finish(vec![
+            Finished::completed(&claimed[0]),
+            Finished::failed_for_good(&claimed[2], b"no"),
+        ])
+        .await;
+    let mut listed = Vec::new();
+    for state in [JobState::Available, JobState::Scheduled, JobState::Retryable, JobState::Running]
+    {
+        let rows = all(&bench.client, ListFilter::newest(state, 1_000)).await;
+        assert!(!rows.is_empty(), "{state}");
+        listed.extend(
+            rows.into_iter().map(|r| (r.job.0, state.to_string(), r.queue, r.kind, r.attempt.0)),
+        );
+    }
+    listed.sort();
+    let read =
+        bench.spelled("select job_id, state, queue, kind, attempt from S.live_jobs order by 1");
+    let rows = bench.sql.query(&read, &[]).await.unwrap();
+    let viewed: Vec<_> =
+        rows.iter().map(|r| (r.get(0), r.get(1), r.get(2), r.get(3), r.get(4))).collect();
+    assert_eq!(listed, viewed);
+}
+
+/// The server refuses changes by the client of a read-only page, though its role may make them.
+#[tokio::test]
+async fn a_read_only_client_changes_nothing() {
+    let bench = Bench::new().await;
+    let (jobs, reader) = (bench.enqueue(1).await, bench.client.read_only());
+    let refused = reader.cancel_waiting(jobs[0]).await.unwrap_err();
+    assert!(format!("{refused:#}").contains("read-only transaction"), "{refused:#}");
+    assert_eq!(reader.counts("q").await.unwrap().available, 1);
+    assert_eq!(bench.client.cancel_waiting(jobs[0]).await.unwrap(), CancelOutcome::Cancelled);
+}

@@ -1,0 +1,7 @@
+//! Claims: order, visibility, priorities and shards.
+
+mod aging;
+mod bad_rows;
+mod claims;
+mod segments;
+mod shards;

@@ -1,0 +1,489 @@
+//! A private server for the test binary, and an installation of its own for each test.
+
+pub mod asserts;
+pub mod faults;
+pub mod log;
+pub mod stepwise;
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use awa::engine::ask::{CarryForward, FoldRollup, SurveyTerminal};
+use awa::engine::ops::{
+    Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, Lost,
+    RollupPlan, RollupTick,
+};
+use awa::engine::{
+    ClaimedJob, Generation, LaneId, Operation, Reply, Segment, Slot, Step, Transaction, Window,
+    limits,
+};
+use awa::tokio_postgres::{self, NoTls};
+use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
+use awa_devpg::{PgBouncer, Server};
+use tokio::sync::oneshot;
+
+/// Time limit of one wait: generous, since a machine may have a slow day. A test binary has a limit of its own
+/// (`.cargo/run-with-limit`), for waits without this one.
+pub const WAIT_MAX: Duration = Duration::from_secs(180);
+
+/// The newest migration.
+pub const LATEST: u32 = 44;
+
+/// The migrations that `awa::migrate` applies to a schema of this version; 0: to none.
+pub fn migrations_after(version: u32) -> Vec<u32> {
+    [26].into_iter().chain(32..=LATEST).filter(|&each| each > version).collect()
+}
+
+/// Undoes the migrations after v032.
+pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 32;
+             alter table S.ready_entries drop constraint strays_are_counted;
+             drop trigger tell_rotation on S.queue_ring_state;
+             drop function S.tell_rotation;
+             drop sequence S.open_segment_seq, S.strays_seq;
+             drop aggregate S.concat(anycompatiblearray);
+             drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,
+                        S.dead_letter_ring_state, S.dead_letter_ring_slots, S.schedules, S.requests, S.request_outcomes,
+                        S.time_reports, S.schema_home;
+             do $$ begin for slot in 100 .. 107 loop
+               execute format('drop table S.done_entries_%1$s, S.queue_terminal_count_deltas_%1$s', slot);
+             end loop; end $$;
+             alter table S.lease_claim_batches drop column worker_id;
+             alter table S.ready_entries drop constraint args_can_be_read, drop constraint payload_can_be_read,
+                                         drop constraint kind_is_a_name;
+             alter table S.deferred_jobs drop constraint args_can_be_read, drop constraint payload_can_be_read,
+                                         drop constraint kind_is_a_name;
+             drop function S.can_be_read, S.functions_version;
+             alter table S.schema_migrations drop column oldest;
+             alter table S.attempt_state drop column leased";
+
+/// One installation, and two ways to it: the library's, by a role that may do what
+/// [`awa::Access::Maintainer`] and its script say and nothing else (H56), and plain SQL, by its owner.
+pub struct Bench {
+    pub client: Client,
+    pub schema: String,
+    pub sql: tokio_postgres::Client,
+    /// The connection string of its database.
+    pub url: String,
+    /// The library's connection string: by its role, or through PgBouncer.
+    pub granted_url: String,
+}
+
+/// The server's connection string.
+pub fn url() -> &'static str {
+    Server::shared().unwrap_or_else(|e| panic!("{e}")).url()
+}
+
+/// Like [`url`], for another database of the server. `$DATABASE_URL` may be of either form.
+pub fn of_database(url: &str, name: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else {
+        // If a key occurs twice, the last value counts.
+        return format!("{url} dbname={name}");
+    };
+    let (place, options) = rest.split_once('?').map_or((rest, None), |(p, o)| (p, Some(o)));
+    let host = place.split_once('/').map_or(place, |(host, _)| host);
+    let options = options.map(|options| format!("?{options}")).unwrap_or_default();
+    format!("{scheme}://{host}/{name}{options}")
+}
+
+/// How the library connects to the database of `url` where `$AWA_TEST_PGBOUNCER` puts PgBouncer between the two:
+/// `told` says so in the connection string, `noticed` leaves it to the library. As superuser, since PgBouncer takes
+/// no `options` to begin a session with.
+fn pooled(url: &str) -> Option<String> {
+    let told = match std::env::var("AWA_TEST_PGBOUNCER").ok()?.as_str() {
+        "told" => " pgbouncer=true",
+        "noticed" => "",
+        other => panic!("AWA_TEST_PGBOUNCER={other}: told or noticed"),
+    };
+    let pooler = PgBouncer::shared().unwrap_or_else(|e| panic!("{e}"));
+    let config: tokio_postgres::Config = url.parse().unwrap();
+    Some(of_database(&pooler.url(), config.get_dbname().unwrap()) + told)
+}
+
+/// `url` for a role that may do what [`Access::Maintainer`] says in `schema`, and nothing else. If
+/// the tests' own role can't create roles, `url` itself.
+async fn granted(owner: &tokio_postgres::Client, url: &str, schema: &str) -> String {
+    let superuser =
+        owner.query_one("show is_superuser", &[]).await.unwrap().get::<_, &str>(0) == "on";
+    if !superuser {
+        eprintln!("{url} is no superuser's: the library is not tried by a role with grants");
+        return url.to_owned();
+    }
+    let role = "awa tests \"maintainer\"";
+    make_role_in(owner, role, "in role pg_read_all_stats").await;
+    grant(owner, schema, role, Access::Maintainer).await;
+    as_role(url, role)
+}
+
+/// Creates a role without rights, if it does not exist.
+pub async fn make_role(owner: &tokio_postgres::Client, role: &str) {
+    make_role_in(owner, role, "").await;
+}
+
+/// Creates a role in a group of the server's. The tests log in by their own role, not by this one,
+/// so the age of these sessions' transactions is visible only with `pg_read_all_stats`.
+async fn make_role_in(owner: &tokio_postgres::Client, role: &str, group: &str) {
+    let quoted = role.replace('"', "\"\"");
+    let make = format!(
+        "do $make$ begin create role \"{quoted}\" {group}; exception when duplicate_object or unique_violation then null; end $make$"
+    );
+    owner.batch_execute(&make).await.unwrap();
+}
+
+pub async fn grant(owner: &tokio_postgres::Client, schema: &str, role: &str, access: Access) {
+    let (schema, role) = (SchemaName::new(schema).unwrap(), RoleName::new(role).unwrap());
+    owner.batch_execute(&awa::grants_script(&schema, &role, access)).await.unwrap();
+}
+
+/// `url` for sessions that begin as `role`. Options in `url` are lost.
+pub fn as_role(url: &str, role: &str) -> String {
+    with_settings(url, &[&format!("role={role}")])
+}
+
+/// `url` with settings that a role or a database may have: each `name=value`.
+pub fn with_settings(url: &str, settings: &[&str]) -> String {
+    let escaped =
+        settings.iter().map(|s| format!("-c {}", s.replace('\\', "\\\\").replace(' ', "\\ ")));
+    let options = escaped.collect::<Vec<_>>().join(" ");
+    if !url.contains("://") {
+        let quoted = options.replace('\\', "\\\\").replace('\'', "\\'");
+        return format!("{url} options='{quoted}'");
+    }
+    let encoded: String = options.bytes().map(|b| format!("%{b:02X}")).collect();
+    format!("{url}{}options={encoded}", if url.contains('?') { '&' } else { '?' })
+}
+
+/// A plain connection.
+pub async fn connect() -> tokio_postgres::Client {
+    let (client, connection) = tokio_postgres::connect(url(), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+/// A schema's name that no other test uses.
+pub fn fresh_schema() -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    format!("t{}_{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+impl Bench {
+    /// A migrated schema with the queue `q`.
+    pub async fn new() -> Self {
+        Self::in_schema(&fresh_schema()).await
+    }
+
+    pub async fn in_schema(schema: &str) -> Self {
+        Self::at(url(), schema).await
+    }
+
+    /// Like [`Bench::new`], in a database of its own, where no other test's transaction pins the
+    /// horizon.
+    pub async fn alone() -> Self {
+        let name = fresh_schema();
+        connect().await.batch_execute(&format!("create database {name}")).await.unwrap();
+        Self::at(&of_database(url(), &name), &name).await
+    }
+
+    /// Like [`Bench::new`], on any server.
+    pub async fn at(url: &str, schema: &str) -> Self {
+        awa::migrate(pooled(url).as_deref().unwrap_or(url), schema).await.unwrap();
+        let (sql, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        // A test's own queue is the only one, and its lanes are the first.
+        let quoted = schema.replace('"', "\"\"");
+        let alone =
+            format!("truncate \"{quoted}\".queues, \"{quoted}\".queue_lanes restart identity");
+        sql.batch_execute(&alone).await.unwrap();
+        let granted_url = match pooled(url) {
+            Some(pooled_url) => pooled_url,
+            None => granted(&sql, url, schema).await,
+        };
+        let client = Client::connect(&granted_url, schema).await.unwrap();
+        client.declare_queue("q", 1).await.unwrap();
+        Self { client, schema: schema.to_owned(), sql, url: url.to_owned(), granted_url }
+    }
+
+    /// `text` with the quoted schema for `S.`.
+    pub fn spelled(&self, text: &str) -> String {
+        text.replace("S.", &format!("\"{}\".", self.schema.replace('"', "\"\"")))
+    }
+
+    /// One number from the database.
+    pub async fn number(&self, query: &str) -> i64 {
+        let query = format!("select ({})::bigint", self.spelled(query));
+        self.sql.query_one(&query, &[]).await.unwrap().get(0)
+    }
+
+    /// Runs statements as they are.
+    pub async fn execute(&self, script: &str) {
+        self.sql.batch_execute(&self.spelled(script)).await.unwrap();
+    }
+
+    /// Enqueues `n` jobs of kind `k` on `q`, each with its number as args. Nothing of it is under way
+    /// when it returns, not even the wake.
+    pub async fn enqueue(&self, n: usize) -> Vec<awa::JobId> {
+        let jobs: Vec<_> = (0..n).map(|i| job(i as i64)).collect();
+        let ids = self.client.enqueue_many(jobs).await.unwrap();
+        self.client.flush_notifications().await;
+        ids
+    }
+
+    /// Appends a job to a segment that was open when somebody looked, as a copy does whose transaction is old.
+    pub async fn append_late(
+        &self,
+        producer: &impl tokio_postgres::GenericClient,
+        to: Segment,
+    ) -> awa::JobId {
+        let insert = "insert into S.ready_entries
+                             (ready_slot, ready_generation, lane_id, kind, args, max_attempts)
+                      values ($1, $2, $3, 'k', '{}', 25) returning job_id";
+        let (lane, Segment { slot, generation }) = (self.lane().await, to);
+        let values: [&(dyn tokio_postgres::types::ToSql + Sync); 3] =
+            [&slot.0, &generation.0, &lane.0];
+        let row = producer.query_one(&self.spelled(insert), &values).await.unwrap();
+        awa::JobId(row.get(0))
+    }
+
+    /// The lane of `q` with priority 2.
+    pub async fn lane(&self) -> LaneId {
+        LaneId(
+            self.number("select lane_id from S.queue_lanes where queue = 'q' and priority = 2")
+                .await,
+        )
+    }
+
+    /// Claims up to `limit` jobs of the lane, with a window of no memory.
+    pub async fn claim(&self, limit: i64) -> Vec<ClaimedJob> {
+        self.claim_from(Window::default(), limit).await.0
+    }
+
+    /// Claims with a window, and gives the next one.
+    pub async fn claim_from(&self, mut window: Window, limit: i64) -> (Vec<ClaimedJob>, Window) {
+        let lane = self.lane().await;
+        loop {
+            let claim = Claim::new(lane, window, limit, limits::CLAIM_BYTES_MAX, None).unwrap();
+            match self.client.run(claim).await.unwrap().unwrap() {
+                ClaimOutcome::Claimed { jobs, window, .. } => return (jobs, window),
+                ClaimOutcome::Rotated { window: next } => window = next,
+            }
+        }
+    }
+
+    /// The window of a claimer that knows in which segment its lane's jobs lie. The lane is empty.
+    pub async fn known_window(&self) -> Window {
+        let mut window = Window::default();
+        while window.only().is_none() {
+            self.enqueue(1).await;
+            window = self.claim_from(window, 10).await.1;
+        }
+        window
+    }
+
+    /// Stores the ends of attempts, on all their paths.
+    pub async fn finish(&self, batch: Vec<Finished>) -> FinishOutcome {
+        let mut plan = Finish::new(batch);
+        while let Some(close) = plan.next() {
+            plan.take(self.client.run(close).await.unwrap().unwrap());
+        }
+        plan.into_outcome()
+    }
+
+    /// Claims `n` jobs and completes them.
+    pub async fn complete(&self, n: usize) {
+        let jobs = self.claim(n as i64).await;
+        assert_eq!(jobs.len(), n);
+        let done = self.finish(jobs.iter().map(Finished::completed).collect()).await;
+        assert_eq!(done.closed.len(), n);
+    }
+
+    /// Enqueues, claims and fails `n` jobs for good.
+    pub async fn fail(&self, n: usize) -> Vec<awa::JobId> {
+        let ids = self.enqueue(n).await;
+        let jobs = self.claim(n as i64).await;
+        assert_eq!(jobs.len(), n);
+        let failed = jobs.iter().map(|job| Finished::failed_for_good(job, b"broken"));
+        let done = self.finish(failed.collect()).await;
+        assert_eq!(done.closed.len(), n);
+        ids
+    }
+
+    /// Runs one tick of the rollup, as the maintainer does.
+    pub async fn rollup_tick(&self) -> Vec<awa::engine::ops::RollupOutcome> {
+        let plan = self.client.run(FindRollups).await.unwrap().unwrap();
+        let RollupPlan::Slots(slots) = plan else { panic!("{plan:?}") };
+        let mut tick = RollupTick::new(slots);
+        while let Some(rollup) = tick.next_rollup() {
+            tick.take(self.client.run(rollup).await.unwrap().unwrap());
+        }
+        tick.into_outcomes()
+    }
+
+    /// Seals every slot that can be sealed, so that the ring is full.
+    pub async fn fill_ring(&self) {
+        while let awa::engine::ops::RotateOutcome::Rotated { .. } =
+            self.client.rotate(awa::engine::Ring::Queue).await.unwrap()
+        {}
+    }
+
+    /// The database's clock.
+    pub async fn now(&self) -> Instant {
+        self.client.database_time().await.unwrap()
+    }
+}
+
+/// A job of kind `k` on `q` with a number as its args.
+pub fn job(number: i64) -> Job {
+    Job::new("k", &number).queue("q")
+}
+
+/// Surveys, carries and folds slot 0 into slot 1 at a cutoff of the test's own, and rolls back. Gives
+/// what was surveyed to be carried, what was carried, and what was folded as failed.
+#[derive(Clone, Debug)]
+pub struct CarryAt {
+    pub cutoff: awa::engine::rules::Cutoff,
+}
+
+impl Operation for CarryAt {
+    type Outcome = (i64, i64, i64);
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let (from, cutoff) = (Slot(0), Some(self.cutoff));
+        let to = Segment { slot: Slot(1), generation: Generation(2) };
+        let survey = SurveyTerminal { slot: from, cutoff };
+        let carry = CarryForward { from, to, cutoff: self.cutoff };
+        let fold = FoldRollup { slot: from, cutoff };
+        let (found, (rows, _), (_, failed)) = tx.ask((survey, carry, fold)).await?;
+        Err(End::With((found.carried, rows, failed)))
+    }
+}
+
+/// Another plain connection to the bench's own database.
+pub async fn connect_to(bench: &Bench) -> tokio_postgres::Client {
+    let (client, connection) = tokio_postgres::connect(&bench.url, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+/// An operation whose transaction stops after its last step and before its COMMIT, or is rolled
+/// back there.
+pub struct Staged<O> {
+    operation: O,
+    undo: bool,
+    stop: Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>,
+}
+
+/// Reports when an operation has stopped, and lets it continue.
+pub struct Gate {
+    reached: Option<oneshot::Receiver<()>>,
+    go: oneshot::Sender<()>,
+}
+
+impl<O> Staged<O> {
+    /// Rolls back where the operation would commit.
+    pub fn undone(operation: O) -> Self {
+        Self { operation, undo: true, stop: None }
+    }
+
+    /// Stops where the operation would commit, until the gate opens.
+    pub fn stopped(operation: O) -> (Self, Gate) {
+        let (reaching, reached) = oneshot::channel();
+        let (go, going) = oneshot::channel();
+        let staged = Self { operation, undo: false, stop: Some((reaching, going)) };
+        (staged, Gate { reached: Some(reached), go })
+    }
+}
+
+impl<O: Operation> Operation for Staged<O> {
+    type Outcome = O::Outcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
+        let outcome = self.operation.run(&mut Uncommitted(tx)).await?;
+        if let Some((reaching, going)) = self.stop {
+            reaching.send(()).unwrap();
+            going.await.unwrap();
+        }
+        if self.undo { Err(End::With(outcome)) } else { Ok(outcome) }
+    }
+}
+
+/// A transaction whose COMMIT is not sent with its last steps.
+struct Uncommitted<'a, T>(&'a mut T);
+
+impl<T: Transaction> Transaction for Uncommitted<'_, T> {
+    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
+        self.0.flush(steps, false).await
+    }
+}
+
+impl Gate {
+    /// Waits until the operation has stopped.
+    pub async fn reached(&mut self) {
+        let reached = tokio::time::timeout(WAIT_MAX, self.reached.take().unwrap()).await;
+        reached.expect("the operation comes to its COMMIT").unwrap();
+    }
+
+    /// Lets the operation commit.
+    pub fn open(self) {
+        self.go.send(()).unwrap();
+    }
+}
+
+impl Bench {
+    /// Waits until `n` sessions of this database wait for a lock. For a bench that is alone.
+    pub async fn blocked(&self, n: i64) {
+        let waiting = async {
+            while self.ungranted().await < n {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(WAIT_MAX, waiting).await.expect("sessions wait for a lock");
+    }
+
+    /// Sessions of this database that wait for a lock; for one on the database itself nobody does, but those
+    /// that notify, whose commits PostgreSQL lets pass one at a time in the whole server.
+    pub async fn ungranted(&self) -> i64 {
+        self.number(
+            "select count(distinct l.pid) from pg_locks l join pg_stat_activity a on a.pid = l.pid
+              where not l.granted and a.datname = current_database()
+                and not (l.locktype = 'object' and l.classid = 'pg_database'::regclass)",
+        )
+        .await
+    }
+
+    /// Another client of this bench's installation.
+    pub async fn another_client(&self) -> Client {
+        Client::connect(&self.granted_url, &self.schema).await.unwrap()
+    }
+
+    /// Replaces the client and waits until at most `remaining` other sessions are left: what the old
+    /// client did is in the statistics then. For a bench that is alone and whose client nobody else has.
+    pub async fn settle(&mut self, remaining: i64) {
+        let others = "select count(*) from pg_stat_activity
+             where datname = current_database() and pid <> pg_backend_pid()
+               and backend_type = 'client backend'";
+        // Connecting only checks the version: the new client's first session is dropped here, too.
+        self.client = self.another_client().await;
+        self.until(others, |n| n <= remaining).await;
+        // PostgreSQL 14 reads statistics that were written at most half a second ago. Later ones are there.
+        let now = "select (extract(epoch from clock_timestamp()) * 1000000)::bigint";
+        let written =
+            "select coalesce(extract(epoch from pg_stat_get_snapshot_timestamp()) * 1000000,
+                                       9223372036854775807)::bigint";
+        let enough = self.number(now).await + 600_000;
+        self.until(written, |at| at >= enough).await;
+    }
+
+    /// The sum of columns of `pg_stat_all_tables` over this schema's tables whose names match.
+    pub async fn statistic(&self, columns: &str, tables: &str) -> i64 {
+        self.number(&format!(
+            "select coalesce(sum({columns}), 0) from pg_stat_all_tables
+              where schemaname = '{}' and relname ~ '{tables}'",
+            self.schema
+        ))
+        .await
+    }
+
+    /// How many rows a table of the schema has.
+    pub async fn rows(&self, table: &str) -> i64 {
+        self.number(&format!("select count(*) from S.{table}")).await
+    }
+}

@@ -1,0 +1,7 @@
+//! Connections: pooling, timeouts, failover, poolers and server settings.
+
+mod lost_clients;
+mod lost_servers;
+mod pgbouncer;
+mod sessions;
+mod settings;

@@ -1,0 +1,5 @@
+//! What operations cost the server.
+
+mod costs;
+mod idle;
+mod reference_load;

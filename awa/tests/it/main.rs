@@ -1,0 +1,17 @@
+//! Integration tests of the library, on PostgreSQL.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod api;
+mod claiming;
+mod common;
+mod connections;
+mod counting;
+mod doctor;
+mod enqueue;
+mod load;
+mod outcomes;
+mod ring;
+mod schema;
+mod security;
+mod unique;
+mod workers;

@@ -1,0 +1,7 @@
+//! Attempt outcomes, retries and cancellation.
+
+mod cancels;
+mod exit_pairs;
+mod exits;
+mod requests;
+mod retry_races;

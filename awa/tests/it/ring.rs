@@ -1,0 +1,11 @@
+//! Rotation, pruning, retention and dead letters.
+
+mod crash;
+mod dead_letters;
+mod floor;
+mod full_ring;
+mod maintenance;
+mod prune_races;
+mod retention;
+mod retention_faults;
+mod storage;

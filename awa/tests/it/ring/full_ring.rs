@@ -1,0 +1,276 @@
+//! Jobs of a queue that nobody works wait in each sealed slot of a full ring. A few go along to the
+//! open slot; many hold the ring, and the log says so.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use awa::engine::ask::PollLanes;
+use awa::engine::limits::{CLAIM_BYTES_MAX, WAITING_CARRIED_MAX};
+use awa::engine::ops::{Claim, ClaimOutcome, Finished, Prune, PruneOutcome};
+use awa::engine::rules::Floor;
+use awa::engine::runtime::policy::{BlockedReason, FullCause};
+use awa::engine::{LaneId, Ring, Window};
+use awa::{Client, JobId, Maintenance, MaintenanceService, MaintenanceStats};
+use tokio::sync::watch;
+use tracing::Level;
+use tracing::field::{Field, Visit};
+use tracing::subscriber::DefaultGuard;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+use crate::common;
+use crate::common::stepwise::Stepwise;
+use crate::common::{Bench, WAIT_MAX, job};
+
+/// The sealed slots of a full ring.
+const SEALED: usize = 15;
+
+/// Keeps the messages of warnings and errors.
+struct Warnings(watch::Sender<Vec<String>>);
+
+impl<S: tracing::Subscriber> Layer<S> for Warnings {
+    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+        if *event.metadata().level() <= Level::WARN {
+            let mut message = Message(String::new());
+            event.record(&mut message);
+            self.0.send_modify(|lines| lines.push(message.0));
+        }
+    }
+}
+
+struct Message(String);
+
+impl Visit for Message {
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        if field.name() == "message" {
+            self.0 = format!("{value:?}");
+        }
+    }
+}
+
+/// Collects the warnings of this test's thread, on which all tasks of its runtime run.
+fn warnings() -> (watch::Receiver<Vec<String>>, DefaultGuard) {
+    let (told, lines) = watch::channel(Vec::new());
+    let subscriber = tracing_subscriber::registry().with(Warnings(told));
+    (lines, common::log::log_to(subscriber))
+}
+
+/// Makes a full ring, all of whose slots were sealed long ago. Each holds `waiting` jobs of the
+/// queue `idle`, which nobody works, and `ended` of another; the open slot is due to be sealed.
+/// Gives the oldest job that waits.
+async fn full_ring(bench: &Bench, waiting: usize, ended: usize) -> JobId {
+    bench.client.declare_queue("idle", 1).await.unwrap();
+    let mut oldest = None;
+    for _ in 0..SEALED {
+        let jobs: Vec<_> = (0..waiting as i64).map(|n| job(n).queue("idle")).collect();
+        let ids = bench.client.enqueue_many(jobs).await.unwrap();
+        oldest = oldest.or(ids.first().copied());
+        bench.enqueue(ended).await;
+        bench.complete(ended).await;
+        bench.client.rotate(Ring::Queue).await.unwrap();
+    }
+    bench.enqueue(1).await;
+    bench.complete(1).await;
+    let a_day_ago = "update S.queue_ring_slots set opened_at = opened_at - interval '1 day',
+                                                   sealed_at = sealed_at - interval '1 day'";
+    bench.execute(a_day_ago).await;
+    oldest.unwrap()
+}
+
+/// Maintenance whose completed history may go at once.
+async fn service(bench: &Bench) -> MaintenanceService {
+    let (failed_retention, completed_retention) = (Duration::from_secs(3600), Duration::ZERO);
+    let maintenance =
+        Maintenance { failed_retention, completed_retention, ..Maintenance::default() };
+    MaintenanceService::start(bench.another_client().await, maintenance)
+}
+
+async fn until(
+    service: &MaintenanceService,
+    is_so: impl FnMut(&MaintenanceStats) -> bool,
+) -> MaintenanceStats {
+    let mut watch = service.watch();
+    let waited = tokio::time::timeout(WAIT_MAX, watch.wait_for(is_so)).await;
+    waited.unwrap_or_else(|_| panic!("waited in vain: {:?}", service.stats())).unwrap().clone()
+}
+
+/// H90: in each slot wait more jobs of a queue without workers than a prune would take along. The
+/// ring can't go on, and the log says which queue it is, since when its oldest job waits, what it
+/// keeps, and what to do; the figures say the same.
+#[tokio::test]
+async fn a_ring_that_waiting_jobs_fill_says_so() {
+    let bench = Bench::alone().await;
+    let (mut lines, _scope) = warnings();
+    let oldest = full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
+    let service = service(&bench).await;
+    let full = |lines: &Vec<String>| lines.iter().any(|line| line.contains("the ring is full"));
+    let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(full)).await.unwrap().unwrap().clone();
+    let said: Vec<_> = said.iter().filter(|line| line.contains("the ring is full")).collect();
+    let [line] = said[..] else { panic!("{said:?}") };
+
+    let waits = |held: &awa::engine::runtime::policy::BlockedSlot| match &held.reason {
+        BlockedReason::Waiting(jobs) => {
+            jobs.jobs == WAITING_CARRIED_MAX + 1 && jobs.queue.as_deref() == Some("idle")
+        }
+        BlockedReason::Contended(_) | BlockedReason::Active | BlockedReason::Faulty => false,
+    };
+    let stats = until(&service, |stats| {
+        let queue = stats.rings.get(&Ring::Queue);
+        queue.is_some_and(|ring| ring.blocked.len() == SEALED && ring.blocked.iter().all(waits))
+    })
+    .await;
+    let causes = stats.rings[&Ring::Queue].full_because();
+    let [FullCause::Waiting { queue, oldest: first, waits_for, slots, bytes }] = &causes[..] else {
+        panic!("{causes:?}")
+    };
+    assert_eq!((queue.as_str(), *first, *slots), ("idle", oldest, SEALED));
+    let stored = "select sum(pg_total_relation_size(c.oid)) from pg_class c
+                   where c.relnamespace = (select relnamespace from pg_class where oid = 'S.queues'::regclass)
+                     and c.relname ~ '^ready_entries_\\d+$'";
+    assert!(*bytes > bench.number(stored).await / 2, "{bytes}");
+    assert!(!waits_for.is_zero());
+    for word in [
+        "jobs of queue \"idle\" wait in 15 of its slots".to_owned(),
+        format!("job {oldest}, due for "),
+        format!("keeps {bytes} bytes"),
+        format!("`awa cancel {oldest}`"),
+    ] {
+        assert!(line.contains(&word), "{word:?} is not in {line:?}");
+    }
+    service.shutdown().await;
+}
+
+/// H30: a failure has lost its body, so its slot can't be pruned. The log of a worker, which shows warnings and
+/// errors, has the reason.
+#[tokio::test]
+async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
+    let bench = Bench::alone().await;
+    let (mut lines, _scope) = warnings();
+    bench.enqueue(1).await;
+    let jobs = bench.claim(1).await;
+    bench.finish(vec![Finished::failed_for_good(&jobs[0], b"broken")]).await;
+    full_ring(&bench, 1, 1).await;
+    bench.execute("delete from S.ready_entries where ready_slot = 0 and lane_seq = 1").await;
+    let service = service(&bench).await;
+    let says = |lines: &Vec<String>| {
+        lines.iter().any(|line| line.contains("args of 1 failed job(s) are lost"))
+    };
+    let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(says)).await.is_ok();
+    assert!(said, "{:?}", lines.borrow());
+    service.shutdown().await;
+}
+
+/// H90: the rows that fill the ring are of lanes that no queue has, as a producer can insert them
+/// by hand: nobody can claim or cancel them. The log says so, and the statement that it names frees
+/// the ring.
+#[tokio::test]
+async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
+    let bench = Bench::alone().await;
+    let (mut lines, _scope) = warnings();
+    full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
+    bench.execute("delete from S.queue_lanes where queue = 'idle'").await;
+    let service = service(&bench).await;
+    let unreachable = |lines: &Vec<String>| lines.iter().any(|l| l.contains("no queue has"));
+    let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(unreachable)).await.unwrap().unwrap();
+    let statement =
+        said.iter().find_map(|line| line.split('`').find(|part| part.contains("delete")));
+    let statement = statement.unwrap().to_owned();
+    drop(said);
+    bench.execute(&statement).await;
+    until(&service, |stats| stats.pruned > 0).await;
+    service.shutdown().await;
+}
+
+/// The lane in which the jobs of [`full_ring`] wait.
+async fn idle_lane(bench: &Bench) -> LaneId {
+    let lane = "select lane_id from S.queue_lanes where queue = 'idle' and priority = 2";
+    LaneId(bench.number(lane).await)
+}
+
+/// Claims up to `limit` jobs by what the claimer remembers. Gives their ids, and what it remembers now.
+async fn claim(
+    client: &Client,
+    lane: LaneId,
+    mut window: Window,
+    limit: i64,
+) -> (Vec<i64>, Window) {
+    loop {
+        let claim = Claim::new(lane, window, limit, CLAIM_BYTES_MAX, None).unwrap();
+        match client.run(claim).await.unwrap().unwrap() {
+            ClaimOutcome::Claimed { jobs, window, .. } => {
+                return (jobs.iter().map(|job| job.receipt.job.0).collect(), window);
+            }
+            ClaimOutcome::Rotated { window: next } => window = next,
+        }
+    }
+}
+
+/// H90: one job waits in each slot. The ring goes on: jobs go along to the open slot, as many as it
+/// needs slots. Each is there, once and in its order, for a claimer that remembers the time before
+/// and for a new one; counts are exact.
+#[tokio::test]
+async fn a_waiting_job_in_each_slot_does_not_stop_the_ring() {
+    let bench = Bench::alone().await;
+    let (lines, _scope) = warnings();
+    full_ring(&bench, 1, 3).await;
+    let lane = idle_lane(&bench).await;
+    let waiting = "select job_id::text from S.ready_entries where lane_id = ";
+    let waiting = bench.texts(&format!("{waiting}{} order by lane_seq", lane.0)).await;
+    let waiting: Vec<i64> = waiting.iter().map(|id| id.parse().unwrap()).collect();
+    let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;
+    assert_eq!(first, waiting[..1]);
+
+    let service = service(&bench).await;
+    let stats = until(&service, |stats| {
+        let ahead = stats.rings.get(&Ring::Queue).map(|ring| ring.pruned_ahead);
+        stats.rotated > 0 && ahead >= Some(2)
+    });
+    let stats = stats.await;
+    assert!(stats.carried_waiting_jobs > 0 && stats.carried_waiting_jobs < 14, "{stats:?}");
+    service.shutdown().await;
+    assert!(!lines.borrow().iter().any(|line| line.contains("full")), "{:?}", lines.borrow());
+
+    let counts = bench.client.counts("idle").await.unwrap();
+    assert_eq!((counts.available, counts.running, counts.total()), (14, 1, 15));
+    let (next, window) = claim(&bench.client, lane, window, 1).await;
+    let (new, _) = claim(&bench.another_client().await, lane, Window::default(), 5).await;
+    let (rest, window) = claim(&bench.client, lane, window, 100).await;
+    assert_eq!([first, next, new, rest].concat(), waiting);
+    assert_eq!(claim(&bench.client, lane, window, 100).await.0, [0; 0]);
+}
+
+/// H90: a claim and a poll begin while a prune has copied a waiting job and not committed. They
+/// wait for it, and find the job once. The same where its backend dies.
+#[tokio::test]
+async fn those_that_look_meanwhile_find_the_job_once() {
+    for dies in [false, true] {
+        let bench = Bench::alone().await;
+        full_ring(&bench, 1, 1).await;
+        let lane = idle_lane(&bench).await;
+        let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;
+        let prune = Prune::slot(Ring::Queue, awa::engine::Slot(1), Floor::DEFAULT).with_waiting();
+        let mut pruning = Stepwise::begin(&bench, prune).await;
+        pruning.until("Truncate").await;
+        let (claimer, poller) = (bench.another_client().await, bench.another_client().await);
+        let lanes = vec![(lane, window.clone())];
+        let polling = tokio::spawn(async move { poller.run(PollLanes { lanes }).await });
+        let claiming = tokio::spawn(async move { claim(&claimer, lane, window, 1).await });
+        let pid = pruning.pid();
+        let waiting = "select count(*) from pg_stat_activity where";
+        let waiting = format!("{waiting} {pid} = any (pg_blocking_pids(pid))");
+        bench.until(&waiting, |n| n == 2).await;
+        if dies {
+            bench.kill(pruning.pid()).await;
+        } else {
+            let outcome = pruning.finish().await.unwrap().unwrap();
+            let is_done = matches!(outcome, PruneOutcome::Pruned { carried_waiting: 1, .. });
+            assert!(is_done, "{outcome}");
+        }
+        assert_eq!(polling.await.unwrap().unwrap().unwrap().holding, [lane]);
+        let (next, window) = claiming.await.unwrap();
+        let (rest, window) = claim(&bench.client, lane, window, 100).await;
+        let claimed = [first, next, rest].concat();
+        assert!(claimed.len() == 15 && claimed.is_sorted(), "{claimed:?}");
+        assert_eq!(claim(&bench.client, lane, window, 100).await.0, [0; 0]);
+        assert_eq!(bench.client.counts("idle").await.unwrap().running, 15);
+    }
+}

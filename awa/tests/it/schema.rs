@@ -1,0 +1,7 @@
+//! Migrations, repairs and copies of an installation.
+
+mod copies;
+mod damage;
+mod migrate;
+mod sequences;
+mod versions;

@@ -1,0 +1,215 @@
+//! Sequences that went back, as in a switchover by logical replication: each job that enqueue accepted runs.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use awa::engine::ops::{Finished, PruneOutcome};
+use awa::engine::{Fault, Gate, LaneId, Ring, Step, Window};
+use awa::{Connector, Job, SchemaName, Worker};
+use awa_driver::{Session, Sql, Statements};
+
+use crate::common::{Bench, WAIT_MAX, connect_to, job};
+
+/// Sets all sequences back to where a new database has them, as a copy of the rows alone leaves them.
+async fn set_back(bench: &Bench) {
+    bench
+        .execute(
+            "select setval('S.position_seq', 1, false), setval('S.lease_claim_receipt_id_seq', 4096, false),
+                    setval('S.queue_lanes_lane_id_seq', 1, false), setval('S.open_segment_seq', 1, false),
+                    setval('S.strays_seq', 1, false)",
+        )
+        .await;
+}
+
+/// A session of the role that maintains the installation.
+async fn session(bench: &Bench) -> Session {
+    let link = Connector::from_text(&bench.granted_url).unwrap().connect().await.unwrap();
+    Session::new(link, Sql::new(SchemaName::new(&bench.schema).unwrap()), Statements::Named)
+}
+
+/// H01: the position that a claim reads was drawn. Read as a table, a sequence shows a value that is 32 too high while
+/// another session draws the one that PostgreSQL logs; claims would pass over the next 32 jobs.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_position_is_read_before_it_was_drawn() {
+    let bench = Bench::new().await;
+    let read = Sql::new(SchemaName::new(&bench.schema).unwrap())
+        .render(&Step::ReadPosition { lane: LaneId(1) });
+    let look = format!(
+        "do $look$
+         declare
+           seen bigint;
+         begin
+           for n in 1..150000 loop
+             select p.position into seen from ({}) as p;
+             if nextval('S.position_seq') <= seen then
+               raise exception 'position % was read before it was drawn', seen;
+             end if;
+           end loop;
+         end
+         $look$",
+        read.sql.replace("$1", "1")
+    );
+    let producers = [connect_to(&bench).await, connect_to(&bench).await];
+    let draw = bench.spelled("select nextval('S.position_seq') from generate_series(1, 20000)");
+    let drawing = producers.map(|producer| {
+        let draw = draw.clone();
+        tokio::spawn(async move {
+            loop {
+                producer.batch_execute(&draw).await.unwrap();
+            }
+        })
+    });
+    bench.execute(&look).await;
+    drawing.iter().for_each(tokio::task::JoinHandle::abort);
+}
+
+/// H73: jobs that got positions which count as spent run after the leader's next look, each once; jobs that had run
+/// do not run again; new queues can be declared.
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_enqueued_while_sequences_are_behind_run() {
+    let bench = Bench::new().await;
+    bench.enqueue(100).await;
+    bench.complete(100).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    set_back(&bench).await;
+    // A fresh process, as after a switchover: nothing is remembered.
+    let client = bench.another_client().await;
+    let lost: Vec<_> = (1000..1030).map(job).collect();
+    client.enqueue_many(lost).await.unwrap();
+    assert!(
+        bench.claim(100).await.is_empty(),
+        "claims would find them, and this test shows nothing"
+    );
+
+    let ran = Arc::new(Mutex::new(Vec::new()));
+    let runs = Arc::clone(&ran);
+    let worker = Worker::new(client.clone()).queue("q", 4).handler_of("k", move |_, n: i64| {
+        runs.lock().unwrap().push(n);
+        async { Ok(()) }
+    });
+    let working = worker.start().await.unwrap();
+    let mut stats = working.watch();
+    let done = stats.wait_for(|s| s.completed >= 30);
+    tokio::time::timeout(WAIT_MAX, done).await.expect("all jobs run").unwrap();
+    client.enqueue(job(2000)).await.unwrap();
+    let done = stats.wait_for(|s| s.completed >= 31);
+    tokio::time::timeout(WAIT_MAX, done).await.expect("so does a new one").unwrap();
+    working.shutdown(WAIT_MAX).await.unwrap();
+    let mut ran = ran.lock().unwrap().clone();
+    ran.sort_unstable();
+    assert_eq!(ran, (1000..1030).chain([2000]).collect::<Vec<_>>());
+    client.declare_queue("new", 1).await.unwrap();
+    client.enqueue(Job::new("k", &1).queue("new")).await.unwrap();
+}
+
+/// H73: a sequence that has overtaken its rows before anybody looked is not behind any more. A slot with jobs that were
+/// passed over is not pruned; they are queued again, each once, and then it is.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slot_with_jobs_that_were_passed_over_is_not_pruned() {
+    // In the slot whose evidence covers them, and in another.
+    for rotates in [false, true] {
+        let bench = Bench::new().await;
+        let other = Job::new("k", &0).queue("other");
+        bench.client.declare_queue("other", 1).await.unwrap();
+        let gap = bench.client.enqueue_many(vec![other; 5]).await.unwrap();
+        // Once all that were open before its last claim have ended, a claimer says that all below is spent.
+        let mut window = Window::default();
+        let spent_to = "select coalesce(max(spent_to), 0) from S.ready_claim_attempt_batches";
+        while bench.number(spent_to).await < gap[4].0 {
+            bench.enqueue(1).await;
+            let (jobs, next) = bench.claim_from(window, 1).await;
+            bench.finish(jobs.iter().map(Finished::completed).collect()).await;
+            window = next;
+        }
+        if rotates {
+            bench.client.rotate(Ring::Queue).await.unwrap();
+        }
+        let last = bench.number("select last_value from S.position_seq").await;
+        bench.execute(&format!("select setval('S.position_seq', {}, false)", gap[0].0)).await;
+        let passed_over = bench.enqueue(5).await;
+        assert!(bench.claim(100).await.is_empty(), "claims would find them: this shows nothing");
+        bench.execute(&format!("select setval('S.position_seq', {last})")).await;
+        let slot = bench.client.ring(Ring::Queue).await.unwrap().current.slot;
+        bench.client.rotate(Ring::Queue).await.unwrap();
+        bench.execute("delete from S.ready_entries r using S.queue_lanes l where l.lane_id = r.lane_id and l.queue = 'other'").await;
+        let prune = || bench.client.prune(Ring::Queue, Some(slot), Duration::ZERO);
+        let fault = Fault::PassedOver { jobs: 5 };
+        let held = if rotates {
+            let (reason, witness) = (Gate::PendingReady(slot), passed_over[0].0);
+            PruneOutcome::SkippedActive { slot, reason, witness }
+        } else {
+            PruneOutcome::Faulty { slot, fault }
+        };
+        assert_eq!(prune().await.unwrap(), held);
+
+        let session = session(&bench).await;
+        assert_eq!(session.sequences_behind().await.unwrap(), []);
+        // Prune itself counts those that the slot's own evidence covers.
+        assert_eq!(session.is_passed_over(slot, passed_over[0].0).await.unwrap(), rotates);
+        let repaired = session.repair_sequences(None).await.unwrap();
+        assert_eq!(repaired.undecided, []);
+        let was: Vec<_> = repaired.requeued.iter().map(|job| job.was).collect();
+        assert_eq!(was, passed_over);
+        assert_eq!(session.repair_sequences(None).await.unwrap().requeued, [], "each once");
+        let jobs = bench.claim(100).await;
+        let now: Vec<_> = jobs.iter().map(|job| job.receipt.job).collect();
+        assert_eq!(now, repaired.requeued.iter().map(|job| job.now).collect::<Vec<_>>());
+        assert!(matches!(prune().await.unwrap(), PruneOutcome::Pruned { .. }));
+    }
+}
+
+/// H73: a producer that drew its position before the repair and commits after it loses no job either.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_commits_after_the_repair_is_found() {
+    let bench = Bench::new().await;
+    bench.enqueue(20).await;
+    bench.complete(20).await;
+    // In the same slot its position would be taken.
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    set_back(&bench).await;
+    let mut producer = connect_to(&bench).await;
+    let late = producer.transaction().await.unwrap();
+    late.execute(&bench.spelled("select S.enqueue('q', 'k', '1')"), &[]).await.unwrap();
+
+    let session = session(&bench).await;
+    let first = session.repair_sequences(None).await.unwrap();
+    assert_eq!((first.advanced.len(), first.requeued.len()), (3, 0));
+    assert!(first.witness.is_some(), "the producer is open");
+    late.commit().await.unwrap();
+    assert_eq!(bench.claim(10).await.len(), 0, "claims would find it: this shows nothing");
+    let second = session.repair_sequences(first.witness).await.unwrap();
+    assert_eq!((second.advanced.len(), second.requeued.len()), (0, 1));
+    assert_eq!(bench.claim(10).await.len(), 1);
+}
+
+/// H73: a discarded failure leaves no trace but its row, and neither does a job that was passed
+/// over. If both lie in one lane nothing is guessed: no job is queued again, and the slot is kept
+/// and reported.
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
+    let bench = Bench::new().await;
+    let failed = bench.fail(1).await[0];
+    bench.client.discard_failed(awa::TerminalFilter::Jobs(vec![failed])).await.unwrap();
+    bench.client.rotate(Ring::Claim).await.unwrap();
+    bench.client.prune(Ring::Claim, None, Duration::ZERO).await.unwrap();
+    bench.enqueue(2).await;
+    // As a claim does whose memory is wrong.
+    bench
+        .execute(
+            "insert into S.ready_claim_attempt_batches
+                    (ready_slot, n, ready_generation, lane_id, first_seq, last_seq, batch_id, spent_at, spent_to, ranges)
+             select ready_slot, 1, ready_generation, lane_id, first_seq, last_seq + 2, 8192, now(), 0,
+                    int8multirange(int8range(first_seq, last_seq + 3))
+               from S.ready_claim_attempt_batches",
+        )
+        .await;
+    assert!(bench.claim(100).await.is_empty(), "claims would find them: this shows nothing");
+
+    let session = session(&bench).await;
+    let repaired = session.repair_sequences(None).await.unwrap();
+    let lost: Vec<_> = repaired.undecided.iter().map(|lost| (lost.lane, lost.jobs)).collect();
+    assert_eq!((repaired.requeued, lost), (vec![], vec![(bench.lane().await, 1)]));
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    let pruned = bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
+    assert!(matches!(pruned, PruneOutcome::Faulty { .. }), "{pruned}");
+}

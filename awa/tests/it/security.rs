@@ -1,0 +1,6 @@
+//! Privileges, and roles that misuse them.
+
+mod grants;
+mod hostile_code;
+mod hostile_data;
+mod hostile_locks;

@@ -1,0 +1,6 @@
+//! Unique keys.
+
+mod key_races;
+mod keys;
+mod sql_keys;
+mod turns;

@@ -1,0 +1,85 @@
+//! A worker whose server goes away, on a server of its own.
+
+use std::time::Duration;
+
+use awa::Worker;
+use awa_devpg::proxy::{Connections, Direction, Flow};
+use awa_devpg::{Options, Server};
+use tokio::sync::mpsc;
+
+use crate::common::faults::{Faulty, soon};
+use crate::common::{Bench, WAIT_MAX};
+
+/// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
+/// how many ends are lost with it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_ends_though_the_server_is_gone() {
+    let options = Options { ignore_database_url: true, ..Options::default() };
+    let server = Server::acquire(&options).unwrap();
+    let bench = Bench::at(server.url(), "awa").await;
+    bench.enqueue(3).await;
+    let (begun, mut running) = mpsc::unbounded_channel();
+    let (go, wait) = tokio::sync::watch::channel(false);
+    let handler = move |_attempt| {
+        begun.send(()).unwrap();
+        let mut wait = wait.clone();
+        async move {
+            wait.wait_for(|go| *go).await.unwrap();
+            Ok(())
+        }
+    };
+    let worker = Worker::new(bench.client.clone()).queue("q", 8).fallback(handler);
+    let working = worker.start().await.unwrap();
+    for _ in 0..3 {
+        running.recv().await.unwrap();
+    }
+    drop(bench);
+    server.stop().unwrap();
+    go.send(true).unwrap();
+    let lost = working.shutdown(Duration::ZERO).await.unwrap_err();
+    assert_eq!(lost.unstored(), Some(3), "{lost}");
+    assert!(lost.to_string().contains("results of 3 attempt(s)"), "{lost}");
+}
+
+/// Waits until this is so.
+async fn until(what: &str, is_so: impl Fn() -> bool) {
+    soon(what, async {
+        while !is_so() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
+/// Kubernetes must not restart a worker because its database is away: it is alive, not ready, and ready again by itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_without_its_database_is_alive_and_not_ready() {
+    let faulty = Faulty::new().await;
+    let client = faulty.client().await.with_heartbeats_every(Duration::from_millis(500));
+    let worker = Worker::new(client).queue("q", 1).maintenance(None);
+    let working = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
+    let health = working.health();
+    assert!(health.is_live() && health.is_ready(), "{health}");
+    assert!(health.to_string().starts_with("ready; "), "{health}");
+    faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
+    until("it is not ready", || !health.is_ready()).await;
+    assert!(health.is_live() && !health.is_stopping(), "{health}");
+    assert!(health.to_string().starts_with("waiting for the database; "), "{health}");
+    faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
+    until("it is ready again", || health.is_ready()).await;
+    working.shutdown(WAIT_MAX).await.unwrap();
+    assert!(health.is_live() && health.is_stopping() && !health.is_ready(), "{health}");
+}
+
+/// A worker that was dropped runs no job any more.
+#[tokio::test]
+async fn a_worker_that_stopped_by_itself_is_not_alive() {
+    let bench = Bench::new().await;
+    let worker = Worker::new(bench.client.clone()).queue("q", 1).fallback(|_| async { Ok(()) });
+    let working = worker.start().await.unwrap();
+    let health = working.health();
+    assert!(health.is_live(), "{health}");
+    drop(working);
+    until("it is dead", || !health.is_live()).await;
+    assert!(!health.is_ready(), "{health}");
+}

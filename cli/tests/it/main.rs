@@ -1,0 +1,23 @@
+//! Integration tests of the `awa` command.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod bulk;
+mod command;
+mod common;
+mod damage;
+mod doctor;
+mod names;
+mod pgbouncer;
+mod psql;
+mod python;
+mod recipes;
+mod reuse;
+mod roles;
+mod secrets;
+mod serve;
+mod silence;
+mod stops;
+mod tls;
+mod tls_common;
+mod wakes;
+mod work;

@@ -1,0 +1,12 @@
+//! Tests of the decisions in `awa-core`. None needs a server.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod amplification;
+mod batcher;
+mod contention;
+mod json;
+mod machines;
+mod maintenance_schedule;
+mod policy;
+mod scheduler;
+mod scheduler_histories;

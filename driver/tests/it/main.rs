@@ -1,0 +1,12 @@
+//! Integration tests of the driver, on PostgreSQL.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod conformance;
+mod embedded;
+mod errors;
+mod migrations;
+mod on_postgres;
+mod plans;
+mod pooler;
+mod prepares;
+mod scenarios;

@@ -1,0 +1,494 @@
+//! Checks the repository's own rules: allowed dependencies, one name in five homes, every
+//! requirement with a test, files that can be read in one sitting.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use awa_core::{Gate, Slot, Step};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
+}
+
+/// Crates that each crate may use beside itself (ARCHITECTURE.md, "Who may use what").
+const MAY_USE: &[(&str, &[&str])] = &[
+    ("awa-core", &["serde"]),
+    ("awa-sqlgen", &["awa-core", "postgres-types", "bytes"]),
+    (
+        "awa-driver",
+        &[
+            "awa-core",
+            "awa-sqlgen",
+            "awa-migrations",
+            "tokio-postgres",
+            "bytes",
+            "futures-util",
+            "socket2",
+            "tokio",
+            "tracing",
+            "whoami",
+            // For TLS, behind a feature.
+            "rustls",
+            "rustls-native-certs",
+            "tokio-postgres-rustls",
+            "x509-cert",
+        ],
+    ),
+    ("awa-migrations", &["sha2"]),
+    ("awa-model-tests", &["awa-core", "proptest"]),
+    ("awa-macros", &["proc-macro2", "quote", "syn"]),
+    (
+        "awa",
+        &[
+            "awa-driver",
+            "awa-macros",
+            "awa-model-tests",
+            "croner",
+            "jiff",
+            "metrics",
+            "serde",
+            "serde_json",
+            "sha2",
+            "tokio",
+            "tracing",
+        ],
+    ),
+    ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres"]),
+    (
+        "awa-page",
+        &["awa", "axum", "futures-util", "jiff", "maud", "serde", "serde_json", "sha2", "tokio"],
+    ),
+    (
+        "awa-cli",
+        &[
+            "awa",
+            "awa-devpg",
+            "awa-page",
+            // For the page.
+            "axum",
+            "clap",
+            // For the probes of Kubernetes.
+            "hyper",
+            "hyper-util",
+            "indicatif",
+            "rustix",
+            "serde",
+            "serde_json",
+            "sha2",
+            "tokio",
+            "tracing-subscriber",
+        ],
+    ),
+    (
+        "awa-bench",
+        &[
+            "anyhow",
+            "awa",
+            "awa-devpg",
+            "awa-page",
+            "axum",
+            "clap",
+            "comfy-table",
+            "futures-util",
+            "hdrhistogram",
+            "indicatif",
+            "plotters",
+            "rustix",
+            "serde",
+            "serde_json",
+            "tokio",
+        ],
+    ),
+];
+
+fn metadata() -> serde_json::Value {
+    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
+    let out = Command::new(cargo)
+        .args(["metadata", "--format-version=1", "--no-deps", "--offline"])
+        .current_dir(root())
+        .output()
+        .unwrap();
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    serde_json::from_slice(&out.stdout).unwrap()
+}
+
+#[test]
+fn crates_use_only_what_their_room_allows() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().unwrap();
+    for (name, allowed) in MAY_USE {
+        let package = packages.iter().find(|p| p["name"] == *name).unwrap();
+        for dependency in package["dependencies"].as_array().unwrap() {
+            let shipped = dependency["kind"].is_null();
+            let used = dependency["name"].as_str().unwrap();
+            assert!(!shipped || allowed.contains(&used), "{name} must not use {used}");
+        }
+    }
+}
+
+/// So that tests of other programs can use the models.
+#[test]
+fn the_models_need_only_core() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().unwrap();
+    let models = packages.iter().find(|p| p["name"] == "awa-model-tests").unwrap();
+    let uses = models["dependencies"].as_array().unwrap().iter();
+    let needed = uses.filter(|d| d["kind"].is_null() && d["optional"] == false);
+    assert!(needed.map(|d| &d["name"]).eq(["awa-core"]), "{models}");
+}
+
+#[test]
+fn an_oracle_never_sees_sql() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().unwrap();
+    let oracle = packages.iter().find(|p| p["name"] == "awa-model-tests").unwrap();
+    let uses: Vec<_> = oracle["dependencies"].as_array().unwrap().iter().collect();
+    for dependency in uses {
+        let used = dependency["name"].as_str().unwrap();
+        assert!(!["awa-sqlgen", "awa-driver", "awa"].contains(&used), "an oracle peeks at {used}");
+    }
+}
+
+#[test]
+fn core_knows_no_clock_no_chance_no_sql() {
+    let banned = [
+        "std::",
+        "HashMap",
+        "HashSet",
+        "SystemTime",
+        "rand::",
+        "ready_entries",
+        "done_entries",
+        "select ",
+        "insert into",
+        "queue_ring_state",
+    ];
+    for file in sources(&root().join("core/src"), "rs") {
+        let text = fs::read_to_string(&file).unwrap();
+        let shipped = text.split("#[cfg(test)]").next().unwrap();
+        for line in shipped.lines().filter(|l| !l.trim_start().starts_with("//")) {
+            for word in banned {
+                assert!(!line.contains(word), "{}: {line}", file.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn sql_stands_only_in_sql_files() {
+    for room in ["driver/src", "awa/src", "cli/src", "page/src", "sqlgen/src"] {
+        for file in sources(&root().join(room), "rs") {
+            let text = fs::read_to_string(&file).unwrap();
+            let shipped = text.split("#[cfg(test)]").next().unwrap();
+            for line in shipped.lines().filter(|l| !l.trim_start().starts_with("//")) {
+                let lower = line.to_lowercase();
+                for word in [
+                    "\"select ",
+                    "\"insert ",
+                    "\"delete from",
+                    "\"update ",
+                    "\"with ",
+                    "\"lock table",
+                ] {
+                    assert!(!lower.contains(word), "{}: {line}", file.display());
+                }
+            }
+        }
+    }
+}
+
+/// PostgreSQL shows a value that nobody has drawn yet to those who read a sequence as a table: docs/VISIBILITY.md, A0.
+#[test]
+fn no_statement_reads_a_sequence_as_a_table() {
+    // Released migrations, and scripts that grant rights on sequences.
+    let exempt = |file: &Path| {
+        let file = file.to_string_lossy();
+        file.contains("migrations/sql/v0") || file.contains("migrations/sql/grants/")
+    };
+    let rooms = ["sqlgen/sql", "migrations/sql"].map(|room| sources(&root().join(room), "sql"));
+    for file in rooms.into_iter().flatten().filter(|file| !exempt(file)) {
+        let text = fs::read_to_string(&file).unwrap();
+        for word in text.split(|c: char| !(c.is_alphanumeric() || "_.{}".contains(c))) {
+            let table = word.strip_prefix("{schema}.").is_some_and(|name| name.ends_with("_seq"));
+            assert!(!table, "{}: {word}", file.display());
+        }
+    }
+}
+
+/// Operations await nothing but the replies to their steps: core makes no other futures, and polls none but to replay them.
+#[test]
+fn core_awaits_nothing_but_replies() {
+    for file in sources(&root().join("core/src"), "rs") {
+        let text = fs::read_to_string(&file).unwrap();
+        for word in [
+            "core::task",
+            "core::pin",
+            "poll_fn",
+            "future::pending",
+            "future::ready",
+            "impl Future for",
+        ] {
+            let may = file.ends_with("core/src/ops/replay.rs");
+            assert!(may || !text.contains(word), "{} has {word}", file.display());
+        }
+    }
+}
+
+/// A comment begins with its subject: a sentence that starts with "What" or "Who" is a riddle until its end.
+#[test]
+fn no_sentence_of_a_comment_starts_as_a_question() {
+    // Files whose comments are help texts, which tests of the commands read.
+    let help = ["cli/src/options.rs", "bench/src/main.rs", "model-tests/tests/it/house.rs"];
+    let words = ["What ", "Who ", "Whoever ", "Where ", "Whose ", "Whatever "];
+    let mut found = Vec::new();
+    for file in sources(&root(), "rs").into_iter().chain(sources(&root().join("sqlgen"), "sql")) {
+        let name = file.strip_prefix(root()).unwrap().display().to_string();
+        let text = fs::read_to_string(&file).unwrap();
+        for line in text.lines().filter(|_| !help.contains(&name.as_str())) {
+            let comment = line.trim_start();
+            let Some(said) =
+                ["///", "//!", "//", "--"].iter().find_map(|m| comment.strip_prefix(m))
+            else {
+                continue;
+            };
+            if said.split(". ").any(|sentence| words.iter().any(|w| sentence.trim().starts_with(w)))
+            {
+                found.push(format!("{name}: {comment}"));
+            }
+        }
+    }
+    let help = "begin these sentences with their subject, not with a question word";
+    assert!(found.is_empty(), "{help}:\n{}", found.join("\n"));
+}
+
+/// The names that `Step::name` can return.
+fn step_names() -> BTreeSet<String> {
+    let slot = Slot(0);
+    let gates = [
+        Gate::PendingReady(slot),
+        Gate::OpenReceipts(slot),
+        Gate::ActiveLeases(slot),
+        Gate::OpenClaims(slot),
+        Gate::HeldLeases(slot),
+        Gate::PinnedHorizon,
+    ];
+    let gates = gates.map(|gate| Step::Probe { gate }.name());
+    let steps = Step::NAMES.iter().copied().filter(|name| *name != "Probe");
+    steps.chain(gates).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_step_has_one_name_in_all_its_homes() {
+    let steps = step_names();
+    assert!(steps.len() > 40, "{steps:?}");
+    let files: BTreeSet<_> = sources(&root().join("sqlgen/sql"), "sql")
+        .iter()
+        .filter(|p| p.parent().is_some_and(|dir| dir.ends_with("sql")))
+        .map(|p| p.file_stem().unwrap().to_string_lossy().into_owned())
+        .collect();
+    for step in &steps {
+        assert!(files.contains(step), "no sqlgen/sql/{step}.sql");
+    }
+    for file in &files {
+        // A step may have a second spelling: for one row, for rings that carry nothing, for the open segment, or for dead letters.
+        let spellings = ["", "One", "Transient", "Open", "DeadLetter"];
+        let known = steps
+            .iter()
+            .any(|s| file.strip_prefix(s.as_str()).is_some_and(|rest| spellings.contains(&rest)));
+        assert!(known, "sqlgen/sql/{file}.sql belongs to no step");
+    }
+    let world: String = sources(&root().join("model-tests/src/world"), "rs")
+        .iter()
+        .chain([&root().join("model-tests/src/world.rs")])
+        .map(|p| fs::read_to_string(p).unwrap())
+        .collect();
+    for step in steps.iter().filter(|s| !s.starts_with("Probe")) {
+        assert!(world.contains(&format!("Step::{step}")), "World does not apply {step}");
+    }
+    let mapping = fs::read_to_string(root().join("correctness/storage/MAPPING.md")).unwrap();
+    for step in ["Rotate", "CarryForward", "FoldRollup", "Truncate", "FoldDeltas", "RetryTerminal"]
+    {
+        assert!(mapping.contains(step), "MAPPING.md does not say what {step} is in the model");
+    }
+}
+
+/// The requirements in docs/REQUIREMENTS.md. Each must be held, which means that a test cites it.
+fn requirements() -> Vec<String> {
+    let text = fs::read_to_string(root().join("docs/REQUIREMENTS.md")).unwrap();
+    let rows = text.lines().filter_map(|line| line.strip_prefix("| R"));
+    rows.map(|row| format!("R{}", row.split_whitespace().next().unwrap())).collect()
+}
+
+/// Requirements that are held in part: the part that no test shows, why, and text that would stand
+/// in the sources of core or in the SQL if that changed.
+const IN_PART: &[(&[&str], &str, Option<&str>)] = &[
+    (
+        &["R026-07", "R026-10"],
+        "claims of a row a job: gates, counts and lists read them, nothing writes one",
+        Some("insert into {schema}.lease_claims"),
+    ),
+    (
+        &["R026-08", "R026-28"],
+        "nothing materialises a lease yet: tests plant them; no attempt waits for a callback",
+        Some("insert into {schema}.leases"),
+    ),
+    (&["R026-29"], "unique keys have no transitions: no end of a job writes them", None),
+    (
+        &["R026-32"],
+        "that 10,000 jobs/s are kept up with is the machine's: the bench measures it",
+        None,
+    ),
+];
+
+const HAZARDS: &[u32] = &[
+    1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
+    27, 28, 29, 30, 31, 32, 33, 35, 36, 37, 38, 39, 40, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52,
+    53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76,
+    77, 78, 82, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92,
+];
+
+/// Citations in the doc comments of tests and in the headers of scenario files, with their places.
+fn citations() -> BTreeMap<String, Vec<String>> {
+    let mut cited: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut note = |text: &str, place: &str| {
+        for word in text.split(|c: char| !(c.is_alphanumeric() || c == '-')) {
+            if is_citation(word) {
+                cited.entry(word.to_owned()).or_default().push(place.to_owned());
+            }
+        }
+    };
+    for file in sources(&root(), "rs") {
+        let text = fs::read_to_string(&file).unwrap();
+        let mut comment = String::new();
+        let mut is_test = false;
+        for line in text.lines().map(str::trim_start) {
+            if line.starts_with("///") || line.starts_with("//") {
+                comment.push_str(line);
+            } else if line.starts_with("#[") {
+                is_test |= line.contains("test]") || line.contains("::test(");
+            } else {
+                if is_test && line.contains("fn ") {
+                    note(&comment, &format!("{}: {line}", file.display()));
+                }
+                comment.clear();
+                is_test = false;
+            }
+        }
+    }
+    for file in sources(&root().join("model-tests/scenarios"), "txt") {
+        let text = fs::read_to_string(&file).unwrap();
+        for line in text.lines().take_while(|l| l.starts_with('#')) {
+            note(line, &file.display().to_string());
+        }
+    }
+    cited
+}
+
+fn is_citation(word: &str) -> bool {
+    let requirement = word.len() == 7 && (word.starts_with("R026-") || word.starts_with("R032-"));
+    let hazard =
+        word.len() == 3 && word.starts_with('H') && word[1..].chars().all(|c| c.is_ascii_digit());
+    requirement || hazard
+}
+
+#[test]
+fn every_requirement_and_hazard_has_a_test_that_cites_it() {
+    let (cited, requirements) = (citations(), requirements());
+    assert_eq!(requirements.len(), 32 + 17, "{requirements:?}");
+    let hazards = HAZARDS.iter().map(|n| format!("H{n:02}"));
+    let missing: Vec<_> =
+        requirements.into_iter().chain(hazards).filter(|id| !cited.contains_key(id)).collect();
+    assert!(missing.is_empty(), "no test cites {missing:?}");
+}
+
+/// Fails once a missing part exists, since it can then be tested, too.
+#[test]
+fn what_is_held_in_part_is_in_part_still() {
+    let sources =
+        [sources(&root().join("core/src"), "rs"), sources(&root().join("sqlgen/sql"), "sql")];
+    let text: String = sources.concat().iter().map(|p| fs::read_to_string(p).unwrap()).collect();
+    // Two texts that exist show that such things are still spelled in this way.
+    for there in ["insert into {schema}.lease_claim_closures", "HandBack"] {
+        assert!(text.contains(there), "{there:?} is spelled otherwise now");
+    }
+    let requirements = requirements();
+    for (ids, what, absent) in IN_PART {
+        println!("{}: in part: {what}", ids.join(", "));
+        assert!(ids.iter().all(|id| requirements.contains(&(*id).to_owned())), "{ids:?}");
+        assert!(absent.is_none_or(|word| !text.contains(word)), "{ids:?}: not so any more: {what}");
+    }
+}
+
+/// Every test binary must be named in docs/TESTING.md, so that tests are easy to find.
+#[test]
+fn every_test_binary_is_in_the_guide() {
+    let guide = fs::read_to_string(root().join("docs/TESTING.md")).unwrap();
+    let named = |name: &str| guide.contains(&format!("`{name}`"));
+    let mut binaries = 0;
+    for file in sources(&root(), "rs") {
+        let file = file.strip_prefix(root()).unwrap().with_extension("");
+        let parts: Vec<_> = file.iter().map(|part| part.to_str().unwrap()).collect();
+        if let [_, "tests", name] | [_, "tests", name, "main"] = parts[..] {
+            assert!(named(name), "docs/TESTING.md does not say what {} guards", file.display());
+            binaries += 1;
+        }
+    }
+    assert!(binaries > 50, "{binaries}");
+}
+
+/// Documents send readers to files that exist. The changelog may name older ones.
+#[test]
+fn documents_name_files_that_exist() {
+    let (mut named, mut missing) = (0, Vec::new());
+    for document in sources(&root(), "md") {
+        let text = fs::read_to_string(&document).unwrap();
+        let is_part = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
+        let words = text.split(|c| !is_part(c)).filter(|word| word.ends_with(".rs"));
+        for word in words.filter(|word| word.contains("/src/") && !word.starts_with("../")) {
+            let near = document.parent().unwrap().join(word);
+            named += 1;
+            if !document.ends_with("CHANGELOG.md") && !near.exists() && !root().join(word).exists()
+            {
+                missing.push(format!("{}: {word}", document.display()));
+            }
+        }
+    }
+    assert!(named > 20 && missing.is_empty(), "{named} named, missing: {missing:?}");
+}
+
+#[test]
+fn a_file_can_be_read_in_one_sitting() {
+    for file in sources(&root(), "rs") {
+        let lines = fs::read_to_string(&file).unwrap().lines().count();
+        assert!(lines <= 500, "{} has {lines} lines", file.display());
+    }
+}
+
+#[test]
+fn the_book_of_limits_is_the_schema_too() {
+    let schema = fs::read_to_string(root().join("migrations/sql/v026.sql")).unwrap();
+    for ring in [("queue", awa_core::limits::QUEUE_SLOTS), ("claim", awa_core::limits::CLAIM_SLOTS)]
+    {
+        assert!(schema.contains(&format!("('{}', {}, ", ring.0, ring.1)), "{ring:?}");
+    }
+}
+
+fn sources(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let Ok(entries) = fs::read_dir(dir) else { return found };
+    for entry in entries.map(Result::unwrap) {
+        let path = entry.path();
+        let name = entry.file_name();
+        if path.is_dir() {
+            if name != "target" && name != ".git" && name != ".cache" {
+                found.extend(sources(&path, extension));
+            }
+        } else if path.extension().is_some_and(|e| e == extension) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
+}

@@ -1,0 +1,137 @@
+//! The life of a job as `core` states it (`awa_core::life`) is the one that jobs have, and the one that
+//! ARCHITECTURE.md draws.
+#![cfg(feature = "random")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::{env, fs};
+
+use awa_core::JobState;
+use awa_core::life::{Change, Event, LIFE};
+use awa_model_tests::history::op::How;
+use awa_model_tests::history::random::{Clock, history};
+use awa_model_tests::history::{OnWorld, Op, Player, Rings};
+use awa_model_tests::world::World;
+use proptest::strategy::{Strategy as _, ValueTree as _};
+use proptest::test_runner::TestRunner;
+
+/// The event that an operation causes; `None`: it changes the state of no job.
+fn event(op: &Op) -> Option<Event> {
+    match op {
+        Op::Enqueue(_) | Op::Copy(_) | Op::Commit(_) | Op::Fire => Some(Event::Enqueued),
+        Op::Schedule(..) => Some(Event::Scheduled),
+        Op::Promote(_) | Op::Reschedule(..) => Some(Event::Due),
+        Op::Claim { .. } => Some(Event::Claimed),
+        Op::Finish(_, how) => Some(match how {
+            How::Complete => Event::Succeeded,
+            How::Fail | How::Postpone(_) => Event::Failed,
+            How::HandBack => Event::HandedBack,
+            How::Snooze(_) => Event::Snoozed,
+            How::Unsupported(_) => Event::Unsupported,
+            How::Stop => Event::Cancelled,
+        }),
+        Op::Rescue | Op::RescueSilent => Some(Event::Rescued),
+        Op::Cancel(_) | Op::ForceCancels => Some(Event::Cancelled),
+        Op::Delete(_) | Op::Discard(_) => Some(Event::Deleted),
+        Op::Retry(_) => Some(Event::Retried),
+        Op::Prune { .. } => Some(Event::Pruned),
+        Op::Crash(_, op) => event(op),
+        Op::Begin { .. }
+        | Op::Produce(..)
+        | Op::Abort(_)
+        | Op::Beat(_)
+        | Op::Report(_)
+        | Op::RequestCancel(_)
+        | Op::Ask(..)
+        | Op::RunRequests
+        | Op::Progress(..)
+        | Op::Pause(..)
+        | Op::Resume(_)
+        | Op::Keep { .. }
+        | Op::KeepSlot(_)
+        | Op::Cron(..)
+        | Op::Move(..)
+        | Op::MoveLane(..)
+        | Op::Rotate(_)
+        | Op::Rollup
+        | Op::Rebuild
+        | Op::Distrust
+        | Op::Counts(_)
+        | Op::Oldest(_)
+        | Op::Show(_)
+        | Op::Advance(_)
+        | Op::Restart
+        | Op::Plant { .. }
+        | Op::Miscount { .. } => None,
+    }
+}
+
+/// Histories that chance doesn't make: it discards only by kind and queue, and cancels no job that runs.
+const OTHERS: [[&str; 3]; 2] = [
+    ["enqueue 1 a/2", "cancel any 0", "discard any 0"],
+    ["enqueue 1 a/2", "claim a/2 1", "stop all"],
+];
+
+/// Plays random histories, and collects each change of a job's state.
+fn lived() -> BTreeSet<Change> {
+    let (mut runner, rings) = (TestRunner::deterministic(), Rings::SMALL);
+    let random = history(Clock::Stands, 10..=60);
+    let mut histories: Vec<Vec<Op>> =
+        (0..300).map(|_| random.new_tree(&mut runner).unwrap().current()).collect();
+    histories.extend(OTHERS.map(|ops| ops.map(|op| op.parse().unwrap()).into()));
+    let mut lived = BTreeSet::new();
+    for ops in histories {
+        let world = World::new(rings.queue, rings.lease, rings.claim);
+        let mut player = Player::new(OnWorld::new(world)).map_err(|(_, wrong)| wrong).unwrap();
+        for op in ops {
+            let before = player.storage.world.states();
+            player.play(&op).unwrap();
+            let after = player.storage.world.states();
+            for job in before.keys().chain(after.keys()) {
+                let (from, to) = (before.get(job).copied(), after.get(job).copied());
+                if from != to {
+                    let event = event(&op).unwrap_or_else(|| panic!("{op} changed job {job}"));
+                    lived.insert(Change { from, event, to });
+                }
+            }
+        }
+    }
+    lived
+}
+
+#[test]
+fn jobs_live_as_the_table_says() {
+    let table: BTreeSet<Change> = LIFE.iter().copied().collect();
+    assert_eq!(table.len(), LIFE.len(), "a change stands twice");
+    let lived = lived();
+    let differ: Vec<_> = table.symmetric_difference(&lived).collect();
+    assert!(differ.is_empty(), "in the table or in random histories alone: {differ:#?}");
+}
+
+/// The table as a diagram for Mermaid.
+fn diagram() -> String {
+    let name = |state: Option<JobState>| state.map_or("[*]", JobState::as_str);
+    let mut arrows: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for Change { from, event, to } in LIFE {
+        arrows.entry((*from, *to)).or_default().push(event.as_str());
+    }
+    let arrow = |((from, to), events): (_, Vec<&str>)| {
+        format!("    {} --> {}: {}\n", name(from), name(to), events.join(", "))
+    };
+    let arrows: String = arrows.into_iter().map(arrow).collect();
+    format!("```mermaid\nstateDiagram-v2\n{arrows}```\n")
+}
+
+/// `AWA_REWRITE_SCENARIOS=1` draws it anew.
+#[test]
+fn the_diagram_shows_the_table() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ARCHITECTURE.md");
+    let text = fs::read_to_string(&path).unwrap();
+    let begin = text.find("```mermaid\nstateDiagram").expect("the diagram");
+    let end = begin + text[begin..].find("```\n").expect("its end") + "```\n".len();
+    if env::var_os("AWA_REWRITE_SCENARIOS").is_some() {
+        fs::write(&path, format!("{}{}{}", &text[..begin], diagram(), &text[end..])).unwrap();
+    } else {
+        assert_eq!(&text[begin..end], diagram(), "run this test with AWA_REWRITE_SCENARIOS=1");
+    }
+}

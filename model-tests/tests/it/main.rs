@@ -1,0 +1,20 @@
+//! Tests of the models, and checks of the repository itself. None needs a server.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod explore;
+mod explore_mutations;
+mod explorer;
+mod house;
+mod ledger;
+mod life;
+mod packages;
+mod properties;
+mod public_api;
+mod scenarios;
+mod time_limit;
+mod world_claims;
+mod world_common;
+mod world_history;
+mod world_locks;
+mod world_mutations;
+mod world_random;

@@ -1,0 +1,71 @@
+//! Those who may see the page, and requests that are refused.
+
+use awa_page::{Login, Settings};
+
+use crate::common::{Bench, Site};
+
+async fn status(site: Site, path: &str, headers: &[&str]) -> u16 {
+    site.send("GET", path, headers, "").await.status
+}
+
+/// Other sites get nothing, whatever name they have given this address, and change nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn other_sites_are_refused() {
+    let bench = Bench::new().await;
+    let job = bench.fail("k", "no").await;
+    let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
+    for path in ["/", "/queues", "/page.css", "/nothing"] {
+        assert_eq!(status(site, path, &["host: evil.example"]).await, 403, "{path}");
+        assert_eq!(status(site, path, &["origin: http://evil.example"]).await, 403, "{path}");
+    }
+    let path = format!("/jobs/{job}/discard");
+    for headers in [
+        &[][..],
+        &["origin: null"],
+        &["origin: http://localhost:1"],
+        &["sec-fetch-site: same-site"],
+    ] {
+        assert_eq!(site.send("POST", &path, headers, "").await.status, 403, "{headers:?}");
+    }
+    assert!(bench.client.load(job).await.unwrap().is_some());
+}
+
+/// A browser is asked for the token once, and remembers it. A program sends it each time.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_is_asked_for() {
+    let token = "correct horse; battery";
+    let bench = Bench::new().await;
+    let site =
+        bench.page(Settings { login: Login::Token(token.to_owned()), ..Settings::default() }).await;
+    for path in ["/", "/queues", "/jobs/1", "/nothing"] {
+        assert_eq!(site.get(path).await.has(&["Awa asks for its token"]).status, 401, "{path}");
+    }
+    assert_eq!(status(site, "/page.css", &[]).await, 200);
+    assert_eq!(status(site, "/", &[&format!("authorization: Bearer {token}")]).await, 200);
+    assert_eq!(
+        site.post("/sign-in", "token=wrong").await.has(&["That isn’t the token."]).status,
+        401
+    );
+    let signed_in = site.post("/sign-in", "token=correct+horse%3B+battery").await;
+    assert_eq!(signed_in.status, 303);
+    let cookie = signed_in.head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
+    assert!(cookie.contains("httponly") && cookie.contains("samesite=lax"), "{cookie}");
+    assert!(!cookie.contains("secure"), "{cookie}");
+    let cookie = format!("cookie: {}", cookie.split(';').next().unwrap());
+    assert_eq!(status(site, "/", &[&cookie]).await, 200);
+    assert!(signed_in.head.contains("location: ./now"), "{signed_in:?}");
+}
+
+/// Behind a proxy the page names the user, and answers nobody whom the proxy hasn't named.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_names_the_user() {
+    let settings = Settings {
+        login: Login::Header { name: "X-User".to_owned(), token: None },
+        hosts: vec!["awa.example.org".to_owned()],
+        ..Settings::default()
+    };
+    let site = Bench::new().await.page(settings).await;
+    assert_eq!(site.get("/").await.has(&["must set the header X-User"]).status, 401);
+    let headers = ["host: awa.example.org", "x-user: ada"];
+    site.send("GET", "/", &headers, "").await.has(&["ada, read-only"]);
+}

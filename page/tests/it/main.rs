@@ -1,0 +1,7 @@
+//! Integration tests of the dashboard.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod access;
+mod browser;
+mod common;
+mod views;
