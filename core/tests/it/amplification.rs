@@ -1,7 +1,7 @@
 //! Simulates loads on the shipped ring policy: how often is a failure rewritten (law 15)?
 //!
-//! The figures are in ARCHITECTURE.md; print them with
-//! `cargo test -p awa-core --test amplification -- --nocapture`.
+//! The figures are in docs/benchmarks.md; print them with
+//! `cargo test -p awa-core --test it amplification:: -- --nocapture`.
 
 use awa_core::rules::Floor;
 use awa_core::runtime::policy::{RingAction, RingObservation, RingPolicy, RingPolicyConfig};

@@ -18,7 +18,7 @@ const WAL_BYTES_MAX: i64 = 1843;
 /// they work: every job is completed once, the backlog drains to nothing, and a job's whole life costs at
 /// most 1.8 KiB of WAL. Whether completions keep up with 10,000/s is the machine's: `awa-bench` offers that
 /// rate (`bench/src/scenario/steady.rs`) and measures what the same worker can do at most; both are in
-/// `bench/FINDINGS.md`.
+/// `docs/benchmarks.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_reference_load_drains_within_its_wal() {
     // Bytes of WAL are the whole server's.
