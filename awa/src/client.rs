@@ -225,7 +225,7 @@ impl Client {
     /// Logs a failure that is followed by another try. While no server can be reached, that is
     /// logged once for all failures, and the others are logged at `debug`.
     pub(crate) fn log_failed(&self, what: &str, error: &Error) {
-        let error_text = format_args!("{error:#}");
+        let error_text = format!("{error:#}");
         if error.is_connection() && self.sessions().connector().is_unreachable() {
             tracing::debug!(error = %error_text, "{what} failed: trying again");
         } else {

@@ -150,7 +150,7 @@ async fn claim_readable(
         if ended.is_empty() {
             return Err(error);
         }
-        let error = format_args!("{error:#}");
+        let error = format!("{error:#}");
         for job in ended {
             tracing::warn!(%job, %error, "a job failed for good: no claim can take it");
         }

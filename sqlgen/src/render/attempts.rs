@@ -171,14 +171,16 @@ fn each_once(receipts: &[Receipt]) -> Vec<Receipt> {
 /// The parameters of `leaf/named_claims.sql` for receipts in ascending order.
 fn named_claims(receipts: &[Receipt]) -> Values {
     let claims = || receipts.chunk_by(|a, b| a.batch == b.batch);
-    let ends = claims().scan(0, |before, claim| {
-        *before += claim.len() as i32;
-        Some(*before)
-    });
+    let ends = || {
+        claims().scan(0, |before, claim| {
+            *before += claim.len() as i32;
+            Some(*before)
+        })
+    };
     Values::default()
         .many(claims().map(|claim| claim[0].batch.0))
-        .many(ends.clone().zip(claims()).map(|(end, claim)| end - claim.len() as i32 + 1))
-        .many(ends)
+        .many(ends().zip(claims()).map(|(end, claim)| end - claim.len() as i32 + 1))
+        .many(ends())
         .many(receipts.iter().map(|r| i32::from(r.index.get())))
         .many(receipts.iter().map(|r| r.job.0))
         .many(receipts.iter().map(|r| r.run_lease.0))
