@@ -27,7 +27,7 @@ def mail(connection: psycopg.Connection[Any]) -> psycopg.Connection[Any]:
 
 def test_the_readme(mail: psycopg.Connection[Any]) -> None:
     said = [run(sys.executable, "-c", program) for program in PROGRAMS]
-    assert [re.sub(r"\d+", "N", text) for text in said] == ["job N is new\n", "N jobs wait\n", ""]
+    assert [re.sub(r"\d+", "N", text) for text in said] == ["job N is new\n", "N jobs available\n", ""]
     assert awa.counts(mail, "mail").available == 3
 
 

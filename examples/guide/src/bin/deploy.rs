@@ -1,4 +1,4 @@
-//! A worker process as it runs in production.
+//! A worker process that shuts down gracefully on SIGTERM or Ctrl-C.
 
 use std::time::Duration;
 
@@ -32,6 +32,6 @@ async fn main() -> anyhow::Result<()> {
 
     tokio::select! { _ = sigterm.recv() => {}, _ = ctrl_c.recv() => {} }
     let stats = worker.shutdown(Duration::from_secs(25)).await?; // Kubernetes kills after 30 s
-    println!("{} done, {} handed back", stats.completed, stats.handed_back);
+    println!("{} completed, {} released", stats.completed, stats.handed_back);
     Ok(())
 }

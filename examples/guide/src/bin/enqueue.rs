@@ -39,6 +39,6 @@ async fn main() -> anyhow::Result<()> {
     sqlx::query(table).execute(&pool).await?;
 
     let order = place_order(&pool, &jobs, "ada@example.org").await?;
-    println!("order {order} is stored, and {} jobs wait", jobs.counts("orders").await?.available);
+    println!("order {order} stored with {} jobs", jobs.counts("orders").await?.available);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Runs an export of 20 minutes that can be watched, cancelled and resumed.
+//! Runs a 20-minute export that reports progress, resumes and can be cancelled.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ struct Export {
 }
 
 async fn export(attempt: Attempt, export: Export) -> Result<(), Failure> {
-    let first = attempt.checkpoint()?.unwrap_or(0); // pages that earlier attempts have written
+    let first = attempt.checkpoint()?.unwrap_or(0); // pages written by earlier attempts
     for page in first..export.pages {
         tokio::select! {
             written = write_page(page) => written?,
@@ -23,7 +23,7 @@ async fn export(attempt: Attempt, export: Export) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Takes a second. Writing the same page again does no harm.
+/// Takes a second, and is idempotent.
 async fn write_page(_page: u32) -> std::io::Result<()> {
     tokio::time::sleep(Duration::from_secs(1)).await;
     Ok(())
@@ -41,7 +41,7 @@ async fn main() -> anyhow::Result<()> {
     while jobs.progress::<u32>(job).await?.is_none() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    println!("the first pages are written");
+    println!("export in progress");
     let outcomes = jobs.cancel(&[job], Duration::from_secs(10)).await?;
     println!("{:?}", outcomes[&job]);
     worker.shutdown(Duration::from_secs(8)).await?;

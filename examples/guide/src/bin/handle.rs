@@ -13,7 +13,7 @@ struct SendReceipt {
     email: String,
 }
 
-/// Shared by all handlers: your pool, your HTTP client, your settings.
+/// State shared by all handlers, such as a pool or an HTTP client.
 #[derive(Clone)]
 struct App {
     sender: String,

@@ -1,4 +1,4 @@
-//! Takes an order that a browser sends twice, and sends one invoice.
+//! Deduplicates an order that is submitted twice, and its invoice.
 
 use awa::{Client, JobArgs, Until};
 use awa_sqlx::Sqlx;
@@ -17,7 +17,7 @@ struct SendInvoice {
     order: i64,
 }
 
-/// Stores an order, unless it is there: `number` is one that the browser chose.
+/// Idempotent: the browser chooses `number`, so a repeated request inserts nothing.
 async fn place_order(pool: &PgPool, jobs: &Client, number: i64) -> anyhow::Result<()> {
     let mut transaction = pool.begin().await?;
     let insert = sqlx::query("insert into orders (number) values ($1) on conflict do nothing");
@@ -40,7 +40,7 @@ async fn main() -> anyhow::Result<()> {
     sqlx::query(table).execute(&pool).await?;
 
     place_order(&pool, &jobs, 17).await?;
-    place_order(&pool, &jobs, 17).await?; // the browser got no answer, and sends it again
+    place_order(&pool, &jobs, 17).await?; // the browser timed out and retried
     println!("{} card to charge", jobs.counts("orders").await?.available);
 
     let by_checkout = jobs.enqueue(SendInvoice { order: 17 }).await?;

@@ -1,4 +1,4 @@
-//! Repairs a job that failed for good.
+//! Retries a failed job with corrected args.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ struct SendReceipt {
 
 async fn send_receipt(receipt: SendReceipt) -> Result<(), Failure> {
     if !receipt.email.contains('@') {
-        println!("{} is no address", receipt.email);
-        return Err(Failure::permanent("no address"));
+        println!("invalid address: {}", receipt.email);
+        return Err(Failure::permanent("invalid address"));
     }
     println!("sent to {}", receipt.email);
     Ok(())

@@ -1,4 +1,4 @@
-//! Charges cards at a bank that doesn't always answer.
+//! Charges cards through an unreliable bank API.
 
 use std::time::Duration;
 
@@ -14,32 +14,32 @@ struct ChargeCard {
 }
 
 #[derive(Debug)]
-enum Answer {
+enum Response {
     Paid,
     TimedOut,
-    CardRefused,
+    Declined,
     BankClosed,
 }
 
-/// Stands for a call over the network.
-fn ask_bank(order: i64, attempt: i16) -> Answer {
+/// Simulates a network call.
+fn call_bank(order: i64, attempt: i16) -> Response {
     match (order, attempt) {
-        (1, 1) => Answer::TimedOut,
-        (2, _) => Answer::CardRefused,
-        (3, _) => Answer::BankClosed,
-        (_, _) => Answer::Paid,
+        (1, 1) => Response::TimedOut,
+        (2, _) => Response::Declined,
+        (3, _) => Response::BankClosed,
+        (_, _) => Response::Paid,
     }
 }
 
 async fn charge_card(attempt: Attempt, card: ChargeCard) -> anyhow::Result<()> {
-    let answer = ask_bank(card.order, attempt.number());
-    println!("order {}, attempt {}: {answer:?}", card.order, attempt.number());
-    match answer {
-        Answer::Paid => Ok(()),
-        Answer::TimedOut => bail!("the bank did not answer"),
-        // Also as an error of `anyhow`, a `Failure` says what becomes of the job.
-        Answer::CardRefused => bail!(Failure::permanent("the bank refused the card").into_error()),
-        Answer::BankClosed => bail!(Failure::snooze(Duration::from_secs(3600)).into_error()),
+    let response = call_bank(card.order, attempt.number());
+    println!("order {}, attempt {}: {response:?}", card.order, attempt.number());
+    match response {
+        Response::Paid => Ok(()),
+        Response::TimedOut => bail!("the bank timed out"),
+        // `into_error` lets a `Failure` travel inside an `anyhow::Error`.
+        Response::Declined => bail!(Failure::permanent("card declined").into_error()),
+        Response::BankClosed => bail!(Failure::snooze(Duration::from_secs(3600)).into_error()),
     }
 }
 

@@ -12,7 +12,7 @@ struct SalesReport {}
 async fn write_report(attempt: Attempt, _report: SalesReport) -> anyhow::Result<()> {
     let until = attempt.due_at().map_or_else(SystemTime::now, awa::system_time);
     let from = until - Duration::from_secs(24 * 3600);
-    println!("sales of {} hours", until.duration_since(from)?.as_secs() / 3600);
+    println!("report covers {} hours", until.duration_since(from)?.as_secs() / 3600);
     Ok(())
 }
 
@@ -32,7 +32,7 @@ async fn main() -> anyhow::Result<()> {
     for schedule in jobs.schedules().await? {
         println!("{}: {} in {}", schedule.name, schedule.expression, schedule.zone);
     }
-    jobs.run_schedule("nightly-sales").await?; // now, to try it
+    jobs.run_schedule("nightly-sales").await?; // trigger it now
 
     worker.watch().wait_for(|stats| stats.completed == 1).await?;
     worker.shutdown(Duration::from_secs(8)).await?;

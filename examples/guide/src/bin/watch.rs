@@ -1,4 +1,4 @@
-//! Prints the state of all queues, and the newest failures.
+//! Prints the counts of all queues and the newest failures.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ struct ChargeCard {
 }
 
 async fn charge_card(card: ChargeCard) -> Result<(), Failure> {
-    if card.order == 2 { Err(Failure::permanent("the bank refused the card")) } else { Ok(()) }
+    if card.order == 2 { Err(Failure::permanent("card declined")) } else { Ok(()) }
 }
 
 async fn print_queues(jobs: &Client) -> anyhow::Result<()> {
@@ -20,7 +20,7 @@ async fn print_queues(jobs: &Client) -> anyhow::Result<()> {
         let counts = status.counts?;
         let waiting = counts.available + counts.scheduled + counts.retryable;
         println!(
-            "{}: {waiting} wait, {} run, {} failed",
+            "{}: {waiting} waiting, {} running, {} failed",
             status.queue, counts.running, counts.failed
         );
     }

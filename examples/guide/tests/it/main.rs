@@ -1,6 +1,10 @@
-//! Runs the guide's programs and tests.
+//! Runs the programs and examples of the manual.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod backup;
+mod bulk;
+mod manual;
 mod orders;
 mod pages;
 mod ship;
+mod traces;

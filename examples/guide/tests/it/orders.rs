@@ -27,10 +27,10 @@ async fn remind(attempt: Attempt, remind: Remind) -> Result<(), Failure> {
     if remind.order > 0 { Ok(()) } else { Err(Failure::permanent("no such order")) }
 }
 
-/// On PostgreSQL: each test has a database of its own.
+/// On PostgreSQL: each test gets its own database.
 #[tokio::test]
 async fn an_order_has_a_reminder() -> anyhow::Result<()> {
-    let server = awa_devpg::Server::shared()?; // $DATABASE_URL, or one that is started for the tests
+    let server = awa_devpg::Server::shared()?; // $DATABASE_URL, or a private server
     let database = Database::new(&server.uri()).await?;
     let jobs = database.client().await?;
     jobs.declare_queue("mail", 1).await?;
@@ -44,7 +44,7 @@ async fn an_order_has_a_reminder() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// In memory: the test moves the clock.
+/// In memory: the test controls the clock.
 #[tokio::test]
 async fn the_reminder_waits_for_a_day() -> anyhow::Result<()> {
     let jobs = testing::client(&["mail"]).await?;
@@ -58,10 +58,10 @@ async fn the_reminder_waits_for_a_day() -> anyhow::Result<()> {
 
 /// The handler alone.
 #[tokio::test]
-async fn a_reminder_without_an_order_fails_for_good() -> anyhow::Result<()> {
+async fn a_reminder_without_an_order_fails_permanently() -> anyhow::Result<()> {
     let attempt = testing::attempt(Remind { order: 0 }).await?;
-    let ended = remind(attempt.clone(), Remind { order: 0 }).await;
-    assert_eq!(ended, Err(Failure::permanent("no such order")));
+    let result = remind(attempt.clone(), Remind { order: 0 }).await;
+    assert_eq!(result, Err(Failure::permanent("no such order")));
     assert_eq!(testing::progress::<String>(&attempt)?.as_deref(), Some("writing"));
     Ok(())
 }

@@ -43,7 +43,7 @@ fn split<'a>(page: &'a str, language: &str) -> (&'a str, &'a str, &'a str) {
     (&page[..start], &page[start..end], &page[end..])
 }
 
-/// After an edit of a program, `AWA_REWRITE_GUIDE=1 cargo test -p guide pages` copies it into its page.
+/// After an edit of a program, `AWA_REWRITE_GUIDE=1 cargo test -p guide --test it pages::` copies it into its page.
 #[test]
 fn a_page_shows_its_program() {
     let rewrite = std::env::var_os("AWA_REWRITE_GUIDE").is_some();
@@ -59,7 +59,8 @@ fn a_page_shows_its_program() {
         }
     }
     let pages = fs::read_dir(page("enqueue").parent().unwrap()).unwrap();
-    assert_eq!(pages.count(), names.count() + 1, "each page but README.md has a program");
+    // README.md is the index, and trace.md quotes `traces.rs`.
+    assert_eq!(pages.count(), names.count() + 2, "every other page has a program");
 }
 
 #[tokio::test]
