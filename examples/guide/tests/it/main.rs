@@ -7,4 +7,5 @@ mod manual;
 mod orders;
 mod pages;
 mod ship;
+mod tokens;
 mod traces;

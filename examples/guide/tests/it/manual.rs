@@ -68,11 +68,11 @@ async fn every_sql_block_runs() {
         }
         let postgres = awa::connect(database.url()).await.unwrap();
         postgres.batch_execute("create table orders (id bigint, email text)").await.unwrap();
-        for block in blocks {
+        // docs/VISIBILITY.md sketches a column default, which is not a statement.
+        for block in blocks.iter().filter(|block| !block.starts_with("case when ")) {
             // Roles belong to the whole server, so the test creates none.
-            if let Err(error) =
-                postgres.batch_execute(&block.replace(" to app;", " to current_user;")).await
-            {
+            let sql = block.replace(" to app;", " to current_user;");
+            if let Err(error) = postgres.batch_execute(&sql).await {
                 panic!("{}: {error:?}\n{block}", page.display());
             }
             ran += 1;
