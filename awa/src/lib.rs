@@ -291,6 +291,7 @@ mod attempt;
 mod catch_panic;
 mod client;
 mod clock;
+mod compat;
 #[cfg(feature = "cron")]
 mod cron;
 mod doctor;
@@ -322,6 +323,7 @@ pub use client::{
     Bulk, Client, ClientOptions, Enqueue, OnJobs, OnQueue, QueueStatus, Search, WorkerStatus,
     connect, drop_installation, migrate, migrate_on,
 };
+pub use compat::*;
 pub use doctor::{DiagnoseOptions, Finding, Problem, Severity, UnsupportedKind, diagnose};
 pub use failure::{Failure, IntoFailure, Reason};
 pub use handler::Attempt;

@@ -84,7 +84,7 @@ impl Place {
 impl ReceiptId {
     /// The receipt of the job at `place` of `batch`.
     #[must_use]
-    pub(crate) const fn of(batch: BatchId, place: Place) -> Self {
+    pub const fn of(batch: BatchId, place: Place) -> Self {
         Self(batch.0 + place.0 as i64 - 1)
     }
 }

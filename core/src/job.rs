@@ -6,6 +6,8 @@ use core::time::Duration;
 
 use crate::damage::Miscount;
 use crate::fault::{Field, UserError};
+#[doc(hidden)]
+pub use crate::filter::{ListFilter, TerminalFilter};
 use crate::ids::{
     Attempt, BatchId, JobId, LaneId, LaneSeq, Place, Priority, ReceiptId, RunLease, Shard, WorkerId,
 };
@@ -361,8 +363,13 @@ impl QueueCounts {
     /// The number of jobs that the queue accounts for. With the discarded ones, it is every job
     /// ever enqueued (H36).
     #[must_use]
-    pub fn total(&self) -> i64 {
-        self.named().iter().map(|(_, count)| count).sum()
+    pub const fn total(&self) -> i64 {
+        let (counts, mut total, mut index) = (self.named(), 0, 0);
+        while index < counts.len() {
+            total += counts[index].1;
+            index += 1;
+        }
+        total
     }
 
     /// The fields with their names, in the order of a job's life.

@@ -8,34 +8,48 @@
 extern crate alloc;
 
 mod cancel_request;
+mod compat;
 mod damage;
-mod fault;
 mod filter;
-mod ids;
-mod job;
 pub mod json;
 mod key;
 pub mod life;
 pub mod limits;
-mod names;
 pub mod ops;
 mod pause;
 mod queue;
 pub mod reply;
 mod request;
-mod ring;
 pub mod rules;
 pub mod runtime;
 mod schedule;
-mod state;
-mod step;
-mod time;
 mod times;
-mod visibility;
 mod words;
 mod worker;
 
+// Their items are documented at the root. Release `3714838` also had them under these paths.
+#[doc(hidden)]
+pub mod fault;
+#[doc(hidden)]
+pub mod ids;
+#[doc(hidden)]
+pub mod job;
+#[doc(hidden)]
+pub mod names;
+#[doc(hidden)]
+pub mod ring;
+#[doc(hidden)]
+pub mod state;
+#[doc(hidden)]
+pub mod step;
+#[doc(hidden)]
+pub mod time;
+#[doc(hidden)]
+pub mod visibility;
+
 pub use cancel_request::*;
+#[allow(deprecated)]
+pub use compat::machine;
 pub use damage::*;
 pub use fault::*;
 pub use filter::*;

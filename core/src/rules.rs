@@ -34,7 +34,7 @@ impl Floor {
 
     /// The instant from which on a failure is kept; `None` when the floor is off.
     #[must_use]
-    pub(crate) fn cutoff(self, now: Instant) -> Option<Cutoff> {
+    pub fn cutoff(self, now: Instant) -> Option<Cutoff> {
         (!self.0.is_zero()).then(|| Cutoff(now.before(self.0)))
     }
 }
@@ -88,7 +88,7 @@ pub struct BodyTraits {
 
 /// Whether a success of such a job takes the compact path (`R026-15`).
 #[must_use]
-pub(crate) const fn is_compact_eligible(body: BodyTraits) -> bool {
+pub const fn is_compact_eligible(body: BodyTraits) -> bool {
     !(body.tags || body.errors || body.custom_metadata)
 }
 

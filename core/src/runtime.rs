@@ -27,6 +27,8 @@ pub mod shutdown;
 pub mod silence;
 pub mod windows;
 
+pub use crate::compat::runtime::*;
+
 /// Microseconds on the host's monotonic clock, from any start. Used for waiting only and never
 /// stored: stored times are the database's [`crate::Instant`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -54,7 +56,7 @@ impl fmt::Display for Tick {
 
 /// A wait that doubles each time that nothing was found, up to a bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Pace {
+pub struct Pace {
     first: Span,
     longest: Span,
     next: Span,
@@ -63,19 +65,19 @@ pub(crate) struct Pace {
 impl Pace {
     /// Starts at `first`; never waits longer than the longer of the two.
     #[must_use]
-    pub(crate) const fn new(first: Span, longest: Span) -> Self {
+    pub const fn new(first: Span, longest: Span) -> Self {
         Self { first, longest, next: first }
     }
 
     /// Gives the next wait and doubles the one after it.
-    pub(crate) fn widen(&mut self) -> Span {
+    pub fn widen(&mut self) -> Span {
         let due = self.next;
         self.next = doubled(due).min(self.longest).max(self.first);
         due
     }
 
     /// Starts again at the first wait and gives it.
-    pub(crate) fn restart(&mut self) -> Span {
+    pub fn restart(&mut self) -> Span {
         self.next = self.first;
         self.widen()
     }
@@ -108,14 +110,14 @@ impl Backoff {
     }
 
     /// Forgets the failures.
-    pub(crate) fn succeeded(&mut self) {
+    pub fn succeeded(&mut self) {
         self.failures = 0;
         self.pace.next = self.pace.first;
     }
 
     /// How often it failed in a row.
     #[must_use]
-    pub(crate) const fn failures(&self) -> u32 {
+    pub const fn failures(&self) -> u32 {
         self.failures
     }
 }

@@ -29,6 +29,9 @@ mod gate;
 mod properties;
 mod text;
 
+#[allow(deprecated)]
+pub use crate::compat::plan_text;
+
 pub use gate::Gate;
 pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};

@@ -37,7 +37,7 @@ impl Snapshot {
 
     /// The smallest id that may have finished between this snapshot and `later`.
     #[must_use]
-    pub(crate) fn first_finished_until(&self, later: &Self) -> Xid {
+    pub fn first_finished_until(&self, later: &Self) -> Xid {
         let finished = self.open.iter().copied().filter(|id| later.sees(*id));
         finished.min().map_or(self.xmax, |id| id.min(self.xmax))
     }
@@ -142,7 +142,7 @@ impl Window {
     /// The window after a claim that did nothing because the ring's state had changed: the next
     /// claim searches all segments.
     #[must_use]
-    pub(crate) fn after_rotation(mut self) -> Self {
+    pub fn after_rotation(mut self) -> Self {
         self.since = None;
         self
     }

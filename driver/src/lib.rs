@@ -2,6 +2,7 @@
 //! makes no decisions. Any code that turns a step into a reply can replace this driver.
 
 mod begin;
+mod compat;
 mod connect;
 pub mod copies;
 mod doctor;
@@ -22,6 +23,7 @@ mod watch;
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Look, Mend, Mode, Row, Sql, Statement};
 pub use begin::{Begin, Begun, PostgresTransaction};
+pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};

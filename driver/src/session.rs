@@ -92,7 +92,7 @@ impl Session {
     /// Whether the session can be reused: the connection is open, its server takes writes and has
     /// the newest known timeline, and no operation was dropped half-way on it.
     #[must_use]
-    pub(crate) fn is_reusable(&self) -> bool {
+    pub fn is_reusable(&self) -> bool {
         let superseded = self.watch.as_ref().is_some_and(|watch| watch.backend.is_superseded());
         !self.under_way && !self.is_read_only && !superseded && !self.client.is_closed()
     }

@@ -1,5 +1,6 @@
 //! The public API: its surface, operator calls, filters and the `testing` module.
 
+mod deprecated;
 mod filters;
 mod job_types;
 mod operate;

@@ -20,9 +20,9 @@ use crate::wording::{RetryFailed, counted};
 const UNREADABLE: u8 = 1;
 
 pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
-    let Retry { which, state, args } = options;
+    let Retry { which, flag, state, args } = options;
     let client = place.client().await?;
-    let jobs = which.named();
+    let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
     match (&jobs[..], args) {
         // The parser lets --args pass where there are filters.
         ([], Some(_)) | ([_, _, ..], Some(_)) => Err(Failed::input(
@@ -56,8 +56,11 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
 }
 
 pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
-    let Discard { which, state } = options;
+    let Discard { which, flag, state } = options;
     let client = place.client().await?;
+    if let Some(job) = flag.job {
+        return discard_by_flag(place, &client, JobId(job)).await;
+    }
     let jobs = which.named();
     if !jobs.is_empty() {
         let done = client.discard_failed(TerminalFilter::Jobs(jobs.clone())).await?;
@@ -85,6 +88,18 @@ pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
     let value = json!({ "discarded": discarded, "matched": matched, "raced": matched - discarded });
     place.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Handles `--job`. Its `matched` counts only a failed or cancelled job, where an id argument always counts.
+async fn discard_by_flag(place: &Place, client: &Client, job: JobId) -> Done {
+    let done = client.discard_failed(TerminalFilter::Jobs(vec![job])).await?;
+    let (text, code) = if done.discarded.is_empty() {
+        left_alone(client, job, "discarded").await?
+    } else {
+        (format!("Discarded job {job}."), 0)
+    };
+    place.say(&text, &json!({ "discarded": done.discarded.len(), "matched": done.matched }))?;
+    Ok(ExitCode::from(code))
 }
 
 /// The conditions of the options. Without --until they hold until now: jobs that come to match later are left alone.

@@ -111,10 +111,21 @@ impl Which {
     }
 }
 
+/// How release `3714838` named one job.
+#[derive(Debug, Args)]
+pub(crate) struct JobFlag {
+    /// Deprecated: give the id as an argument.
+    #[arg(long, hide = true, group = "selected")]
+    #[arg(conflicts_with_all = ["jobs", "queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    pub(crate) job: Option<i64>,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
     #[command(flatten)]
     pub(crate) which: Which,
+    #[command(flatten)]
+    pub(crate) flag: JobFlag,
     /// Retry jobs in this state: failed or cancelled.
     #[arg(long, default_value = "failed", value_parser = ended)]
     pub(crate) state: JobState,
@@ -127,6 +138,8 @@ pub(crate) struct Retry {
 pub(crate) struct Discard {
     #[command(flatten)]
     pub(crate) which: Which,
+    #[command(flatten)]
+    pub(crate) flag: JobFlag,
     /// Discard jobs in this state: failed or cancelled.
     #[arg(long, default_value = "failed", value_parser = ended)]
     pub(crate) state: JobState,

@@ -5,6 +5,7 @@ mod bulk;
 mod command;
 mod common;
 mod damage;
+mod deprecated;
 mod doctor;
 mod names;
 mod pgbouncer;

@@ -25,9 +25,9 @@ use crate::ops::{Close, Closed, Finish, FinishOutcome, Finished, Path};
 use crate::time::Span;
 
 /// Default number of items in one flush: `AWA_COMPLETION_BATCH_SIZE` (`R026-31`).
-pub(crate) const FLUSH_ROWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
+pub const FLUSH_ROWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
 /// Default time that an item waits for others: `AWA_COMPLETION_FLUSH_MS` (`R026-31`).
-pub(crate) const FLUSH_AGE_DEFAULT: Span = Span::from_ms(1);
+pub const FLUSH_AGE_DEFAULT: Span = Span::from_ms(1);
 /// Number of workers from which four shards are the default (`R026-31`).
 const WORKERS_FOR_SHARDS: u32 = 512;
 const MANY_SHARDS: NonZeroU16 = NonZeroU16::new(4).expect("not zero");

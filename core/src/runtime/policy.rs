@@ -38,6 +38,8 @@ pub use blocked::{BlockedReason, BlockedSlot};
 pub use config::RingPolicyConfig;
 pub use full::FullCause;
 
+pub use crate::compat::policy::*;
+
 /// One ring with the loads of its slots, observed at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RingObservation {

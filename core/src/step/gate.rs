@@ -23,7 +23,7 @@ pub enum Gate {
 impl Gate {
     /// The name of the step that probes this gate.
     #[must_use]
-    pub(crate) const fn step_name(self) -> &'static str {
+    pub const fn step_name(self) -> &'static str {
         match self {
             Self::PendingReady(_) => "ProbePendingReady",
             Self::OpenReceipts(_) => "ProbeOpenReceipts",
