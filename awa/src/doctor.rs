@@ -1,4 +1,4 @@
-//! The doctor: looks for what is wrong with an installation and its server, and names the command that mends it.
+//! Diagnoses an installation and its server, and suggests a command for each problem.
 //!
 //! The server is asked by read-only statements that are no steps of the engine (`awa_driver::Look`). Each subject has a module
 //! with a pure function from the answers to findings.
@@ -26,16 +26,16 @@ pub use ring::{RingOutlook, SlotPin};
 
 use crate::client::{Client, ClientOptions};
 
-/// Limits by which [`Client::diagnose_with`] judges.
+/// Thresholds for [`Client::diagnose_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct DiagnoseOptions {
-    /// How long a job may wait after it is due; 5 minutes by default.
+    /// How long a due job may wait before it is reported. Default: 5 minutes.
     pub waiting: Duration,
-    /// How long a transaction of any session may be open; 5 minutes by default.
+    /// How long a transaction may stay open before it is reported. Default: 5 minutes.
     pub open_transaction: Duration,
-    /// [`crate::Maintenance::failed_retention`] of your workers; 72 hours by default.
+    /// Your workers' [`crate::Maintenance::failed_retention`]. Default: 72 hours.
     pub failed_retention: Duration,
-    /// [`crate::Maintenance::dead_letter_retention`] of your workers; 14 days by default.
+    /// Your workers' [`crate::Maintenance::dead_letter_retention`]. Default: 14 days.
     pub dead_letter_retention: Duration,
 }
 
@@ -49,20 +49,22 @@ impl Default for DiagnoseOptions {
 }
 
 impl Client {
-    /// Looks for what is wrong with the installation and its server: most urgent first, and empty if all is well. It only reads, waits for
-    /// no lock, and gives up each question after 3 s. A role that may only read sees most of it; what it couldn't see is
-    /// among the findings ([`Problem::NotSeen`]).
+    /// Checks the installation and its server for problems. Returns the most urgent finding first,
+    /// or an empty list if there are none.
+    ///
+    /// The checks are read-only, never wait for a lock, and time out after 3 s each. A read-only
+    /// role can run most of them; skipped checks are reported as [`Problem::NotSeen`].
     ///
     /// # Errors
-    /// The server can't be reached.
+    /// Fails if the server is unreachable.
     pub async fn diagnose(&self) -> Result<Vec<Finding>, Error> {
         self.diagnose_with(DiagnoseOptions::default()).await
     }
 
-    /// Like [`Client::diagnose`], with limits of your own.
+    /// Like [`Client::diagnose`], with custom thresholds.
     ///
     /// # Errors
-    /// As for [`Client::diagnose`].
+    /// See [`Client::diagnose`].
     pub async fn diagnose_with(&self, options: DiagnoseOptions) -> Result<Vec<Finding>, Error> {
         #[cfg(feature = "testing")]
         self.check_is_on_server()?;
@@ -70,18 +72,20 @@ impl Client {
         looks::examine(&*self.session().await?, options, silent_us).await
     }
 
-    /// Lists kinds of jobs that workers met and could not run, the 100 oldest. It reads all deferred jobs that are due within the hour.
+    /// Lists the job kinds that workers claimed but could not run (at most 100, oldest first).
+    /// Scans all deferred jobs that are due within the next hour.
     ///
     /// # Errors
-    /// PostgreSQL's, also after 3 s.
+    /// Fails on a database error, or after a 3 s timeout.
     pub async fn unsupported_kinds(&self) -> Result<Vec<UnsupportedKind>, Error> {
         self.look(Look::Kinds).await
     }
 
-    /// Tells which jobs keep slots of the job ring from being emptied, and for how long the free slots last.
+    /// Reports which jobs prevent job ring slots from being pruned, and estimates when the ring
+    /// will be full.
     ///
     /// # Errors
-    /// PostgreSQL's, also after 3 s.
+    /// Fails on a database error, or after a 3 s timeout.
     pub async fn ring_outlook(&self) -> Result<RingOutlook, Error> {
         let (slots, attempts) = (self.look(Look::Ring).await?, self.look(Look::Attempts).await?);
         Ok(ring::outlook(self.database_time().await?, &slots, &attempts))
@@ -94,11 +98,12 @@ impl Client {
     }
 }
 
-/// Like [`Client::diagnose_with`], also where [`Client::connect`] fails because the schema doesn't fit this program: that is a
-/// finding then. `place` is as for [`Client::connect`].
+/// Like [`Client::diagnose_with`], but also works when [`Client::connect`] would reject the schema
+/// as incompatible: the mismatch is returned as a finding. `place` is the same as in
+/// [`Client::connect`].
 ///
 /// # Errors
-/// The server can't be reached.
+/// Fails if the server is unreachable.
 pub async fn diagnose(
     place: impl TryInto<Connector, Error: Into<Error>>,
     schema: &str,

@@ -25,7 +25,7 @@ async fn done(app: &App, viewer: &Viewer, job: JobId, changed: Result<(), String
             let page = layout::failed(
                 Section::Jobs,
                 StatusCode::CONFLICT,
-                &format!("Job {job} was left as it is"),
+                &format!("Job {job} was not changed"),
                 &why,
             );
             layout::whole(app, viewer, &page, false)
@@ -46,12 +46,12 @@ pub(crate) async fn retry(
     let changed = match app.client.retry(job).await {
         Ok(outcome) if !outcome.retried.is_empty() => Ok(()),
         Ok(outcome) => Err(match outcome.conflicts.first().map(|conflict| conflict.holder) {
-            Some(Some(holder)) => format!("Job {holder} has its unique key by now."),
+            Some(Some(holder)) => format!("Job {holder} now holds its unique key."),
             Some(None) => {
-                "It isn’t decided yet whether another job has its unique key. Try again.".to_owned()
+                "Another transaction may be taking its unique key. Try again.".to_owned()
             }
             None => {
-                "It isn’t failed or cancelled any more: somebody may have retried or discarded it."
+                "It is no longer failed or cancelled. It may already have been retried or discarded."
                     .to_owned()
             }
         }),
@@ -72,11 +72,11 @@ pub(crate) async fn cancel(
                 Ok(())
             }
             Some(CancelOutcome::AlreadyEnded(state)) => {
-                Err(format!("It had ended before: it is {state}."))
+                Err(format!("It has already finished: its state is {state}."))
             }
-            Some(CancelOutcome::NotFound) | None => Err("It isn’t stored any more.".to_owned()),
+            Some(CancelOutcome::NotFound) | None => Err("It is no longer stored.".to_owned()),
             Some(CancelOutcome::Running | CancelOutcome::KeptMoving) => {
-                Err("Another session held its locks for too long. Try again.".to_owned())
+                Err("Timed out waiting for another session’s locks. Try again.".to_owned())
             }
         },
         Err(error) => Err(told(&error)),
@@ -97,7 +97,7 @@ pub(crate) async fn discard(
             (StatusCode::SEE_OTHER, [(LOCATION, format!("{}jobs", viewer.root))]).into_response()
         }
         Ok(_) => {
-            done(&app, &viewer, job, Err("It isn’t failed or cancelled any more.".to_owned())).await
+            done(&app, &viewer, job, Err("It is no longer failed or cancelled.".to_owned())).await
         }
         Err(error) => done(&app, &viewer, job, Err(told(&error))).await,
     }

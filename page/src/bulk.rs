@@ -22,7 +22,7 @@ const SETTLED_AFTER: Duration = Duration::from_secs(5);
 /// The failed jobs that the fields ask for, without those that failed after `until`; or why they ask for none.
 fn filter(app: &App, asked: &Fields, until: Instant) -> Result<TerminalFilter, String> {
     if !text(asked, "key").is_empty() {
-        return Err("Jobs of a key are changed one by one: open their list".to_owned());
+        return Err("Bulk actions cannot filter by unique key; change these jobs individually from the job list".to_owned());
     }
     let jobs = Conditions::read(asked).filter(app)?;
     let until = Some(jobs.until.map_or(until, |asked| asked.min(until)));
@@ -78,11 +78,11 @@ async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let main = html! {
         p.lede {
-            "Failed jobs" (conditions.told()) ", until " (&exact(until)[11..]) " UTC. Jobs that failed after that aren’t touched. "
-            "A retried job goes to the end of its queue, with all its attempts before it."
+            "Failed jobs" (conditions.told()) ", up to " (&exact(until)[11..]) " UTC. Later failures are not affected. "
+            "A retried job goes to the back of its queue with its attempt count reset."
         }
         @if let Some(group) = group.filter(|group| *group != jobs) {
-            p.soon { "The group from which you come had " (counted(group, "job")) ". All jobs whose errors contain this text would be changed." }
+            p.soon { "The failure group you selected had " (counted(group, "job")) ". This action applies to every job whose error contains this text." }
         }
         @if jobs > 0 {
             div.do {
@@ -90,7 +90,7 @@ async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
                 details.ask {
                     summary { "Discard " (jobs_told) "…" }
                     form method="post" action={ (viewer.root) "failures/discard" } {
-                        "Deletes them with their args. This can’t be undone. " (fields) button.gone { "Discard " (jobs_told) }
+                        "This deletes the jobs and cannot be undone. " (fields) button.gone { "Discard " (jobs_told) }
                     }
                 }
             }
@@ -119,7 +119,7 @@ where
     let nothing = |why: &str| refused("Nothing was changed", why);
     // The time of the count, in microseconds since 1970, and its result: no later jobs are changed, and no more.
     let (Ok(until), Ok(jobs)) = (text(asked, "until").parse(), text(asked, "jobs").parse()) else {
-        return nothing("The jobs must be counted first: open the list of these failures.");
+        return nothing("The jobs must be counted first. Start from the list of failed jobs.");
     };
     let filter = match filter(app, asked, Instant::from_unix_us(until)) {
         Ok(filter) => filter,
@@ -134,11 +134,11 @@ where
         }
         Ok(Err(error)) => {
             let why = format!(
-                "{error:#}. What was done until then stays. Look again, and go on with the rest."
+                "{error:#}. Changes made so far are committed. Reload the list to continue with the remaining jobs."
             );
-            refused("Not all of these jobs were reached", &why)
+            refused("Only some of these jobs were processed", &why)
         }
-        Err(_) => refused("The change ended early", "Look again, and go on with the rest."),
+        Err(_) => refused("The action was interrupted", "Reload the list to continue."),
     }
 }
 
@@ -151,7 +151,7 @@ fn sum(matched: u64, parts: &[(&str, i64)]) -> Markup {
             @for (place, (name, n)) in parts.iter().enumerate() {
                 div data-op=(if place == 0 { "=" } else { "+" }) { dt { (name) } dd { (thousands(*n)) } }
             }
-            div data-op="+" { dt { "gone since they were counted" } dd { (thousands(gone)) } }
+            div data-op="+" { dt { "no longer matching" } dd { (thousands(gone)) } }
         }
     }
 }
@@ -166,10 +166,10 @@ pub(crate) async fn retry(
     let told = |done: RetryFailedOutcome| {
         let retried = done.retried.len() as i64;
         let parts = [
-            ("wait to run again", retried),
-            ("stay: another job has their key", done.conflicts.len() as i64),
-            ("stay: their args are lost", done.lost),
-            ("taken by somebody else", done.raced()),
+            ("retried", retried),
+            ("skipped: unique key in use", done.conflicts.len() as i64),
+            ("skipped: args missing", done.lost),
+            ("changed by another session", done.raced()),
         ];
         (format!("Retried {}", counted(retried, "job")), parts.to_vec())
     };
@@ -188,7 +188,7 @@ pub(crate) async fn discard(
     let told = |done: DiscardOutcome| {
         let discarded = done.discarded.len() as i64;
         let parts =
-            [("are deleted", discarded), ("taken by somebody else", done.matched - discarded)];
+            [("discarded", discarded), ("changed by another session", done.matched - discarded)];
         (format!("Discarded {}", counted(discarded, "job")), parts.to_vec())
     };
     let render = move |app: Arc<App>, _| async move { change(&app, &asked, run, told).await };

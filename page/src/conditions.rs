@@ -76,7 +76,9 @@ fn instant(text: &str) -> Result<Instant, String> {
     let in_utc = |_| text.parse::<DateTime>().and_then(|at| Offset::UTC.to_timestamp(at));
     match text.parse().or_else(in_utc) {
         Ok(at) => Ok(Instant::from_unix_us(at.as_microsecond())),
-        Err(_) => Err(format!("{text:?} is no time. Write it in UTC, as in 2026-12-17T03:12.")),
+        Err(_) => {
+            Err(format!("{text:?} is not a valid time. Use UTC, for example 2026-12-17T03:12."))
+        }
     }
 }
 

@@ -52,7 +52,7 @@ impl Flow {
             }
             points
         };
-        let told = format!("In and out over {seconds:.0} s, from 0 to {most:.0} jobs a second");
+        let told = format!("In and out over {seconds:.0} s, from 0 to {most:.0} jobs per second");
         html! {
             svg.spark width=(WIDTH) height=(HEIGHT) role="img" {
                 title { (told) }

@@ -70,17 +70,17 @@ pub(crate) async fn guard(
         Err(Denied::Foreign(why)) => layout::plain(StatusCode::FORBIDDEN, &why),
         Err(Denied::Header(name)) => {
             let why = format!(
-                "The proxy before this page names no user: it must set the header {name}, once."
+                "The proxy did not identify a user. It must set the header {name} exactly once."
             );
             layout::plain(StatusCode::UNAUTHORIZED, &why)
         }
         Err(Denied::Proxy) => layout::plain(
             StatusCode::UNAUTHORIZED,
-            "This request doesn't come from the proxy: it must send its token as Authorization: Bearer TOKEN.",
+            "This request did not come from the proxy. The proxy must send its token as Authorization: Bearer TOKEN.",
         ),
         Err(Denied::Open) => layout::plain(
             StatusCode::FORBIDDEN,
-            "A proxy passed this request on, but the page has no login. Set a token in $AWA_PAGE_TOKEN, or name the proxy's header with --user-header.",
+            "This request was forwarded by a proxy, but the dashboard has no authentication. Set a token in $AWA_PAGE_TOKEN, or name the proxy's user header with --user-header.",
         ),
     };
     let headers = response.headers_mut();
@@ -117,12 +117,11 @@ fn check_origin<'a>(
     };
     if settings.login != Login::Service && !is_own(name) {
         let why = format!(
-            "This page doesn't answer under the name {name:?}. If that is its name, say so: awa serve --host NAME."
+            "The host name {name:?} is not allowed. To allow it, run awa serve --host NAME."
         );
         return Err(Denied::Foreign(why));
     }
-    let foreign =
-        || Denied::Foreign("Another site made this request, so it was refused.".to_owned());
+    let foreign = || Denied::Foreign("Cross-site request rejected.".to_owned());
     let fetch_site = headers.get("sec-fetch-site").and_then(|value| value.to_str().ok());
     let origin = text(ORIGIN)
         .map(|origin| origin.split_once("://").map_or(origin, |(_, authority)| authority));

@@ -32,7 +32,7 @@ impl Section {
 
     const fn name_and_path(self) -> (&'static str, &'static str) {
         match self {
-            Self::Now => ("Now", "now"),
+            Self::Now => ("Overview", "now"),
             Self::Queues => ("Queues", "queues"),
             Self::Jobs => ("Jobs", "jobs"),
             Self::Failures => ("Failures", "failures"),
@@ -104,7 +104,7 @@ fn root_from(original: &str, path: &str) -> String {
 fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) -> Markup {
     let settings = &app.settings;
     let urgent = app.urgent.load(Ordering::Relaxed);
-    let rights = if settings.may_write { "may change jobs" } else { "read-only" };
+    let rights = if settings.may_write { "read-write" } else { "read-only" };
     html! {
         a.skip href="#main" { "Skip to content" }
         span { strong { "Awa" } " " small { (shown(&settings.place)) } }
@@ -119,8 +119,8 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
         small.who { @if let Some(user) = &viewer.user { (shown(user)) ", " } (rights) }
         small #fresh { @if let Some(now) = now { (&exact(now)[11..]) " UTC" } }
         span.buttons {
-            button.small #times type="button" title="Write times exactly, or as time that has passed" { "12:00" }
-            button.small #theme type="button" title="Light or dark" aria-label="Light or dark" { "◐" }
+            button.small #times type="button" title="Switch between relative and exact times" { "12:00" }
+            button.small #theme type="button" title="Switch between light and dark themes" aria-label="Switch between light and dark themes" { "◐" }
         }
     }
 }
@@ -179,9 +179,9 @@ pub(crate) fn failed(section: Section, status: StatusCode, heading: &str, why: &
 /// A page for readings that could not be taken.
 pub(crate) fn unread(section: Section, error: &Arc<awa::Error>) -> Page {
     let heading = if error.is_connection() {
-        "The database can’t be reached"
+        "The database is unreachable"
     } else {
-        "The database gave no answer"
+        "The database query failed"
     };
     failed(section, StatusCode::SERVICE_UNAVAILABLE, heading, &format!("{error:#}"))
 }
@@ -198,23 +198,23 @@ pub(crate) async fn not_found(
     if method == axum::http::Method::POST && !app.settings.may_write {
         return plain(
             StatusCode::FORBIDDEN,
-            "This page is read-only, so nothing was changed. To allow changes: awa serve --write.",
+            "This dashboard is read-only, so nothing was changed. To allow changes, run awa serve --write.",
         );
     }
-    plain(StatusCode::NOT_FOUND, "There is no such page.")
+    plain(StatusCode::NOT_FOUND, "Page not found.")
 }
 
 /// Asks for the token.
 pub(crate) fn sign_in(viewer: &Viewer, was_wrong: bool) -> Response {
     let body = html! {
         main #main.narrow {
-            h1 { "Awa asks for its token" }
-            p.lede { "It was set where this page was started, in " code { "AWA_PAGE_TOKEN" } "." }
+            h1 { "Sign in to Awa" }
+            p.lede { "Enter the token that the dashboard was started with, from " code { "AWA_PAGE_TOKEN" } "." }
             form.filter method="post" action={ (viewer.root) "sign-in" } {
                 label { "Token" input type="password" name="token" autocomplete="current-password" autofocus required; }
-                button.go { "Go on" }
+                button.go { "Sign in" }
             }
-            @if was_wrong { p.now role="alert" { "That isn’t the token." } }
+            @if was_wrong { p.now role="alert" { "Incorrect token." } }
         }
     };
     (StatusCode::UNAUTHORIZED, Html(document(&viewer.root, "Token", &body).into_string()))

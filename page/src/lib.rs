@@ -1,6 +1,6 @@
-//! A page for those who operate Awa's queues: what needs a hand, queues, jobs, the ring and workers, live.
+//! A live web dashboard for Awa: health findings, queues, jobs, failures, the job ring and workers.
 //!
-//! `awa serve` shows it. A service can mount it behind its own login:
+//! `awa serve` runs it standalone. A service can also mount it behind its own authentication:
 //!
 //! ```no_run
 //! # async fn mount(client: awa::Client) {
@@ -8,14 +8,15 @@
 //!
 //! let settings = Settings { login: Login::Service, ..Settings::default() };
 //! let page = awa_page::router(client, settings);
-//! let app: axum::Router = axum::Router::new().nest("/awa", page); // your layer with the login goes around it
+//! let app: axum::Router = axum::Router::new().nest("/awa", page); // add your auth layer
 //! # }
 //! ```
 //!
-//! Viewers share their readings, and one that takes the server long is repeated less often. Searches run in turns of 150 ms, two at a
-//! time, and end when the viewer leaves.
+//! Viewers share query results, and slow queries are repeated less often. Searches run in 150 ms
+//! slices, at most two at a time, and stop when the viewer leaves.
 //!
-//! The pages need no other files, and run no script but their own. Without script they work, but don't update by themselves.
+//! The dashboard is self-contained and loads no third-party scripts. It works without JavaScript,
+//! except for live updates.
 
 mod act;
 mod bulk;
@@ -45,24 +46,29 @@ use tokio::sync::Mutex;
 use crate::feed::{Feed, Findings, Reading};
 use crate::searches::Searches;
 
-/// How the pages are served, and to whom.
+/// Dashboard settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Names the installation at the top of each page, such as `shop on db-1`.
+    /// A label shown at the top of every page, such as `shop on db-1`.
     pub place: String,
-    /// Tells who may see the pages.
+    /// How viewers are authenticated.
     pub login: Login,
-    /// Names under which browsers reach the pages, without ports, such as `awa.example.org`. IP addresses and `localhost` need not be
-    /// named. Requests for other names are refused, so that no other site can pose as this one (DNS rebinding). [`Login::Service`] takes all names. Name also the one that browsers use if a proxy passes another one on: changes are refused otherwise.
+    /// The host names that the dashboard answers to, without ports, such as `awa.example.org`.
+    ///
+    /// IP addresses and `localhost` are always allowed. Other names are rejected to prevent DNS
+    /// rebinding, except with [`Login::Service`]. If a proxy rewrites the `Host` header, also list
+    /// the name that browsers use, or write requests will be rejected.
     pub hosts: Vec<String>,
-    /// Whether jobs and queues can be changed. Without it there are no such routes, transactions are READ ONLY, and the client needs no more than the rights of a reader.
+    /// Whether viewers can change jobs. If `false`, the write routes are not mounted, transactions
+    /// are `READ ONLY`, and the client needs only `reader` privileges.
     pub may_write: bool,
-    /// Kinds of jobs whose args, metadata and errors are not shown: errors may quote args. If there are any, a search by error must name a kind,
-    /// which must not be one of them.
+    /// Job kinds whose args, metadata and errors are hidden (errors may contain args). If any kind
+    /// is hidden, a search by error must specify a kind that is not.
     pub hidden_kinds: Vec<String>,
-    /// The `Maintenance::failed_retention` of the workers: how long failed jobs can be retried at least. 72 hours by default.
+    /// Your workers' `Maintenance::failed_retention`: the minimum time for which a failed job can
+    /// be retried. Default: 72 hours.
     pub failed_retention: Duration,
-    /// The `Maintenance::dead_letter_retention` of the workers. 14 days by default.
+    /// Your workers' `Maintenance::dead_letter_retention`. Default: 14 days.
     pub dead_letter_retention: Duration,
 }
 
@@ -82,27 +88,29 @@ impl Default for Settings {
     }
 }
 
-/// Tells who may see the pages.
+/// How dashboard viewers are authenticated.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Login {
-    /// All who reach the address. Only for addresses that nobody else reaches, such as `127.0.0.1`. Requests that a proxy has passed on are
-    /// refused, as far as they tell.
+    /// No authentication. Use this only on a private address such as `127.0.0.1`. Requests with
+    /// proxy forwarding headers are rejected.
     Anyone,
-    /// All who know the token. Browsers are asked for it once; programs send it as `Authorization: Bearer TOKEN`.
+    /// A shared token. Browsers are prompted for it once; other clients send
+    /// `Authorization: Bearer TOKEN`.
     Token(String),
-    /// Those whom a proxy has let in.
+    /// An authenticating reverse proxy identifies the user.
     Header {
-        /// The header that the proxy sets to the name of the user. It must remove the header from what browsers send.
+        /// The header that the proxy sets to the user name. The proxy must strip this header from
+        /// incoming requests.
         name: String,
-        /// The proxy sends this token as `Authorization: Bearer TOKEN`, and so proves to be the proxy. Without it, nobody may reach the address but by
-        /// the proxy.
+        /// A token that the proxy sends as `Authorization: Bearer TOKEN` to identify itself.
+        /// Without a token, the dashboard must be reachable only through the proxy.
         token: Option<String>,
     },
-    /// All: the service that mounts the router has checked already who asks.
+    /// The service that mounts the router authenticates requests itself.
     Service,
 }
 
-/// Leaves the token out, so that no log has it.
+/// Omits the token, to keep it out of logs.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -153,10 +161,10 @@ impl App {
         if error.is_empty() || self.settings.hidden_kinds.is_empty() {
             Ok(())
         } else if kind.is_empty() {
-            Err("Errors of some kinds are hidden, so name the kind whose errors to search."
+            Err("Errors are hidden for some job kinds. Specify a kind to search by error."
                 .to_owned())
         } else if self.is_hidden(kind) {
-            Err("Errors are hidden for jobs of this kind, so they can’t be searched.".to_owned())
+            Err("Errors are hidden for jobs of this kind, so they cannot be searched.".to_owned())
         } else {
             Ok(())
         }
@@ -201,9 +209,11 @@ impl App {
     }
 }
 
-/// The pages, with links that are relative: they work under any path, also behind a proxy that removes a part of it.
+/// Builds the dashboard's router. Links are relative, so it works under any path, including behind
+/// a proxy that strips a prefix.
 ///
-/// However many pages are open, the database is asked as often as for one. While none is, it isn't asked at all.
+/// Open tabs share their queries, so more viewers add no database load. With no viewers, the
+/// dashboard runs no queries.
 pub fn router(client: Client, settings: Settings) -> Router {
     let may_write = settings.may_write;
     let app = Arc::new(App {

@@ -46,7 +46,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, first_us: i64) -> Finding {
     let ends = Instant::from_unix_us(first_us).after(Span::from(kept));
     let (queue, jobs) = (&of.queue, counted(of.expiring, "failed job"));
     let sentence = format!(
-        "{jobs} of queue {queue:?} can't be retried any more within the hour, the first from {} on: it failed {}.",
+        "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned. The first expires at {} and has been failed {}.",
         time(ends),
         scene.since(first_us)
     );
@@ -58,7 +58,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, first_us: i64) -> Finding {
 fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {
     let (queue, jobs) = (&of.queue, counted(of.in_ring, "failed job"));
     let sentence = format!(
-        "{jobs} of queue {queue:?} lie in the job ring, where each is copied to another slot every few hours until it is past its retention: as dead letters they are written once."
+        "Queue {queue:?} has {jobs} in the job ring, where each is copied to a new slot every few hours until it expires. Dead letters are written only once."
     );
     Finding::new(Problem::FailuresCopied, Severity::Note, queue, sentence)
         .mended_by(Command::new(scene.schema, "keep-dead-letters").name(queue))

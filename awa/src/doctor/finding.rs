@@ -4,19 +4,19 @@ use std::fmt;
 
 use awa_driver::core::Instant;
 
-/// How urgent a [`Finding`] is. `awa doctor` exits with the number of the most urgent one.
+/// The urgency of a [`Finding`]. `awa doctor` uses the highest severity as its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// Worth knowing. Nothing need be done.
+    /// Informational; no action is needed.
     Note = 0,
-    /// Something to mend, before it does harm.
+    /// Should be fixed before it causes harm.
     Warning = 1,
-    /// Jobs don't run, or soon won't.
+    /// Jobs are not running, or will stop running soon.
     Urgent = 2,
 }
 
 impl Severity {
-    /// Its name: `note`, `warning` or `urgent`.
+    /// Returns `note`, `warning` or `urgent`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -29,7 +29,7 @@ impl Severity {
 
 macro_rules! problems {
     ($($(#[$doc:meta])+ $name:ident = $word:literal,)+) => {
-        /// The kinds of findings.
+        /// The category of a [`Finding`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Problem {
@@ -37,7 +37,7 @@ macro_rules! problems {
         }
 
         impl Problem {
-            /// Its name in lower case with underscores. It stays the same in later releases.
+            /// Returns the `snake_case` name, which is stable across releases.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -49,63 +49,66 @@ macro_rules! problems {
 }
 
 problems! {
-    /// The schema doesn't fit this program, or is damaged. Subject: the schema.
+    /// The schema is damaged or incompatible with this version of Awa. Subject: the schema.
     Schema = "schema",
-    /// The installation is a copy, whose jobs don't run before it is accepted. Subject: the database.
+    /// The database is a copy, so no jobs run until it is accepted. Subject: the database.
     Copy = "copy",
-    /// Sequences are behind their rows, so that new jobs would not run. Subject: the sequence.
+    /// A sequence is behind the stored rows, so new jobs would not run. Subject: the sequence.
     SequenceBehind = "sequence_behind",
-    /// The oldest job of a queue has waited for too long. Subject: the queue.
+    /// A queue's oldest available job has waited too long. Subject: the queue.
     OldestJobWaits = "oldest_job_waits",
-    /// Jobs wait for a worker that can run their kind. Subject: the kind.
+    /// Jobs are waiting for a worker that supports their kind. Subject: the kind.
     UnknownKind = "unknown_kind",
-    /// Failed jobs of a queue can be retried for less than an hour. Subject: the queue.
+    /// Failed jobs will pass their retention period within an hour. Subject: the queue.
     FailuresExpire = "failures_expire",
-    /// Many failed jobs of a queue lie in the job ring, where they are copied again and again. Subject: the queue.
+    /// Many failed jobs are being copied from slot to slot in the job ring. Subject: the queue.
     FailuresCopied = "failures_copied",
-    /// A worker process sends no heartbeats. Subject: its host.
+    /// A worker process has stopped sending heartbeats. Subject: its host.
     WorkerSilent = "worker_silent",
-    /// No process does the maintenance. Subject: the schema.
+    /// No process is running maintenance. Subject: the schema.
     NoMaintenance = "no_maintenance",
-    /// No slot of the job ring is free, or soon none will be. Subject: the schema.
+    /// The job ring has no free slot, or will soon have none. Subject: the schema.
     RingFull = "ring_full",
-    /// Slots of the job ring can't be emptied. Subject: the queue whose job is in the way, or the job.
+    /// Job ring slots cannot be pruned. Subject: the blocking job or its queue.
     SlotBlocked = "slot_blocked",
-    /// A session's transaction is open for too long. Subject: its process id.
+    /// A session has a long-running transaction. Subject: its process id.
     SessionPins = "session_pins",
-    /// A prepared transaction is left over. Subject: its name.
+    /// A prepared transaction was never committed or rolled back. Subject: its name.
     PreparedPins = "prepared_pins",
-    /// Nobody reads a replication slot. Subject: the slot.
+    /// A replication slot is inactive. Subject: the slot.
     ReplicationSlotPins = "replication_slot_pins",
-    /// A query on a standby keeps rows of the primary. Subject: the standby.
+    /// A query on a standby is holding back vacuum on the primary. Subject: the standby.
     StandbyPins = "standby_pins",
-    /// A role lacks rights that others like it have. Subject: the role.
+    /// A role has only some of the privileges for its access level. Subject: the role.
     GrantMissing = "grant_missing",
-    /// Catalogs of PostgreSQL hold mostly dead rows. Subject: the catalog.
+    /// A system catalog consists mostly of dead rows. Subject: the catalog.
     CatalogBloat = "catalog_bloat",
-    /// A setting hurts. Subject: the setting.
+    /// A PostgreSQL setting interferes with Awa. Subject: the setting.
     Setting = "setting",
-    /// A transaction pooler stands between. Subject: the schema.
+    /// The connection goes through a transaction pooler. Subject: the schema.
     Pooler = "pooler",
-    /// A part could not be looked at. Subject: the role that may not, or the part.
+    /// A check could not run. Subject: the role that lacks privileges, or the check.
     NotSeen = "not_seen",
 }
 
-/// One thing that [`Client::diagnose`](crate::Client::diagnose) found. Its [`Display`](fmt::Display) is a sentence that says what is wrong, on
-/// what and since when; it has no control characters, whatever names do.
+/// A problem found by [`Client::diagnose`](crate::Client::diagnose).
+///
+/// Its [`Display`](fmt::Display) output describes what is wrong and since when, with control
+/// characters escaped. The wording may change; match on [`Finding::problem`] instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The kind of finding.
+    /// The category.
     pub problem: Problem,
-    /// How urgent it is.
+    /// The urgency.
     pub severity: Severity,
-    /// The bare name of the thing that is concerned, as [`Problem`] says: it may hold any character.
+    /// The name of the affected object (see [`Problem`]). It is not escaped and may contain any
+    /// character.
     pub subject: String,
-    /// Since when, on the database's clock. `None`: that isn't known.
+    /// When the problem began, by the database clock, if known.
     pub since: Option<Instant>,
-    /// The command that mends it or, where none can, one that shows more: a line for a shell, or SQL, which ends with a semicolon.
-    /// It has no control characters.
+    /// A command that fixes the problem or, failing that, shows more detail. It is a shell command,
+    /// or SQL if it ends with a semicolon, and contains no control characters.
     pub mend: Option<String>,
     pub(super) sentence: String,
 }

@@ -16,7 +16,7 @@ pub(super) struct Copied {
 pub(super) fn copied(scene: &Scene<'_>, copies: Vec<Copied>) -> Vec<Finding> {
     let found = copies.into_iter().map(|Copied { database }| {
         let sentence = format!(
-            "Database {database:?} was restored, copied or renamed, so no job runs in it: accept it if it takes the original's place, and otherwise cancel its jobs first."
+            "Database {database:?} was restored, copied or renamed, so its jobs are on hold. Accept the copy if it replaces the original; otherwise cancel its jobs first."
         );
         Finding::new(Problem::Copy, Severity::Urgent, &database, sentence).mended_by(Command::new(scene.schema, "accept-copy"))
     });
@@ -44,7 +44,7 @@ pub(super) fn waiting(scene: &Scene<'_>, queues: Vec<Queue>) -> Vec<Finding> {
 
 fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
     let Queue { queue, job, workers, due_us, .. } = of;
-    let waits = format!("Job {job} of queue {queue:?} has waited {}", scene.since(*due_us));
+    let waits = format!("Job {job} in queue {queue:?} has been waiting {}", scene.since(*due_us));
     let found = |severity, sentence| {
         Finding::new(Problem::OldestJobWaits, severity, queue, sentence).begun(*due_us)
     };
@@ -59,26 +59,27 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
     }
     if *workers == 0 {
         let work = Command::new(scene.schema, "work --exec=./handler").name(queue);
-        found(Severity::Urgent, format!("{waits}, and no worker works this queue.")).mended_by(work)
+        found(Severity::Urgent, format!("{waits}, and the queue has no workers.")).mended_by(work)
     } else {
         let processes = if *workers == 1 { "process" } else { "processes" };
-        let but = format!("though the queue has {workers} worker {processes}");
+        let but = format!("although the queue has {workers} worker {processes}");
         found(Severity::Warning, format!("{waits}, {but}."))
             .mended_by(Command::new(scene.schema, "queues --watch"))
     }
 }
 
-/// Jobs of a kind that workers met and could not run: they have no handler for it, or the args don't fit. These jobs are scheduled,
-/// and are tried again.
+/// Jobs of one kind that workers claimed but could not run, because no handler is registered or the
+/// args do not deserialize. The jobs are `scheduled` and will be retried.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct UnsupportedKind {
-    /// Their queue.
+    /// The queue name.
     pub queue: String,
-    /// Their kind.
+    /// The job kind.
     pub kind: String,
-    /// Their number.
+    /// The number of jobs.
     pub jobs: i64,
-    /// The reason that a worker gave for one of them, up to 200 characters. It may quote args.
+    /// The error reported for one of the jobs, truncated to 200 characters. It may contain job
+    /// args.
     pub why: String,
     since_us: i64,
 }
@@ -90,7 +91,7 @@ pub(super) fn unknown(scene: &Scene<'_>, kinds: Vec<UnsupportedKind>) -> Vec<Fin
         let jobs = counted(jobs, "job");
         let since = scene.since(since_us);
         let sentence = format!(
-            "No worker that met them could run {jobs} of kind {kind:?} in queue {queue:?}, the oldest enqueued {since}: {}.",
+            "Workers could not run {jobs} of kind {kind:?} in queue {queue:?}; the oldest has been waiting {since}: {}.",
             one_line(&why)
         );
         let list = Command::new(scene.schema, "list --state=scheduled");

@@ -162,20 +162,20 @@ impl Examination<'_> {
             |severity, sentence| Finding::new(Problem::NotSeen, severity, role, sentence);
         if !self.denied.is_empty() {
             let parts = self.denied.join(", ");
-            let sentence = format!("Role {role:?} may not look at these: {parts}.");
+            let sentence = format!("Role {role:?} lacks the privileges to check: {parts}.");
             let grants = Command::new(schema, "grants reader").option("to", role).run_by_psql();
             // Silence about jobs is no sign of health.
             self.found.push(not_seen(Severity::Warning, sentence).mended_by(grants));
         }
         if !sees_sessions {
             let sentence = format!(
-                "Role {role:?} doesn't see how old the transactions of other roles are, so old ones may be missing here."
+                "Role {role:?} cannot see the age of other roles' transactions, so long-running transactions may go unreported."
             );
             let found = not_seen(Severity::Note, sentence);
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if !self.session.is_to_the_server() {
-            let sentence = "This connection goes through a transaction pooler: workers behind it learn of new jobs within 2 s instead of at once, and claims cost more. Let them connect to the server itself where you can.";
+            let sentence = "This connection goes through a transaction pooler. Workers behind it poll for new jobs every 2 s instead of being notified, and claims cost more. Connect workers directly to the server if you can.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);
@@ -190,7 +190,7 @@ impl Examination<'_> {
 fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
     // The error itself repeats what was asked.
     let why = error.source().map_or_else(|| format!("{error:#}"), |cause| format!("{cause:#}"));
-    let sentence = format!("Could not look at {part}: {}.", one_line(&why));
+    let sentence = format!("Could not check {part}: {}.", one_line(&why));
     Finding::new(Problem::NotSeen, severity, part, sentence)
 }
 

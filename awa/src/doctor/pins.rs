@@ -26,9 +26,9 @@ pub(super) fn sessions(scene: &Scene<'_>, sessions: Vec<Session>) -> Vec<Finding
         let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
         let (role, application) = (known(of.role), known(of.application));
         let harm = if of.holds_slots {
-            "slots of the job ring that it has read or written can't be emptied"
+            "the job ring slots that it has read or written cannot be pruned"
         } else {
-            "vacuum keeps dead rows, and counters are not folded"
+            "vacuum cannot remove dead rows, and counters cannot be rolled up"
         };
         let sentence = format!(
             "Session {pid} (role {role:?}, application {application:?}, {}) has had a transaction open {}: {harm}.",
@@ -54,7 +54,7 @@ pub(super) struct Prepared {
 pub(super) fn prepared(scene: &Scene<'_>, transactions: Vec<Prepared>) -> Vec<Finding> {
     let found = transactions.into_iter().map(|Prepared { gid, role, since_us }| {
         let sentence = format!(
-            "The prepared transaction {gid:?} of role {role:?} has waited for its end {}: it keeps its locks, and vacuum keeps dead rows.",
+            "Prepared transaction {gid:?} (role {role:?}) has been pending {}: it holds its locks, and vacuum cannot remove dead rows.",
             scene.since(since_us)
         );
         Finding::new(Problem::PreparedPins, Severity::Warning, &gid, sentence)
@@ -81,16 +81,16 @@ pub(super) fn replicas(scene: &Scene<'_>, replicas: Vec<Replica>) -> Vec<Finding
         if is_standby {
             let xids = xids.unwrap_or(0);
             let sentence = format!(
-                "Vacuum has kept dead rows of the last {xids} transactions for a query on standby {name:?}, which has hot_standby_feedback on: find it there, and end it."
+                "Vacuum is held back by {xids} transactions because of a query on standby {name:?}, which has hot_standby_feedback on. Find the query there and terminate it."
             );
             return Finding::new(Problem::StandbyPins, Severity::Warning, &name, sentence)
                 .mended_by(Mend::FindOldest);
         }
         let since = since_us.map_or_else(String::new, |us| format!(" {}", scene.since(us)));
         let bytes = size(bytes.unwrap_or(0));
-        let rows = if xids.is_some() { ", and dead rows" } else { "" };
+        let rows = if xids.is_some() { ", and vacuum cannot remove dead rows" } else { "" };
         let sentence = format!(
-            "Nobody has read the replication slot {name:?}{since}: the server keeps {bytes} of WAL for it{rows}."
+            "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}."
         );
         let found = Finding::new(Problem::ReplicationSlotPins, Severity::Warning, &name, sentence)
             .mended_by(Mend::DropReplicationSlot { name: &name });

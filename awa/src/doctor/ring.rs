@@ -79,17 +79,18 @@ fn time_left(now: Instant, slots: &[Slot]) -> Option<Duration> {
     Some((each * free).saturating_sub(open_for))
 }
 
-/// The jobs that hold slots of the job ring, and the time that its free slots last.
+/// The jobs that block pruning of the job ring, and an estimate of when the ring will be full.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RingOutlook {
-    /// Of each slot the job that has waited longest, and the one that has run longest.
+    /// The longest-waiting and the longest-running job in each slot.
     pub pins: Vec<SlotPin>,
-    /// The time until the ring is full, if no slot is emptied and slots are filled as fast as the last ones. `None`: no slot is sealed.
+    /// The time until the ring is full if nothing is pruned and slots keep filling at the recent
+    /// rate. `None` if no slot is sealed.
     pub full_in: Option<Duration>,
 }
 
-/// A job that keeps its slot from being emptied.
+/// A job that prevents its slot from being pruned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SlotPin {
@@ -97,9 +98,9 @@ pub struct SlotPin {
     pub slot: core::Slot,
     /// The job.
     pub job: JobId,
-    /// Whether it runs. It waits otherwise.
+    /// `true` if the job is `running`, `false` if it is `available`.
     pub is_running: bool,
-    /// The time of its claim, or at which it was due, on the database's clock.
+    /// When the job was claimed or became due, by the database clock.
     pub since: Instant,
 }
 
@@ -129,7 +130,7 @@ fn fullness(
         let open = slots.iter().find(|slot| slot.state == "open")?;
         let since = scene.since(open.opened_us);
         let sentence = format!(
-            "The job ring has had no free slot {since}: slot {} takes all jobs, and grows until another one can be emptied.",
+            "The job ring has had no free slot {since}: slot {} receives all new jobs and will grow until another slot can be pruned.",
             open.slot
         );
         return Some(found(Severity::Urgent, sentence).begun(open.opened_us));
@@ -137,7 +138,7 @@ fn fullness(
     let left = left?;
     let severity = if left < VERY_SOON { Severity::Urgent } else { Severity::Warning };
     let sentence = format!(
-        "The job ring will be full in about {}: {free} of its {} slots are free, and none of the others can be emptied.",
+        "The job ring will be full in about {}: {free} of its {} slots are free, and none of the others can be pruned.",
         span(left),
         slots.len()
     );
@@ -166,16 +167,16 @@ fn blockers(scene: &Scene<'_>, due: &[&Slot], attempts: &[Attempt]) -> Vec<Findi
         let (these, since) = (numbered(&slots), scene.since(since_us));
         let (subject, sentence, mend) = match blocker {
             Blocker::Waiting(queue) => {
-                let why = format!("job {job} of queue {queue:?} has waited {since}");
+                let why = format!("job {job} in queue {queue:?} has been waiting {since}");
                 let mend = Command::new(scene.schema, "show").name(&job.to_string());
-                (queue, format!("{these} of the job ring can't be emptied, because {why}."), mend)
+                (queue, format!("{these} of the job ring cannot be pruned because {why}."), mend)
             }
             Blocker::Running(job) => {
                 let queue = attempts.iter().find(|attempt| attempt.job == job);
                 let queue = queue.and_then(|attempt| attempt.queue.as_deref()).unwrap_or("unknown");
-                let why = format!("job {job} of queue {queue:?} has been running {since}");
+                let why = format!("job {job} in queue {queue:?} has been running {since}");
                 let mend = Command::new(scene.schema, "cancel").name(&job.to_string());
-                let sentence = format!("{these} of the job ring can't be emptied, because {why}.");
+                let sentence = format!("{these} of the job ring cannot be pruned because {why}.");
                 (job.to_string(), sentence, mend)
             }
         };

@@ -20,7 +20,7 @@ pub(super) struct Behind {
 pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Finding> {
     let found = sequences.into_iter().map(|Behind { name, last, needed, target }| {
         let sentence = format!(
-            "Sequence {name:?} is at {last}, and rows have values up to {needed}, as after a switchover by logical replication: new jobs don't run until the worker that does the maintenance has repaired it."
+            "Sequence {name:?} is at {last}, but rows have values up to {needed}, which can happen after a logical replication switchover. New jobs will not run until the maintenance leader repairs it."
         );
         let mend = Mend::AdvanceSequence { schema: scene.schema, name: &name, value: target };
         Finding::new(Problem::SequenceBehind, Severity::Urgent, &name, sentence).mended_by(mend)
@@ -41,8 +41,9 @@ pub(super) struct Lacking {
 pub(super) fn grants(scene: &Scene<'_>, roles: Vec<Lacking>) -> Vec<Finding> {
     let found = roles.into_iter().map(|Lacking { role, access, missing, first }| {
         let more = if missing > 1 { format!(" and {} more", missing - 1) } else { String::new() };
-        let sentence =
-            format!("Role {role:?} works as a {access} and lacks the right to {first}{more}.");
+        let sentence = format!(
+            "Role {role:?} is used as a {access} but lacks the privilege to {first}{more}."
+        );
         let mend = Command::new(scene.schema, &format!("grants {access}")).option("to", &role);
         Finding::new(Problem::GrantMissing, Severity::Warning, &role, sentence)
             .mended_by(mend.run_by_psql())
@@ -67,7 +68,7 @@ pub(super) fn catalogs(scene: &Scene<'_>, catalogs: Vec<Catalog>) -> Vec<Finding
             format!("not vacuumed {}", scene.since(us))
         });
         let sentence = format!(
-            "The catalog {name:?} has {dead} dead rows and {live} live ones in {}, {vacuumed}: each statement that is planned reads more.",
+            "System catalog {name:?} has {dead} dead and {live} live rows in {}, {vacuumed}: this slows down query planning.",
             size(bytes)
         );
         let found = Finding::new(Problem::CatalogBloat, Severity::Warning, &name, sentence)
@@ -115,15 +116,15 @@ fn setting(of: &Setting) -> Finding {
     let (name, harm, better, severity) = match name {
         SettingName::StatementTimeout => (
             "statement_timeout",
-            "claims and enqueues fail while the server is busy",
+            "claims and enqueues can time out while the server is busy",
             "0",
             Severity::Warning,
         ),
         SettingName::LockTimeout => {
-            ("lock_timeout", "operations that wait for one another fail", "0", Severity::Warning)
+            ("lock_timeout", "operations can fail while waiting for locks", "0", Severity::Warning)
         }
         SettingName::TransactionTimeout => {
-            ("transaction_timeout", "slots with many jobs can't be emptied", "0", Severity::Warning)
+            ("transaction_timeout", "large slots cannot be pruned", "0", Severity::Warning)
         }
         SettingName::DefaultTransactionReadOnly => (
             "default_transaction_read_only",
@@ -135,14 +136,11 @@ fn setting(of: &Setting) -> Finding {
             ("autovacuum", "dead rows are never removed", "on", Severity::Warning)
         }
         SettingName::TrackCounts => {
-            ("track_counts", "vacuum doesn't learn of dead rows", "on", Severity::Warning)
+            ("track_counts", "autovacuum cannot detect dead rows", "on", Severity::Warning)
         }
-        SettingName::TrackActivities => (
-            "track_activities",
-            "nobody sees which session holds others up",
-            "on",
-            Severity::Warning,
-        ),
+        SettingName::TrackActivities => {
+            ("track_activities", "blocking sessions cannot be identified", "on", Severity::Warning)
+        }
         SettingName::MaxLocksPerTransaction => (
             "max_locks_per_transaction",
             "transactions that read all slots run out of lock space",
@@ -156,8 +154,8 @@ fn setting(of: &Setting) -> Finding {
         (None, Some(database)) => format!(" for database {database:?}"),
         (None, None) => String::new(),
     };
-    let after = if *restart { "; a new value needs a restart of the server" } else { "" };
-    let sentence = format!("The setting {name} is {value}{whose}, so that {harm}{after}.");
+    let after = if *restart { "; changing it requires a server restart" } else { "" };
+    let sentence = format!("The setting {name} is {value}{whose}, so {harm}{after}.");
     let needed = needed.map(|needed| needed.to_string());
     let mend = if role.is_some() || database.is_some() {
         Mend::ResetSetting { role: role.as_deref(), database: database.as_deref(), name }

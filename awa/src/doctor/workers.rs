@@ -20,7 +20,7 @@ pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
     let found = workers.into_iter().map(|of| {
         let Silent { host, process, beat_us, queues } = of;
         let sentence = format!(
-            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it died, is frozen or can't reach the server.",
+            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen or cannot reach the server.",
             scene.since(beat_us)
         );
         Finding::new(Problem::WorkerSilent, Severity::Warning, &host, sentence)
@@ -41,14 +41,17 @@ pub(super) struct Ended {
 pub(super) fn leaderless(scene: &Scene<'_>, leases: Vec<Ended>) -> Vec<Finding> {
     let found = leases.into_iter().map(|of| {
         let since = scene.since(of.ended_us);
-        let harm = "scheduled jobs and retries don't begin, and no space is reclaimed";
+        let harm = "scheduled and retryable jobs do not start, and no disk space is reclaimed";
         let (why, mend) = if of.workers == 0 {
-            ("no worker runs", Command::new(scene.schema, "work --exec=./handler").name("default"))
+            (
+                "no worker is running",
+                Command::new(scene.schema, "work --exec=./handler").name("default"),
+            )
         } else {
             let grants = Command::new(scene.schema, "grants maintainer --to=ROLE").run_by_psql();
-            ("the workers that run may not do it, or are told not to", grants)
+            ("the running workers lack the privileges or have maintenance disabled", grants)
         };
-        let sentence = format!("Nobody has done the maintenance {since}, because {why}: {harm}.");
+        let sentence = format!("Maintenance has not run {since}, because {why}: {harm}.");
         Finding::new(Problem::NoMaintenance, Severity::Urgent, scene.schema.as_str(), sentence)
             .begun(of.ended_us)
             .mended_by(mend)

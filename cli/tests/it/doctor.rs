@@ -11,7 +11,7 @@ fn it_exits_with_the_worst_severity() {
     let urgent = bench.run(&["doctor", "--waiting-s", "0", "--open-s", "100000"]);
     assert_eq!(urgent.code, Some(2), "{urgent:?}");
     let lines: Vec<_> = urgent.out.lines().collect();
-    let start = format!("urgent   Job {} of queue \"q\" has waited since 2", jobs[0]);
+    let start = format!("urgent   Job {} in queue \"q\" has been waiting since 2", jobs[0]);
     assert!(lines[0].starts_with(&start), "{urgent:?}");
     let mend = format!("awa --schema={} work --exec=./handler q", bench.schema);
     assert_eq!(lines[1], format!("{:9}{mend}", ""));

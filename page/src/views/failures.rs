@@ -57,28 +57,28 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
             let counts = queues.all.iter().map(|queue| Some(queue.counts.as_ref().ok()?.failed));
             match counts.sum::<Option<i64>>() {
                 Some(all) => format!("{} can be retried", counted(all, "failed job")),
-                None => format!("{read} and more can be retried"),
+                None => format!("At least {read} can be retried"),
             }
         }
         Some(first) if first.expires > queues.now => {
             let left = span(first.expires.since(queues.now).into());
-            format!("{read} can be retried, all of them for {left}")
+            format!("{read} can be retried for at least {left}")
         }
         Some(_) => {
-            format!("{read} can be retried, some of them not for long")
+            format!("{read} can be retried; some may be pruned at any time")
         }
-        None => "No job has failed for good".to_owned(),
+        None => "No failed jobs".to_owned(),
     };
     let main = html! {
         h1 { (title) }
-        @if !has_all { p.lede { "These are the oldest " (thousands(failures.len() as i64)) " of them." } }
+        @if !has_all { p.lede { "Showing the oldest " (thousands(failures.len() as i64)) "." } }
         @if !groups.is_empty() {
             table.list.groups {
                 thead { tr { th.n { "Jobs" } th { "Kind" } th { "Queue" } th.n { "Retry within" } th { "Error" } th {} } }
                 tbody { @for group in groups.iter().take(GROUPS_MAX) { (row(app, viewer, group, &groups, queues.now)) } }
             }
-            @if groups.len() > GROUPS_MAX { p.soft { (counted((groups.len() - GROUPS_MAX) as i64, "other group")) " can be retried for longer." } }
-            p.soft { "Numbers in errors are left out. Failures are kept for " (span(retention)) " at least, dead letters for " (span(app.settings.dead_letter_retention)) ". Then they may be dropped." }
+            @if groups.len() > GROUPS_MAX { p.soft { (counted((groups.len() - GROUPS_MAX) as i64, "other group")) " with later expiry not shown." } }
+            p.soft { "Errors are grouped with numbers ignored. Failed jobs are retained for at least " (span(retention)) ", dead letters for " (span(app.settings.dead_letter_retention)) ". After that they may be pruned." }
         }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(queues.now) }
@@ -157,7 +157,7 @@ fn row(app: &App, viewer: &Viewer, group: &Group<'_>, all: &[Group<'_>], now: In
             td data-l="Queue" { (shown(queue)) }
             (retry_within(group.expires, now))
             td.wide { code.cut { (shown(&without_numbers(app.error_of(kind, error)))) } }
-            td.n { a href={ (viewer.root) "jobs" (jobs) } { "Open" } }
+            td.n { a href={ (viewer.root) "jobs" (jobs) } { "View" } }
         }
     }
 }

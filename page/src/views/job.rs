@@ -44,13 +44,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     };
     let now = read.now;
     let Some(job) = &read.job else {
-        let why = "It never existed, or was dropped with old jobs, or discarded.";
-        return layout::failed(
-            section,
-            StatusCode::NOT_FOUND,
-            &format!("There is no job {id}"),
-            why,
-        );
+        let why = "It never existed, or it has been pruned or discarded.";
+        return layout::failed(section, StatusCode::NOT_FOUND, &format!("Job {id} not found"), why);
     };
     let title = format!("{} {}", shown(&job.kind), finding(job));
     let main = html! {
@@ -73,16 +68,16 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
 fn finding(job: &JobRow) -> String {
     let attempts = counted(job.attempt.0, "attempt");
     match job.state {
-        JobState::Available => "waits for a worker".to_owned(),
-        JobState::Scheduled => "waits for its time".to_owned(),
+        JobState::Available => "is available".to_owned(),
+        JobState::Scheduled => "is scheduled".to_owned(),
         JobState::Retryable => format!(
-            "failed {}, and is tried again",
+            "is retryable after failing {}",
             if job.attempt.0 == 1 { "once".to_owned() } else { format!("{} times", job.attempt.0) }
         ),
-        JobState::Running => "runs".to_owned(),
-        JobState::WaitingExternal => "waits for another program".to_owned(),
-        JobState::Completed => "is done".to_owned(),
-        JobState::Failed => format!("failed for good after {attempts}"),
+        JobState::Running => "is running".to_owned(),
+        JobState::WaitingExternal => "is waiting for an external event".to_owned(),
+        JobState::Completed => "completed".to_owned(),
+        JobState::Failed => format!("failed after {attempts}"),
         JobState::Cancelled => "was cancelled".to_owned(),
     }
 }
@@ -98,13 +93,13 @@ fn outlook(app: &App, job: &JobRow, now: Instant) -> Markup {
             JobState::Running | JobState::WaitingExternal => {
                 "This is attempt " (job.attempt.0) " of " (job.max_attempts) "."
             }
-            JobState::Completed => { "It ended " (time(ended, now)) "." }
+            JobState::Completed => { "It finished " (time(ended, now)) "." }
             // Only failed jobs are carried on when their slot is emptied.
-            JobState::Cancelled => { "It can be retried until its slot is emptied, which may be soon." }
+            JobState::Cancelled => { "It can be retried until its slot is pruned, which may be soon." }
             JobState::Failed if kept_until > now => {
-                "It can be retried for " b.soon { (stamped(kept_until, &span(kept_until.since(now).into()))) } " at least."
+                "It can be retried for at least " b.soon { (stamped(kept_until, &span(kept_until.since(now).into()))) } "."
             }
-            JobState::Failed => { "It can still be retried, but may be dropped at any time." }
+            JobState::Failed => { "It can still be retried, but may be pruned at any time." }
         }
     }
 }
@@ -118,9 +113,9 @@ fn facts(job: &JobRow, now: Instant) -> Markup {
             div { dt { "Attempts" } dd { (job.attempt.0) " of " (job.max_attempts) } }
             div { dt { "Enqueued" } dd { (time(job.created_at, now)) } }
             @if let Some(at) = job.attempted_at { div { dt { "Last attempt" } dd { (time(at, now)) } } }
-            @if let Some(at) = job.finalized_at { div { dt { "Ended" } dd { (time(at, now)) } } }
+            @if let Some(at) = job.finalized_at { div { dt { "Finished" } dd { (time(at, now)) } } }
             @if let (JobState::Completed, Some(began), Some(ended)) = (job.state, job.attempted_at, job.finalized_at) {
-                div { dt { "Took" } dd { (span(ended.since(began).into())) } }
+                div { dt { "Duration" } dd { (span(ended.since(began).into())) } }
             }
         }
     }
@@ -132,14 +127,14 @@ fn attempts(app: &App, job: &JobRow) -> Markup {
         job.payload.as_deref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let last = &payload.errors[payload.errors.len().saturating_sub(ATTEMPTS_MAX)..];
     let error_of = |failed: &Failed| {
-        let error = failed.error.as_deref().unwrap_or("none was told");
+        let error = failed.error.as_deref().unwrap_or("no error message");
         shown(start_of(app.error_of(&job.kind, error), ERROR_LEN_MAX))
     };
     html! {
         @if !last.is_empty() {
             h2 { "Failed attempts" }
             table.attempts {
-                thead { tr { th.n { "#" } th { "Ended (UTC)" } th.n { "Took" } th { "Error" } } }
+                thead { tr { th.n { "#" } th { "Finished (UTC)" } th.n { "Duration" } th { "Error" } } }
                 tbody { @for failed in last { tr {
                     td.n { (failed.attempt.map_or("–".to_owned(), |n| n.to_string())) }
                     td { (failed.at.as_deref().map_or(String::new(), |at| shown(start_of(at, 19)).replace('T', " "))) }
@@ -157,7 +152,7 @@ fn folded(heading: &str, job: JobId, json: Option<&str>) -> Markup {
             details.fold {
                 summary { b { (heading) } " " small { (counted(json.len() as i64, "byte")) } }
                 @if json.len() > SHOWN_LEN_MAX {
-                    p.soft { "This is the beginning of it. For all: " code { "awa show " (job.0) } }
+                    p.soft { "Truncated. For the full text, run " code { "awa show " (job.0) } }
                 } @else { button.small.copy.scripted type="button" { "Copy" } }
                 pre tabindex="0" { (indented(start_of(json, SHOWN_LEN_MAX))) }
             }
@@ -180,7 +175,7 @@ fn actions(viewer: &Viewer, job: &JobRow) -> Markup {
                 form method="post" action=(act("retry")) { button.go { "Retry this job" } }
                 details.ask {
                     summary { "Discard this job…" }
-                    form method="post" action=(act("discard")) { "Deletes it with its args. This can’t be undone. " button.gone { "Discard it" } }
+                    form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
                 }
             }
             @if cancels { (cancel(viewer, job, "Cancel this job…")) }
@@ -195,8 +190,8 @@ pub(super) fn cancel(viewer: &Viewer, job: &JobRow, label: &str) -> Markup {
         details.ask id={ "cancel-" (job.job.0) } {
             summary { (label) }
             form method="post" action={ (viewer.root) "jobs/" (job.job.0) "/cancel" } {
-                @if job.state == JobState::Running { "Its handler has 10 s to end. " }
-                "It can be retried until its slot is emptied, which may be soon. " button.gone { "Cancel it" }
+                @if job.state == JobState::Running { "Its handler has 10 s to stop. " }
+                "It can be retried until its slot is pruned, which may be soon. " button.gone { "Cancel job" }
             }
         }
     }

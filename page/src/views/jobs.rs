@@ -35,19 +35,18 @@ struct Asked<'a> {
 impl<'a> Asked<'a> {
     fn read(from: &'a Fields) -> Result<Self, String> {
         if from.contains_key("since") || from.contains_key("until") {
-            return Err(
-                "Times are called from and to here, as in from=2026-12-17T03:12.".to_owned()
-            );
+            return Err("The time parameters are from and to, for example from=2026-12-17T03:12."
+                .to_owned());
         }
         let state = match text(from, "state") {
             "" => JobState::Failed,
             word => {
-                JobState::from_word(word).ok_or_else(|| format!("There is no state {word:?}."))?
+                JobState::from_word(word).ok_or_else(|| format!("Unknown job state {word:?}."))?
             }
         };
         let before = match text(from, "before") {
             "" => None,
-            id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is no number of a job."))?)),
+            id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
         };
         let (jobs, key, group) = (Conditions::read(from), text(from, "key"), text(from, "group"));
         Ok(Self { state, jobs, key, group, before, is_search: is_search(from) })
@@ -57,9 +56,11 @@ impl<'a> Asked<'a> {
         let jobs = self.jobs.filter(app)?;
         let key = match (self.key, &jobs.kind) {
             ("", _) => None,
-            (_, None) => return Err("A key belongs to a kind, so name the kind, too.".to_owned()),
+            (_, None) => {
+                return Err("Unique keys are scoped to a kind. Specify the kind too.".to_owned());
+            }
             (_, Some(kind)) if app.is_hidden(kind.as_str()) => {
-                return Err("Keys tell of args, which are hidden for this kind.".to_owned());
+                return Err("Searching by key is disabled for this kind, because keys can reveal its hidden args.".to_owned());
             }
             (key, Some(kind)) => Some(awa::key_digest(kind, key)),
         };
@@ -96,9 +97,8 @@ async fn find(
 
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Jobs;
-    let refused = |why: &str| {
-        layout::failed(section, StatusCode::BAD_REQUEST, "This list can’t be shown", why)
-    };
+    let refused =
+        |why: &str| layout::failed(section, StatusCode::BAD_REQUEST, "Invalid job filter", why);
     let (filter, asked) = match Asked::read(asked).and_then(|asked| Ok((asked.filter(app)?, asked)))
     {
         Ok(read) => read,
@@ -118,12 +118,12 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         @if let Some(reached) = reached {
             p.lede #searching {
                 "Searched down to job " (reached.0) " so far. "
-                span.scripted { "The search goes on while this page is open. " }
-                a href=(asked.link(asked.state, Some(reached))) { "Go on from there" }
+                span.scripted { "The search continues while this page is open. " }
+                a href=(asked.link(asked.state, Some(reached))) { "Continue from there" }
             }
-        } @else if rows.is_empty() { p.lede { "No job matches." } }
+        } @else if rows.is_empty() { p.lede { "No matching jobs." } }
         @if app.settings.may_write && asked.can_be_changed() && !rows.is_empty() {
-            p.below { a href={ (viewer.root) "failures/change" (asked.link(asked.state, None)) } { "Retry or discard all of these…" } }
+            p.below { a href={ (viewer.root) "failures/change" (asked.link(asked.state, None)) } { "Retry or discard all matching jobs…" } }
         }
         @if !rows.is_empty() { (table(app, viewer, &asked, &rows, queues.clock())) }
         p.below {
@@ -196,7 +196,7 @@ fn states(asked: &Asked<'_>, queues: &Queues) -> Markup {
 }
 
 fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
-    let event = if asked.state.is_terminal() { "Ended" } else { "Enqueued" };
+    let event = if asked.state.is_terminal() { "Finished" } else { "Enqueued" };
     html! {
         form.filter method="get" {
             input type="hidden" name="state" value=(asked.state.as_str());
@@ -211,7 +211,7 @@ fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
             }
             label { "Kind" input type="text" name="kind" value=(asked.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
             label { "Error contains" input type="text" name="error" value=(asked.jobs.error) spellcheck="false" autocapitalize="off"; }
-            label { "Unique key" input type="text" name="key" value=(asked.key) placeholder="needs a kind" spellcheck="false" autocapitalize="off"; }
+            label { "Unique key" input type="text" name="key" value=(asked.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
             label { (event) " from (UTC)" input type="datetime-local" name="from" value=(asked.jobs.from); }
             label { "to" input type="datetime-local" name="to" value=(asked.jobs.to); }
             button { "Filter" }
@@ -230,9 +230,9 @@ fn table(
         JobState::Available => ("Due", false),
         JobState::Scheduled => ("Due", false),
         JobState::Retryable => ("Due", true),
-        JobState::Running | JobState::WaitingExternal => ("Began", false),
-        JobState::Completed => ("Ended", false),
-        JobState::Failed | JobState::Cancelled => ("Ended", true),
+        JobState::Running | JobState::WaitingExternal => ("Started", false),
+        JobState::Completed => ("Finished", false),
+        JobState::Failed | JobState::Cancelled => ("Finished", true),
     };
     html! {
         table.list {
@@ -259,7 +259,7 @@ fn table(
 /// A cell that says for how long a failure can be retried at least.
 pub(super) fn retry_within(until: awa::Instant, now: awa::Instant) -> Markup {
     let left = until.since(now);
-    let told = if left.is_zero() { "may go now".to_owned() } else { span(left.into()) };
+    let told = if left.is_zero() { "expired".to_owned() } else { span(left.into()) };
     html! { td.n.soon[left.whole_secs() < 3_600] data-l="Retry within" { (stamped(until, &told)) } }
 }
 

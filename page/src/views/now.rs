@@ -17,18 +17,18 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         Err(error) => return layout::unread(section, &error),
     };
     let title = match read.urgent() {
-        0 => "All is well".to_owned(),
-        1 => "1 thing needs a hand".to_owned(),
-        more => format!("{more} things need a hand"),
+        0 => "No problems found".to_owned(),
+        1 => "1 problem needs attention".to_owned(),
+        more => format!("{more} problems need attention"),
     };
     let has_notes = read.all.iter().any(|finding| finding.severity == Severity::Note);
     let main = html! {
         h1 { @if read.urgent() == 0 { span.well { "✓ " } } (title) }
         (told(app, viewer, &read, |_| true))
         p.lede {
-            "Looked at queues, kinds, workers, failures, the ring, transactions, grants and settings. "
-            @if has_notes { "Notes are worth knowing, and need nothing to be done. " }
-            "The same as " code { "awa doctor" } "."
+            "Checked queues, kinds, workers, failures, the ring, transactions, grants and settings. "
+            @if has_notes { "Notes are informational and need no action. " }
+            "These are the same checks as " code { "awa doctor" } "."
         }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
@@ -51,7 +51,7 @@ pub(super) fn told(
 fn sentence(app: &App, finding: &Finding) -> String {
     if finding.problem == Problem::UnknownKind && app.is_hidden(&finding.subject) {
         return format!(
-            "No worker that met them could run some jobs of kind {:?}. The reason is hidden for jobs of this kind.",
+            "Workers could not run some jobs of kind {:?}. The reason is hidden for jobs of this kind.",
             finding.subject
         );
     }
@@ -83,13 +83,13 @@ fn one(app: &App, viewer: &Viewer, finding: &Finding, now: awa::Instant) -> Mark
 fn see(finding: &Finding) -> Option<(&'static str, String)> {
     let jobs = |state, by| format!("jobs{}", query(&[("state", state), (by, &finding.subject)]));
     match finding.problem {
-        Problem::OldestJobWaits => Some(("Open its jobs", jobs("available", "queue"))),
-        Problem::UnknownKind => Some(("Open its jobs", jobs("scheduled", "kind"))),
+        Problem::OldestJobWaits => Some(("View jobs", jobs("available", "queue"))),
+        Problem::UnknownKind => Some(("View jobs", jobs("scheduled", "kind"))),
         Problem::FailuresExpire | Problem::FailuresCopied => {
-            Some(("Open its failures", jobs("failed", "queue")))
+            Some(("View failed jobs", jobs("failed", "queue")))
         }
-        Problem::WorkerSilent => Some(("Open workers", "workers".to_owned())),
-        problem if is_of_ring(problem) => Some(("Open the ring", "ring".to_owned())),
+        Problem::WorkerSilent => Some(("View workers", "workers".to_owned())),
+        problem if is_of_ring(problem) => Some(("View the ring", "ring".to_owned())),
         // Others concern the server. Later releases may know more.
         _ => None,
     }

@@ -57,7 +57,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     let title = finding(&read.all);
     let main = html! {
         h1 { (title) }
-        @if read.all.is_empty() { p.lede { "A service declares its queues, or " code { "awa declare-queue NAME" } " does." } }
+        @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { "awa declare-queue NAME" } "." } }
         @else { (table(viewer, &read)) }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
@@ -71,19 +71,19 @@ fn finding(all: &[QueueStatus]) -> String {
         (of(|h| h == Health::Paused).count(), of(|h| h == Health::KeepsUp).count());
     let needs = match bad.as_slice() {
         [] => None,
-        [one] => Some(format!("{one} needs a hand")),
-        [one, two] => Some(format!("{one} and {two} need a hand")),
+        [one] => Some(format!("{one} needs attention")),
+        [one, two] => Some(format!("{one} and {two} need attention")),
         [one, rest @ ..] => {
-            Some(format!("{one} and {} need a hand", counted(rest.len() as i64, "other queue")))
+            Some(format!("{one} and {} need attention", counted(rest.len() as i64, "other queue")))
         }
     };
     let well = match (well, all.len() - well) {
-        (0, 0) => Some("There are no queues yet".to_owned()),
+        (0, 0) => Some("No queues yet".to_owned()),
         (0, _) => None,
-        (1, 0) => Some("The queue keeps up".to_owned()),
-        (all, 0) => Some(format!("All {all} queues keep up")),
-        (1, _) => Some("1 queue keeps up".to_owned()),
-        (some, _) => Some(format!("{some} queues keep up")),
+        (1, 0) => Some("The queue is keeping up".to_owned()),
+        (all, 0) => Some(format!("All {all} queues are keeping up")),
+        (1, _) => Some("1 queue is keeping up".to_owned()),
+        (some, _) => Some(format!("{some} queues are keeping up")),
     };
     let paused = match paused {
         0 => None,
@@ -92,8 +92,8 @@ fn finding(all: &[QueueStatus]) -> String {
     };
     let unworked = match of(|h| h == Health::Unworked).count() {
         0 => None,
-        1 => Some("1 waits for a worker".to_owned()),
-        some => Some(format!("{some} wait for a worker")),
+        1 => Some("1 has no workers".to_owned()),
+        some => Some(format!("{some} have no workers")),
     };
     let rest: Vec<_> = [well, unworked, paused].into_iter().flatten().collect();
     [needs.into_iter().collect(), rest.join(", ")]
@@ -134,26 +134,26 @@ fn table(viewer: &Viewer, read: &Queues) -> Markup {
     html! {
         table.queues {
             thead { tr {
-                th { "Queue" } th.n { "Oldest" } th.n { "Waiting" } th.n { "Later" } th.n { "Running" } th.n { "Failed" }
+                th { "Queue" } th.n { "Oldest" } th.n { "Available" } th.n { "Deferred" } th.n { "Running" } th.n { "Failed" }
                 th.n { "Workers" } th.n { span.enter { "In/s" } } th.n { span.leave { "Out/s" } } th {} th.n { "Wait p50" } th.n { "p99" } th.n { "Run p50" } th.n { "p99" }
             } }
             tbody { @for queue in urgent_first(&read.all) { (row(viewer, queue, read)) } }
             @if read.all.len() > 1 {
                 tfoot { tr {
                     td { "All" } td.n {}
-                    td.n data-l="Waiting" { (thousands(sum("available"))) }
-                    td.n data-l="Later" { (thousands(sum("scheduled") + sum("retryable"))) }
+                    td.n data-l="Available" { (thousands(sum("available"))) }
+                    td.n data-l="Deferred" { (thousands(sum("scheduled") + sum("retryable"))) }
                     td.n data-l="Running" { (thousands(sum("running"))) }
                     td.n data-l="Failed" { (thousands(sum("failed"))) }
                     td.n {}
-                    td.n data-l="In a second" { (total(|flow| flow.enter)) }
-                    td.n data-l="Out" { (total(|flow| flow.leave)) }
+                    td.n data-l="In/s" { (total(|flow| flow.enter)) }
+                    td.n data-l="Out/s" { (total(|flow| flow.leave)) }
                     td {} td.n {} td.n {} td.n {} td.n {}
                 } }
             }
         }
         p.soft {
-            "Later: jobs that wait for their time or their next attempt. In and out: over the last minute; their lines, dashed and solid, go back up to 5 minutes, as long as somebody has looked. Wait and run: of the last 5 minutes; half of the jobs took no longer than p50, 99 of 100 no longer than p99."
+            "Deferred: scheduled and retryable jobs. In/s and Out/s: averages over the last minute; the graph (in dashed, out solid) covers up to 5 minutes while the dashboard is open. Wait and Run: percentiles over the last 5 minutes."
         }
     }
 }
@@ -162,7 +162,7 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
     let name = queue.queue.as_str();
     let jobs =
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
-    let number = |name| count(queue, name).map_or("wrong".to_owned(), thousands);
+    let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
     let later = Option::zip(count(queue, "scheduled"), count(queue, "retryable"));
     let (health, times) = (Health::of(queue), queue.all_times());
     let flow = read.flows.get(name);
@@ -173,20 +173,20 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
             td.wide {
                 a href=(jobs("available")) { b { (shown(name)) } }
                 @for pause in &queue.pauses { small { (pause_told(pause, read.now)) } }
-                @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no worker takes its jobs" } }
+                @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }
             }
             td.n.now[health.needs_a_hand()] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
-            td.n data-l="Waiting" { (number("available")) }
-            td.n data-l="Later" { (later.map_or("wrong".to_owned(), |(a, b)| thousands(a + b))) }
+            td.n data-l="Available" { (number("available")) }
+            td.n data-l="Deferred" { (later.map_or("invalid".to_owned(), |(a, b)| thousands(a + b))) }
             td.n data-l="Running" { (number("running")) }
             td.n data-l="Failed" {
                 @if count(queue, "failed") == Some(0) { "0" } @else { a href=(jobs("failed")) { (number("failed")) } }
             }
             td.n data-l="Workers" { (thousands(queue.workers)) }
-            td.n data-l="In a second" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.enter))) }
-            td.n data-l="Out" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.leave))) }
+            td.n data-l="In/s" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.enter))) }
+            td.n data-l="Out/s" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.leave))) }
             td.flow { @if let Some(flow) = flow { (flow.sparkline()) } }
             td.n data-l="Wait, p50" { (percentile(&times.wait, 50)) }
             td.n data-l="p99" { (percentile(&times.wait, 99)) }

@@ -19,8 +19,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         Err(error) => return layout::unread(section, &error),
     };
     let title = match slots.view.pruned_count() {
-        0 => "The ring is full: its open slot grows".to_owned(),
-        1 => "1 slot of the ring is free".to_owned(),
+        0 => "The ring is full, so its open slot keeps growing".to_owned(),
+        1 => "1 ring slot is free".to_owned(),
         free => format!("{free} of {} slots are free", slots.view.slots.len()),
     };
     // The look for new ones may take seconds.
@@ -28,10 +28,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     let main = html! {
         h1 { (title) }
         p.lede {
-            "Jobs lie in slots, which are used in turn and emptied when nothing in them is needed any more. "
-            "Failures younger than " (span(app.settings.failed_retention)) " move on to the open slot."
+            "Jobs are stored in a ring of slots. A slot is pruned and reused once nothing in it is needed. "
+            "Failed jobs younger than " (span(app.settings.failed_retention)) " are carried over to the open slot."
             @if let Some(left) = slots.outlook.full_in.filter(|left| !left.is_zero() && slots.view.pruned_count() > 0) {
-                " If no slot were emptied, the ring would be full in about " (span(left)) "."
+                " If no slot were pruned, the ring would be full in about " (span(left)) "."
             }
         }
         @if let Some(findings) = findings { (now::told(app, viewer, &findings, now::is_of_ring)) }
@@ -58,11 +58,11 @@ fn drawn(viewer: &Viewer, slots: &Slots) -> Markup {
     let now = slots.view.now;
     html! {
         table.ring {
-            thead { tr { th.n { "Slot" } th { "Size" } th.n {} th.n { "Opened" } th.n { "Failures to keep" } th { "State" } th { "Held by" } } }
+            thead { tr { th.n { "Slot" } th { "Size" } th.n {} th.n { "Opened" } th.n { "Failed jobs to carry" } th { "State" } th { "Blocked by" } } }
             tbody { @for slot in in_order(&slots.view) {
                 @let (word, class) = match slot.state {
                     SlotState::Open => ("open", "open"),
-                    SlotState::Sealed => ("closed", "closed"),
+                    SlotState::Sealed => ("sealed", "closed"),
                     SlotState::Pruned => ("free", "free"),
                 };
                 tr class=(class) {
@@ -98,18 +98,22 @@ fn sum(queues: &Queues) -> Markup {
     let sum = |of: fn(&QueueCounts) -> i64| counts.iter().map(|counts| of(counts)).sum::<i64>();
     let parts = [
         ("", "enqueued, not discarded", sum(QueueCounts::total)),
-        ("=", "waiting, or due later", sum(|c| c.available + c.scheduled + c.retryable)),
+        (
+            "=",
+            "available, scheduled or retryable",
+            sum(|c| c.available + c.scheduled + c.retryable),
+        ),
         ("+", "running", sum(|c| c.running + c.waiting_external)),
-        ("+", "ended, still stored", sum(QueueCounts::terminal_retained)),
-        ("+", "dropped with old slots", sum(|c| c.pruned_other + c.pruned_failed)),
+        ("+", "finished, still stored", sum(QueueCounts::terminal_retained)),
+        ("+", "pruned", sum(|c| c.pruned_other + c.pruned_failed)),
     ];
     html! {
-        h2 { "Where the jobs are" }
-        @if counts.len() < queues.all.len() { p.now { "Counts of some queues are wrong, so they are left out. To recount: " code { "awa rebuild-counts" } } }
+        h2 { "Jobs by state" }
+        @if counts.len() < queues.all.len() { p.now { "Queues with inconsistent counts are excluded. To recount, run " code { "awa rebuild-counts" } } }
         dl.sum { @for (sign, name, n) in parts { div data-op=(sign) { dt { (name) } dd { (thousands(n)) } } } }
         p.soft {
-            "Jobs that were discarded are in none of these. Of the dropped, " (thousands(sum(|c| c.pruned_failed)))
-            " had failed, and were past the time for which failures are kept."
+            "Discarded jobs are not counted. Of the pruned jobs, " (thousands(sum(|c| c.pruned_failed)))
+            " had failed and were past their retention period."
         }
     }
 }

@@ -21,11 +21,11 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     };
     let (silent, beating): (Vec<_>, Vec<_>) = read.all.iter().partition(|worker| worker.is_silent);
     let title = match (silent.as_slice(), beating.len()) {
-        ([], 0) => "No worker runs".to_owned(),
-        ([], n) => format!("{} at work", are(n)),
-        ([one], n) => format!("{} is silent; {} at work", name(one), are(n)),
+        ([], 0) => "No workers are running".to_owned(),
+        ([], n) => format!("{} active", are(n)),
+        ([one], n) => format!("{} is unresponsive; {} active", name(one), are(n)),
         (more, n) => {
-            format!("{} are silent; {} at work", counted(more.len() as i64, "worker"), are(n))
+            format!("{} are unresponsive; {} active", counted(more.len() as i64, "worker"), are(n))
         }
     };
     let mut jobs: Vec<&JobRow> = read.running.iter().flatten().collect();
@@ -38,12 +38,12 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     let main = html! {
         h1 { (title) }
         @if !silent.is_empty() {
-            p.lede { "The jobs of a silent worker are given to others after 30 to 41 s. They may have run in part." }
+            p.lede { "An unresponsive worker’s jobs are retried by other workers after 30 to 41 s. They may have partially run." }
         }
         @if !read.all.is_empty() { (table(&workers)) }
         @if read.running.len() == usize::from(RUNNING_MAX) { p.soft { "Only the oldest " (thousands(RUNNING_MAX)) " running jobs are counted." } }
         @for (worker, jobs) in workers.iter().filter(|(_, jobs)| !jobs.is_empty()) {
-            h2 { (name(worker)) " runs " (counted(jobs.len() as i64, "job")) @if jobs.len() > SHOWN_MAX { ", these the longest" } }
+            h2 { (name(worker)) " is running " (counted(jobs.len() as i64, "job")) @if jobs.len() > SHOWN_MAX { " (longest-running shown)" } }
             (longest(app, viewer, jobs, read.now))
         }
         @if !jobs.is_empty() { p.below { a href={ (viewer.root) "jobs?state=running" } { "All running jobs" } } }
@@ -63,13 +63,13 @@ fn name(worker: &WorkerStatus) -> String {
 fn longest(app: &App, viewer: &Viewer, jobs: &[&JobRow], now: Instant) -> Markup {
     html! {
         table.list.running {
-            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Attempt" } th.n { "Runs for" } @if app.settings.may_write { th {} } } }
+            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Attempt" } th.n { "Running for" } @if app.settings.may_write { th {} } } }
             tbody { @for job in jobs.iter().take(SHOWN_MAX) { tr {
                 td { a href={ (viewer.root) "jobs/" (job.job.0) } { (job.job.0) } }
                 td { (shown(&job.kind)) }
                 td { (shown(&job.queue)) }
                 td.n data-l="Attempt" { (job.attempt.0) " of " (job.max_attempts) }
-                td.n data-l="Runs for" { @if let Some(at) = job.attempted_at { (stamped(at, &span(now.since(at).into()))) } }
+                td.n data-l="Running for" { @if let Some(at) = job.attempted_at { (stamped(at, &span(now.since(at).into()))) } }
                 @if app.settings.may_write { td { (cancel(viewer, job, "Cancel…")) } }
             } } }
         }
@@ -81,7 +81,7 @@ fn table(workers: &[(&WorkerStatus, Vec<&JobRow>)]) -> Markup {
         |names: &[String]| names.iter().map(|name| shown(name)).collect::<Vec<_>>().join(", ");
     html! {
         table.workers {
-            thead { tr { th { "Host" } th.n { "Process" } th { "Queues" } th { "Kinds" } th.n { "Running" } th.n { "Version" } th.n { "Last heard" } } }
+            thead { tr { th { "Host" } th.n { "Process" } th { "Queues" } th { "Kinds" } th.n { "Running" } th.n { "Version" } th.n { "Last heartbeat" } } }
             tbody { @for (worker, jobs) in workers { tr {
                 td { b { (shown(&worker.host)) } }
                 td.n data-l="Process" { (worker.process) }
@@ -91,7 +91,7 @@ fn table(workers: &[(&WorkerStatus, Vec<&JobRow>)]) -> Markup {
                 }
                 td.n data-l="Running" { (thousands(jobs.len() as i64)) }
                 td.n data-l="Version" { (shown(&worker.version)) }
-                td.n.now[worker.is_silent] data-l="Last heard" { (span(worker.silent_for)) " ago" }
+                td.n.now[worker.is_silent] data-l="Last heartbeat" { (span(worker.silent_for)) " ago" }
             } } }
         }
     }

@@ -38,14 +38,11 @@ async fn a_token_is_asked_for() {
     let site =
         bench.page(Settings { login: Login::Token(token.to_owned()), ..Settings::default() }).await;
     for path in ["/", "/queues", "/jobs/1", "/nothing"] {
-        assert_eq!(site.get(path).await.has(&["Awa asks for its token"]).status, 401, "{path}");
+        assert_eq!(site.get(path).await.has(&["Sign in to Awa"]).status, 401, "{path}");
     }
     assert_eq!(status(site, "/page.css", &[]).await, 200);
     assert_eq!(status(site, "/", &[&format!("authorization: Bearer {token}")]).await, 200);
-    assert_eq!(
-        site.post("/sign-in", "token=wrong").await.has(&["That isn’t the token."]).status,
-        401
-    );
+    assert_eq!(site.post("/sign-in", "token=wrong").await.has(&["Incorrect token."]).status, 401);
     let signed_in = site.post("/sign-in", "token=correct+horse%3B+battery").await;
     assert_eq!(signed_in.status, 303);
     let cookie = signed_in.head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();

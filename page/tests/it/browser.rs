@@ -148,7 +148,7 @@ async fn jobs_are_changed_by_keyboard() {
     assert_eq!(bench.client.load(failed).await.unwrap().unwrap().state, JobState::Failed);
     browser.run("document.activeElement.blur()").await;
     reached("Retry this job").await;
-    browser.until("document.querySelector('h1')?.textContent === 'k waits for a worker'").await;
+    browser.until("document.querySelector('h1')?.textContent === 'k is available'").await;
     assert_eq!(bench.client.load(failed).await.unwrap().unwrap().state, JobState::Available);
     drop(browser);
     // The browser may still be closing its files.

@@ -28,7 +28,7 @@ async fn each_page_tells_what_is_stored() {
         (
             "/",
             &[
-                "of queue &quot;images&quot; has waited",
+                "in queue &quot;images&quot; has been waiting",
                 "because the queue is paused by",
                 "awa --schema=",
             ][..],
@@ -36,7 +36,7 @@ async fn each_page_tells_what_is_stored() {
         (
             "/queues",
             &[
-                "2 queues keep up, 1 is paused",
+                "2 queues are keeping up, 1 is paused",
                 "1,234",
                 "/jobs?state=failed&amp;queue=mail",
                 "read-only",
@@ -48,17 +48,9 @@ async fn each_page_tells_what_is_stored() {
             &["1,234 available jobs in images", "Older", "before="],
         ),
         (kind, &["50 or more available jobs of kind"]),
-        (
-            &job,
-            &[
-                "failed for good after 1 attempt",
-                "It can be retried for",
-                "2 d 23 h",
-                "ada@example.org",
-            ],
-        ),
-        ("/workers", &["No worker runs"]),
-        ("/ring", &["slots are free", "Where the jobs are", "1,235"]),
+        (&job, &["failed after 1 attempt", "It can be retried for", "2 d 23 h", "ada@example.org"]),
+        ("/workers", &["No workers are running"]),
+        ("/ring", &["slots are free", "Jobs by state", "1,235"]),
     ] {
         let page = site.get(path).await.has(parts).has(&[escaped]);
         assert_eq!(page.status, 200, "{path}");
@@ -76,14 +68,14 @@ async fn each_page_tells_what_is_stored() {
 async fn wrong_addresses_are_explained() {
     let site = Bench::new().await.page(Settings::default()).await;
     for (path, status, told) in [
-        ("/jobs?state=lost", 400, "There is no state &quot;lost&quot;."),
-        ("/jobs?before=x", 400, "is no number of a job"),
-        ("/jobs?from=noon", 400, "is no time"),
+        ("/jobs?state=lost", 400, "Unknown job state &quot;lost&quot;."),
+        ("/jobs?before=x", 400, "is not a job id"),
+        ("/jobs?from=noon", 400, "is not a valid time"),
         ("/jobs?since=1h", 400, "from and to"),
-        ("/jobs?key=7", 400, "name the kind"),
+        ("/jobs?key=7", 400, "Specify the kind"),
         ("/jobs?queue=none", 400, "none"),
-        ("/jobs/7", 404, "There is no job 7"),
-        ("/nothing", 404, "There is no such page."),
+        ("/jobs/7", 404, "Job 7 not found"),
+        ("/nothing", 404, "Page not found."),
     ] {
         assert_eq!(site.get(path).await.has(&[told]).status, status, "{path}");
     }
@@ -110,10 +102,10 @@ async fn an_open_page_is_kept_up_to_date() {
         };
         tokio::time::timeout(WAIT_MAX, found).await.unwrap();
     };
-    next("All 3 queues keep up").await;
+    next("All 3 queues are keeping up").await;
     bench.client.enqueue_many(vec![Job::new("k", &1).queue("mail"); 4_321]).await.unwrap();
     next("4,321").await;
-    next("2 queues keep up, 1 waits for a worker").await;
+    next("2 queues are keeping up, 1 has no workers").await;
 }
 
 /// A stream ends by itself. That of a search ends with its result, which isn't kept up to date.
@@ -121,10 +113,10 @@ async fn an_open_page_is_kept_up_to_date() {
 async fn streams_end() {
     let site = Bench::new().await.page(Settings::default()).await;
     let stream = ["accept: text/event-stream"];
-    site.send("GET", "/queues", &stream, "").await.has(&["data:", "All 3 queues keep up"]);
+    site.send("GET", "/queues", &stream, "").await.has(&["data:", "All 3 queues are keeping up"]);
     site.get("/jobs").await.has(&["data-live"]);
     let search = site.send("GET", "/jobs?error=refused", &stream, "").await;
-    assert!(!search.has(&["No job matches."]).body.contains("data-live"));
+    assert!(!search.has(&["No matching jobs."]).body.contains("data-live"));
 }
 
 /// A search that can't end in its time says how far it has looked, and goes on from there.
@@ -153,7 +145,7 @@ async fn a_slow_page_begins_before_it_is_ready() {
     let read = async {
         while !lines.next_line().await.unwrap().unwrap().ends_with("</header>") {}
         bench.sql.batch_execute("rollback").await.unwrap();
-        while !lines.next_line().await.unwrap().unwrap().contains("No worker runs") {}
+        while !lines.next_line().await.unwrap().unwrap().contains("No workers are running") {}
     };
     tokio::time::timeout(WAIT_MAX, read).await.unwrap();
 }
@@ -222,7 +214,7 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
     assert_eq!(page.body.matches(" runs 1 job").count(), 1);
     site.post(&cancel, "").await;
     assert!(!site.get("/workers").await.body.contains(&cancel));
-    site.get(&format!("/jobs/{job}")).await.has(&["Took", "s</td>"]);
+    site.get(&format!("/jobs/{job}")).await.has(&["Duration", "s</td>"]);
     for worker in workers {
         worker.shutdown(WAIT_MAX).await.unwrap();
     }
@@ -238,7 +230,7 @@ async fn links_lead_on_where_the_page_is_mounted() {
     site.get("/ops/awa/queues").await.has(&[
         r#"href="./ring""#,
         r#"href="./now""#,
-        "All 3 queues keep up",
+        "All 3 queues are keeping up",
     ]);
     assert_eq!(site.get("/ops/awa/now").await.status, 200);
     site.get("/ops/awa/jobs/1").await.has(&[r#"href="../ring""#]);
@@ -269,8 +261,8 @@ async fn jobs_are_changed_only_where_that_is_allowed() {
         "{retried:?}"
     );
     assert_eq!(state().await, Some(JobState::Available));
-    assert_eq!(site.post(&paths[0], "").await.has(&["was left as it is"]).status, 409);
-    assert_eq!(site.post(&paths[2], "").await.has(&["was left as it is"]).status, 409);
+    assert_eq!(site.post(&paths[0], "").await.has(&["was not changed"]).status, 409);
+    assert_eq!(site.post(&paths[2], "").await.has(&["was not changed"]).status, 409);
     assert_eq!(site.post(&paths[1], "").await.status, 303);
     assert_eq!(state().await, Some(JobState::Cancelled));
     assert_eq!(site.post(&paths[2], "").await.status, 303);
@@ -310,13 +302,13 @@ async fn as_many_failures_are_discarded_as_were_counted() {
     assert!(bench.client.load(ids[1]).await.unwrap().is_some());
     site.post("/failures/discard", &form)
         .await
-        .has(&["Discarded 1 job", "were counted</dt><dd>1<"]);
+        .has(&["Discarded 1 job", "no longer matching</dt><dd>1<"]);
     // Errors without a text to search for lead to no change of others.
     bench.fail("k", "17").await;
     let lists = ["/jobs?kind=k", "/jobs?kind=k&group=1"].map(|path| site.get(path));
     let [all, group] = lists;
-    all.await.has(&["Retry or discard all of these"]);
-    assert!(!group.await.body.contains("Retry or discard all of these"));
+    all.await.has(&["Retry or discard all matching jobs"]);
+    assert!(!group.await.body.contains("Retry or discard all matching jobs"));
 }
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.
@@ -340,7 +332,7 @@ async fn failures_are_retried_as_they_were_counted() {
     site.post("/failures/retry", &form).await.has(&[
         "Retried 2 jobs",
         "matched",
-        "taken by somebody else",
+        "changed by another session",
     ]);
     let state = async |job| bench.client.load(job).await.unwrap().map(|row| row.state);
     for (job, expected) in [
@@ -422,10 +414,6 @@ async fn a_database_without_answer_is_reported() {
     let site = bench.page(Settings::default()).await;
     bench.sql.batch_execute(&format!("drop schema {} cascade", bench.schema)).await.unwrap();
     for path in ["/", "/queues", "/jobs", "/jobs/1", "/ring"] {
-        assert_eq!(
-            site.get(path).await.has(&["The database gave no answer"]).status,
-            503,
-            "{path}"
-        );
+        assert_eq!(site.get(path).await.has(&["The database query failed"]).status, 503, "{path}");
     }
 }

@@ -1,13 +1,14 @@
-"""Jobs in PostgreSQL, enqueued in your own transaction.
+"""Enqueue PostgreSQL-backed jobs in your own transaction.
 
-Each function takes a connection of psycopg 3 first. With an ``AsyncConnection`` it returns a coroutine: await it.
+Every function takes a psycopg 3 connection as its first argument. With an ``AsyncConnection``, it
+returns a coroutine.
 
     with psycopg.connect(url) as connection:
         connection.execute("insert into orders (id) values (17)")
         awa.enqueue(connection, "mail", "send_mail", {"to": "ada@example.org"}, key="order-17")
 
-The installation is the one in the schema ``awa``; for another one call the same functions of ``awa.Schema(name)``.
-They run SQL functions of the database, so an enqueue means the same from Python, SQL and Rust.
+The module-level functions use the schema ``awa``; for another schema, use ``awa.Schema(name)``.
+They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL and Rust.
 """
 
 from ._run import Busy, Error, NotReady, Refused

@@ -19,26 +19,33 @@ Answer_co = TypeVar("Answer_co", covariant=True)
 
 
 class Error(Exception):
-    """Awa refused a call. ``__cause__`` is psycopg's error. An open transaction must be rolled back.
+    """Awa rejected a call.
 
-    Other errors, such as those of a lost connection, are psycopg's own.
+    ``__cause__`` is the psycopg error, and any open transaction must be rolled back. Other
+    failures, such as a lost connection, raise psycopg's own exceptions.
     """
 
 
 class Refused(Error):
-    """An argument is wrong, the queue isn't declared, or the transaction is not READ COMMITTED: the same call fails again."""
+    """The call is invalid, so retrying will not help.
+
+    An argument is wrong, the queue is not declared, or the transaction is not READ COMMITTED.
+    """
 
 
 class Busy(Error):
-    """Another open transaction enqueues the same unique key or token: roll back, and try again."""
+    """Another transaction is enqueuing the same unique key or token. Roll back and retry."""
 
 
 class NotReady(Error):
-    """The database lacks something: Awa's schema, newer functions in it, or a right of your role. The message says what to run."""
+    """Awa's schema is missing or outdated, or the role lacks a privilege.
+
+    The message includes the command that fixes it.
+    """
 
 
-_MIGRATE = "run `awa migrate` of your newest Awa, or name the installation's schema: awa.Schema(name)"
-_GRANT = "run `awa grants producer --to ROLE | psql`, or with `reader` to ask for jobs"
+_MIGRATE = "run `awa migrate` with your newest Awa version, or select the right schema with awa.Schema(name)"
+_GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query jobs"
 # The meaning of psycopg's errors, and advice for messages that have none.
 _MEANINGS: list[tuple[type[psycopg.Error], type[Error], str]] = [
     (psycopg.DataError, Refused, ""),
@@ -89,7 +96,7 @@ async def _run_async(connection: psycopg.AsyncConnection[Any], query: Query[Answ
 
 
 class Call(Protocol[Arguments, Answer_co]):
-    """A function that takes a connection before its other arguments, and is awaited if the connection is async."""
+    """A function whose first argument is a connection. Await it if the connection is async."""
 
     @overload
     def __call__(

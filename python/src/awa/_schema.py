@@ -19,22 +19,24 @@ OfJob = ParamSpec("OfJob")
 
 @dataclass(frozen=True)
 class Job:
-    """A job to enqueue. The database checks it: what is wrong raises :class:`awa.Refused`.
+    """A job to enqueue. The database validates it; invalid values raise :class:`awa.Refused`.
 
-    ``queue``: an existing queue: ``awa declare-queue mail`` makes one.
-    ``kind``: says to the worker which handler runs the job.
-    ``args``: anything that ``json.dumps`` takes, or the function given to psycopg's ``set_json_dumps``.
-    ``key``: a unique key, such as ``"order-17"``: no second job of this kind is enqueued with it meanwhile. That needs a
-    READ COMMITTED transaction, as they are by default.
-    ``until``: how long the key is held: until the job has ``"started"`` or is ``"done"`` (the default), for a ``"period"``,
-    ``"forever"``; with ``"in_turn"`` one job of the key runs and one waits, with ``"replaced"`` only the newest waits.
-    ``period``: a second to a century, only with ``until="period"``.
-    ``deadline``: limits the time of each attempt, where the worker's own limit is not shorter.
-    ``priority``: 1 to 4; 1 is the most urgent.
-    ``run_at``: a time with its time zone before which the job doesn't begin.
-    ``max_attempts``: 1 to 32767.
-    ``shard``: below the queue's number of shards.
-    ``metadata``, ``tags``: are stored with the job and shown with it.
+    - ``queue``: a declared queue (``awa declare-queue mail``).
+    - ``kind``: selects the handler that runs the job.
+    - ``args``: any value that ``json.dumps`` (or psycopg's ``set_json_dumps`` function) accepts.
+    - ``key``: a unique key, such as ``"order-17"``. While it is held, no other job of this kind is
+      enqueued with it. Requires a READ COMMITTED transaction, PostgreSQL's default.
+    - ``until``: how long the key is held: until the job has ``"started"``, until it is ``"done"``
+      (the default), for a ``"period"``, or ``"forever"``. With ``"in_turn"``, one job per key runs
+      and one waits, and further jobs are dropped. With ``"replaced"``, a new job replaces the
+      waiting job.
+    - ``period``: from one second to 100 years; only with ``until="period"``.
+    - ``deadline``: the time limit for each attempt. A shorter limit on the worker takes precedence.
+    - ``priority``: 1 (highest) to 4.
+    - ``run_at``: the earliest start time, as a timezone-aware datetime.
+    - ``max_attempts``: 1 to 32767.
+    - ``shard``: less than the queue's shard count.
+    - ``metadata``, ``tags``: stored and displayed with the job.
     """
 
     queue: str
@@ -54,40 +56,42 @@ class Job:
 
     def __post_init__(self) -> None:
         if self.run_at is not None and self.run_at.tzinfo is None:
-            raise ValueError("run_at has no time zone: give it one, as in datetime.now(timezone.utc)")
+            raise ValueError("run_at has no time zone: use an aware datetime, such as datetime.now(timezone.utc)")
 
 
 @dataclass(frozen=True)
 class Enqueued:
-    """The answer to an enqueue."""
+    """The result of enqueuing a job."""
 
     id: int
-    """The number of the job."""
+    """The job id."""
     outcome: Literal["new", "exists", "repeated"]
-    """``exists``: another job has the unique key, and nothing was enqueued. ``repeated``: the token had enqueued this job."""
+    """``exists``: another job holds the unique key, so nothing was enqueued. ``repeated``: an
+    earlier call with the same token enqueued this job.
+    """
 
 
 @dataclass(frozen=True)
 class Counts:
-    """The exact numbers of a queue's jobs."""
+    """Exact job counts for a queue."""
 
     available: int
-    """Waiting for a worker."""
+    """Due and waiting for a worker."""
     scheduled: int
-    """Waiting for their time."""
+    """Not due yet."""
     retryable: int
-    """Failed, and waiting for their next attempt."""
+    """Waiting to be retried after a failed attempt."""
     running: int
     waiting_external: int
-    """Waiting for an outside event."""
+    """Waiting for an external event."""
     completed: int
     failed: int
-    """Failed for good, and can be retried."""
+    """Failed permanently; can still be retried manually."""
     cancelled: int
     pruned_other: int
-    """Completed and cancelled jobs that are no longer stored."""
+    """Completed and cancelled jobs that have been pruned."""
     pruned_failed: int
-    """Failed jobs that are no longer stored."""
+    """Failed jobs that have been pruned."""
 
 
 # The function stands in the columns of a query with ORDER BY below it, so it runs once for each job, in this order: two
@@ -139,7 +143,7 @@ def _first(query: Query[list[Enqueued]]) -> Query[Enqueued]:
 
 
 class Schema:
-    """An installation of Awa, by the name of its schema. The functions of this module are those of ``Schema("awa")``."""
+    """An Awa installation in the given schema. Module-level functions use ``Schema("awa")``."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -166,30 +170,35 @@ class Schema:
     @call
     @_arguments_of(Job)
     def enqueue(self, job: Job) -> Query[Enqueued]:
-        """Enqueue a job in the connection's transaction: it exists once that commits. :class:`awa.Job` explains the arguments.
+        """Enqueue a job in the connection's transaction. See :class:`awa.Job` for the arguments.
 
-        Workers learn of it within 2 seconds, or at once by :func:`awa.notify_workers` after the commit.
+        The job exists once the transaction commits. Workers find it within 2 seconds, or
+        immediately if you call :func:`awa.notify_workers` after the commit.
         """
         return _first(self._enqueue([job]))
 
     @call
     def enqueue_many(self, jobs: Iterable[Job]) -> Query[list[Enqueued]]:
-        """Enqueue all these jobs by one statement, or none. The answers have the order of the jobs."""
+        """Enqueue jobs atomically in one statement. Results are in the same order as ``jobs``."""
         return self._enqueue(jobs)
 
     @call
     def enqueue_once(self, token: str, job: Job) -> Query[Enqueued]:
-        """Enqueue a job by a call that can be repeated, as after a commit that got no answer.
+        """Enqueue a job idempotently, so that the call can be retried after an unconfirmed commit.
 
-        Within 24 hours the same token enqueues nothing again: the outcome is then ``repeated``, and the id that of the first
-        call. The token is any text of your own, such as the number of a request; the job must be the same.
+        ``token`` is any string that identifies the call, such as a request id. For 24 hours,
+        repeating the call with the same token and job enqueues nothing, and returns the original id
+        with the outcome ``repeated``.
         """
         # Without a token the job would be enqueued each time; an empty one is refused.
         return _first(self._enqueue([job], token or ""))
 
     @call
     def counts(self, queue: str) -> Query[Counts]:
-        """Count the jobs of a queue, exactly. Needs the rights of a ``reader``, and a READ COMMITTED transaction."""
+        """Return exact job counts for a queue.
+
+        Requires ``reader`` privileges and a READ COMMITTED transaction.
+        """
         query = self._query(SQL("""
             select available, scheduled, retryable, running, waiting_external, completed, failed, cancelled,
                    pruned_other, pruned_failed
@@ -198,41 +207,54 @@ class Schema:
 
     @call
     def notify_workers(self, queue: str) -> Query[None]:
-        """Wake the workers of a queue. Call it after the commit of its jobs: inside, it makes commits wait for one another."""
+        """Notify a queue's workers of new jobs.
+
+        Call this after committing the jobs: notifying inside the transaction serializes commits.
+        """
         query = self._query(SQL("select {schema}.notify_workers(%(queue)s)"))
         return Query(query, {"queue": queue}, lambda _: None)
 
     @call
     def cancel(self, job: int, grace: timedelta = timedelta(seconds=10)) -> Query[int]:
-        """Request that a job is cancelled, in the connection's transaction; return the request's number.
+        """Request cancellation of a job in the connection's transaction; return the request id.
 
-        A worker does it after the commit: a job that waits doesn't begin, and one that runs has the grace to end.
+        A worker applies the request after the commit. A waiting job will not start, and a running
+        job has the ``grace`` period to stop.
         """
         query = self._query(SQL("select {schema}.cancel(%(job)s::bigint, %(grace)s)"))
         return Query(query, {"job": job, "grace": grace}, _number)
 
     @call
     def retry(self, job: int) -> Query[int]:
-        """Request that a failed or cancelled job is tried again, in the connection's transaction; return the request's number."""
+        """Request a retry of a failed or cancelled job; return the request id.
+
+        The request is part of the connection's transaction.
+        """
         return Query(self._query(SQL("select {schema}.retry(%(job)s::bigint)")), {"job": job}, _number)
 
     @call
     def request_outcome(self, request: int) -> Query[str | None]:
-        """What became of a request to cancel or retry a job: ``None`` while it waits.
+        """Return the outcome of a cancel or retry request, or ``None`` while it is pending.
 
-        ``retried``; ``stopping``, while a job that ran is being cancelled; otherwise the state in which the job was left, such as
-        ``cancelled``, ``completed`` or ``failed``; ``key_taken``, for a retry while another job has the unique key; ``not_found``;
-        ``refused`` by PostgreSQL; ``unknown`` after a day.
+        - ``retried``: the job was retried.
+        - ``stopping``: the job was running and is being cancelled.
+        - A job state, such as ``cancelled``, ``completed`` or ``failed``: the job's resulting
+          state.
+        - ``key_taken``: the job was not retried because another job holds its unique key.
+        - ``not_found``: the job does not exist.
+        - ``refused``: PostgreSQL rejected the request.
+        - ``unknown``: outcomes are kept for only a day.
         """
         query = self._query(SQL("select {schema}.request_outcome(%(request)s::bigint)"))
         return Query(query, {"request": request}, lambda rows: cast("str | None", rows[0][0]))
 
     @call
     def job_state(self, job: int) -> Query[str | None]:
-        """The state of a job: ``available``, ``scheduled``, ``retryable``, ``running``, ``waiting_external``, ``completed``,
-        ``failed`` or ``cancelled``; ``None`` if it never existed, or is no longer stored.
+        """Return a job's state, or ``None`` if the job never existed or is no longer stored.
 
-        Needs a READ COMMITTED transaction.
+        The states are ``available``, ``scheduled``, ``retryable``, ``running``,
+        ``waiting_external``, ``completed``, ``failed`` and ``cancelled``. Requires a READ COMMITTED
+        transaction.
         """
         query = self._query(SQL("select {schema}.job_state(%(job)s::bigint)"))
         return Query(query, {"job": job}, lambda rows: cast("str | None", rows[0][0]))

@@ -15,19 +15,20 @@ class Attempt:
     job: int
     kind: str
     number: int
-    """Counts from 1."""
+    """The attempt number, starting at 1."""
     args: Any
 
 
 class GiveUp(Exception):
-    """Raise it in a handler whose job can never succeed: it fails for good, whatever attempts it has left."""
+    """Raise from a handler to fail the job permanently, even if it has attempts left."""
 
 
 def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
-    """Run jobs, one at a time, for ``awa work QUEUE --exec 'python3 PROGRAM' --reuse``; return when that ends.
+    """Run jobs one at a time for ``awa work QUEUE --exec 'python3 PROGRAM' --reuse``.
 
-    ``handlers`` has a function for each kind. The job is done when it returns, and tried again after an exception. A handler
-    may run more than once for a job, so its work must be safe to repeat.
+    ``handlers`` maps each job kind to a function. A job completes when its handler returns, and is
+    retried if the handler raises. Delivery is at least once, so handlers must be idempotent.
+    Returns when the worker stops.
     """
     # Output of handlers must not be taken for an answer, and their commands must not read jobs.
     with os.fdopen(os.dup(0), encoding="utf-8") as jobs, os.fdopen(os.dup(1), "w", encoding="utf-8") as answers:

@@ -23,8 +23,8 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
     let jobs = bench.enqueue(2).await;
     assert_eq!(bench.client.diagnose().await.unwrap(), [], "5 minutes have not passed");
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
-    let waits = format!("Job {} of queue \"q\" has waited since 2", jobs[0]);
-    reads(&found, Severity::Urgent, &waits, " s), and no worker works this queue.");
+    let waits = format!("Job {} in queue \"q\" has been waiting since 2", jobs[0]);
+    reads(&found, Severity::Urgent, &waits, " s), and the queue has no workers.");
     assert_eq!((found.subject.as_str(), found.since.is_some()), ("q", true));
     assert_eq!(found.mend, Some(awa_on(&bench) + "work --exec=./handler q"));
 
@@ -40,7 +40,7 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
         }
     };
     let found = soon("the first job runs", is_second).await;
-    reads(&found, Severity::Warning, "Job ", " s), though the queue has 1 worker process.");
+    reads(&found, Severity::Warning, "Job ", " s), although the queue has 1 worker process.");
 
     bench.client.pause(Some("q"), "ada", "mail server", None).await.unwrap();
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
@@ -67,7 +67,7 @@ async fn a_kind_that_no_worker_could_run_is_reported() {
     soon("both jobs are put off", both).await;
     worker.shutdown(WAIT_MAX).await.unwrap();
     let found = finding(&bench.client, Problem::UnknownKind).await;
-    let start = "No worker that met them could run 2 jobs of kind \"fax\" in queue \"q\", the oldest enqueued since 2";
+    let start = "Workers could not run 2 jobs of kind \"fax\" in queue \"q\"; the oldest has been waiting since 2";
     reads(&found, Severity::Warning, start, " s): no handler is registered for kind \"fax\".");
     assert_eq!(found.mend, Some(awa_on(&bench) + "list --state=scheduled --queue=q --kind=fax"));
 }
@@ -81,8 +81,7 @@ async fn failures_that_go_within_the_hour_are_reported() {
     let soon_gone = DiagnoseOptions { failed_retention, ..DiagnoseOptions::default() };
     let found = bench.client.diagnose_with(soon_gone).await.unwrap();
     let [found] = found.as_slice() else { panic!("{found:#?}") };
-    let start =
-        "3 failed jobs of queue \"q\" can't be retried any more within the hour, the first from 2";
+    let start = "3 failed jobs in queue \"q\" will pass the retention period within an hour and may then be pruned. The first expires at 2";
     reads(found, Severity::Warning, start, " s).");
     assert_eq!(found.mend, Some(awa_on(&bench) + "retry --queue=q"));
 }
@@ -96,8 +95,8 @@ async fn failures_that_are_copied_again_and_again_are_reported() {
     assert!(findings(&bench.client, Problem::FailuresCopied).await.is_empty());
     bench.fail(2_500).await;
     let found = finding(&bench.client, Problem::FailuresCopied).await;
-    let start = "10000 failed jobs of queue \"q\" lie in the job ring, where each is copied to ";
-    reads(&found, Severity::Note, start, ": as dead letters they are written once.");
+    let start = "Queue \"q\" has 10000 failed jobs in the job ring, where each is copied to ";
+    reads(&found, Severity::Note, start, ". Dead letters are written only once.");
     assert_eq!(found.mend, Some(awa_on(&bench) + "keep-dead-letters q"));
     bench.client.keep_dead_letters("q", true).await.unwrap();
     assert!(findings(&bench.client, Problem::FailuresCopied).await.is_empty());
@@ -113,7 +112,12 @@ async fn a_worker_that_fell_silent_is_reported() {
     let hasty = bench.another_client().await.with_heartbeats_every(Duration::from_millis(100));
     let found = finding(&hasty, Problem::WorkerSilent).await;
     let start = format!("Worker process {} on host ", std::process::id());
-    reads(&found, Severity::Warning, &start, ": it died, is frozen or can't reach the server.");
+    reads(
+        &found,
+        Severity::Warning,
+        &start,
+        ": it has crashed, is frozen or cannot reach the server.",
+    );
     worker.shutdown(WAIT_MAX).await.unwrap();
 }
 
@@ -126,8 +130,8 @@ async fn maintenance_that_nobody_does_is_reported() {
     service.shutdown().await;
     bench.execute("update S.leadership set expires_at = now() - interval '1 h'").await;
     let found = finding(&bench.client, Problem::NoMaintenance).await;
-    let end = "(60 min), because no worker runs: scheduled jobs and retries don't begin, and no space is reclaimed.";
-    reads(&found, Severity::Urgent, "Nobody has done the maintenance since 2", end);
+    let end = "(60 min), because no worker is running: scheduled and retryable jobs do not start, and no disk space is reclaimed.";
+    reads(&found, Severity::Urgent, "Maintenance has not run since 2", end);
 }
 
 /// A queue from before names were checked, with a name that would break a line.

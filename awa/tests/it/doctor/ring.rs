@@ -18,7 +18,7 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
         bench.enqueue(1).await;
     }
     let found = finding(&bench.client, Problem::RingFull).await;
-    let end = "4 of its 16 slots are free, and none of the others can be emptied.";
+    let end = "4 of its 16 slots are free, and none of the others can be pruned.";
     reads(&found, Severity::Urgent, "The job ring will be full in about ", end);
 
     while bench.number("select count(*) from S.queue_ring_slots where state = 'pruned'").await > 0 {
@@ -26,11 +26,11 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
         bench.enqueue(1).await;
     }
     let found = finding(&bench.client, Problem::RingFull).await;
-    let end = ": slot 15 takes all jobs, and grows until another one can be emptied.";
+    let end = ": slot 15 receives all new jobs and will grow until another slot can be pruned.";
     reads(&found, Severity::Urgent, "The job ring has had no free slot since 2", end);
     let found = finding(&bench.client, Problem::SlotBlocked).await;
-    let slots = "Slots 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13 and 14 of the job ring can't be emptied";
-    let start = format!("{slots}, because job {first} of queue \"q\" has waited since 2");
+    let slots = "Slots 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13 and 14 of the job ring cannot be pruned";
+    let start = format!("{slots} because job {first} in queue \"q\" has been waiting since 2");
     reads(&found, Severity::Warning, &start, " s).");
     assert_eq!(found.mend, Some(awa_on(&bench) + &format!("show {first}")));
 }
@@ -46,7 +46,7 @@ async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
     bench.fill_ring().await;
     let found = finding(&bench.client, Problem::SlotBlocked).await;
     let start = format!(
-        "Slot 0 of the job ring can't be emptied, because job {job} of queue \"q\" has been running since 2"
+        "Slot 0 of the job ring cannot be pruned because job {job} in queue \"q\" has been running since 2"
     );
     reads(&found, Severity::Warning, &start, " s).");
     assert_eq!(found.mend, Some(awa_on(&bench) + &format!("cancel {job}")));
@@ -64,11 +64,11 @@ async fn a_session_that_holds_slots_is_reported() {
         &found,
         Severity::Warning,
         &start,
-        " s): vacuum keeps dead rows, and counters are not folded.",
+        " s): vacuum cannot remove dead rows, and counters cannot be rolled up.",
     );
     reader.batch_execute(&bench.spelled("select from S.ready_entries_3")).await.unwrap();
     let found = finding(&bench.client, Problem::SessionPins).await;
-    let end = " s): slots of the job ring that it has read or written can't be emptied.";
+    let end = " s): the job ring slots that it has read or written cannot be pruned.";
     reads(&found, Severity::Warning, &start, end);
     assert!(
         found.to_string().contains(

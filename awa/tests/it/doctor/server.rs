@@ -25,8 +25,8 @@ async fn a_prepared_transaction_that_is_left_over_is_reported() {
     let bench = changeable().await;
     bench.execute("begin; select pg_current_xact_id(); prepare transaction E'it''s\\n1'").await;
     let found = finding(&bench.client, Problem::PreparedPins).await;
-    let end = " s): it keeps its locks, and vacuum keeps dead rows.";
-    reads(&found, Severity::Warning, "The prepared transaction \"it's\\n1\" of role ", end);
+    let end = " s): it holds its locks, and vacuum cannot remove dead rows.";
+    reads(&found, Severity::Warning, "Prepared transaction \"it's\\n1\" (role ", end);
     assert_eq!(found.mend.as_deref(), Some(r"rollback prepared U&'it''s\000A1';"));
     mend(&bench, &found).await;
 }
@@ -37,7 +37,7 @@ async fn a_replication_slot_that_nobody_reads_is_reported() {
     bench.execute("select pg_create_physical_replication_slot('left_over', true)").await;
     let found = finding(&bench.client, Problem::ReplicationSlotPins).await;
     let end = " of WAL for it.";
-    reads(&found, Severity::Warning, "Nobody has read the replication slot \"left_over\"", end);
+    reads(&found, Severity::Warning, "Replication slot \"left_over\" has been inactive", end);
     mend(&bench, &found).await;
 }
 
@@ -60,8 +60,8 @@ async fn a_standby_that_keeps_rows_is_reported() {
         do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";
     bench.execute(burn).await;
     let found = finding(&bench.client, Problem::StandbyPins).await;
-    let end = "which has hot_standby_feedback on: find it there, and end it.";
-    reads(&found, Severity::Warning, "Vacuum has kept dead rows of the last 1000", end);
+    let end = "which has hot_standby_feedback on. Find the query there and terminate it.";
+    reads(&found, Severity::Warning, "Vacuum is held back by 1000", end);
     reader.batch_execute(found.mend.as_deref().unwrap()).await.unwrap();
 }
 
@@ -79,7 +79,7 @@ async fn settings_that_hurt_are_reported() {
         )
         .await;
     let found = finding(&bench.client, Problem::Setting).await;
-    let end = "is 1s for role \"Ada \\\"L\\\"\\n\", so that claims and enqueues fail while the server is busy.";
+    let end = "is 1s for role \"Ada \\\"L\\\"\\n\", so claims and enqueues can time out while the server is busy.";
     reads(&found, Severity::Warning, "The setting statement_timeout ", end);
     assert_eq!(
         found.mend.as_deref(),
@@ -95,14 +95,13 @@ async fn settings_that_hurt_are_reported() {
         .await;
     let found = finding(&bench.client, Problem::Setting).await;
     let text = format!("The setting default_transaction_read_only is on for database {database:?}");
-    reads(&found, Severity::Urgent, &text, ", so that no job can be enqueued or claimed.");
+    reads(&found, Severity::Urgent, &text, ", so no job can be enqueued or claimed.");
     mend(&bench, &found).await;
 
     bench.execute("alter system set track_activities = off").await;
     bench.execute("select pg_reload_conf()").await;
     let found = finding(&bench.client, Problem::Setting).await;
-    let text =
-        "The setting track_activities is off, so that nobody sees which session holds others up.";
+    let text = "The setting track_activities is off, so blocking sessions cannot be identified.";
     reads(&found, Severity::Warning, text, "");
     let command = "alter system set track_activities = 'on'; select pg_reload_conf();";
     assert_eq!(found.mend.as_deref(), Some(command));
@@ -114,8 +113,8 @@ async fn too_few_locks_are_reported() {
     let server = private(&[("max_locks_per_transaction", "20"), ("max_connections", "50")]);
     let bench = Bench::at(server.url(), "awa").await;
     let found = finding(&bench.client, Problem::Setting).await;
-    let end = " run out of lock space; a new value needs a restart of the server.";
-    reads(&found, Severity::Warning, "The setting max_locks_per_transaction is 20, so that ", end);
+    let end = " run out of lock space; changing it requires a server restart.";
+    reads(&found, Severity::Warning, "The setting max_locks_per_transaction is 20, so ", end);
     let mend = found.mend.unwrap();
     assert!(mend.starts_with("alter system set max_locks_per_transaction = '1"), "{mend}");
 }
@@ -134,8 +133,8 @@ async fn catalogs_with_mostly_dead_rows_are_reported() {
         end $$";
     bench.execute(churn).await;
     let found = finding(&bench.client, Problem::CatalogBloat).await;
-    let end = "never vacuumed: each statement that is planned reads more.";
-    reads(&found, Severity::Warning, "The catalog \"pg_attribute\" has 1", end);
+    let end = "never vacuumed: this slows down query planning.";
+    reads(&found, Severity::Warning, "System catalog \"pg_attribute\" has 1", end);
     mend(&bench, &found).await;
 }
 
@@ -145,8 +144,9 @@ async fn sequences_that_are_behind_are_reported() {
     bench.enqueue(10).await;
     bench.execute("select setval('S.position_seq', 2)").await;
     let found = finding(&bench.client, Problem::SequenceBehind).await;
-    let start = "Sequence \"position_seq\" is at 2, and rows have values up to 10, as after ";
-    reads(&found, Severity::Urgent, start, " has repaired it.");
+    let start =
+        "Sequence \"position_seq\" is at 2, but rows have values up to 10, which can happen after ";
+    reads(&found, Severity::Urgent, start, " leader repairs it.");
     mend(&bench, &found).await;
 }
 
@@ -162,7 +162,7 @@ async fn a_role_that_lacks_rights_is_reported() {
     bench.execute(&format!("revoke insert on S.time_reports from \"{role}\"")).await;
     let found = finding(&bench.client, Problem::GrantMissing).await;
     let text = format!(
-        "Role {role:?} works as a maintainer and lacks the right to insert on time_reports."
+        "Role {role:?} is used as a maintainer but lacks the privilege to insert on time_reports."
     );
     reads(&found, Severity::Warning, &text, "");
     let command = format!("{}grants maintainer --to='{role}' | psql", awa_on(&bench));
@@ -205,15 +205,14 @@ async fn a_role_with_few_rights_learns_what_it_could_not_see() {
         let mut notes = findings(&client, Problem::NotSeen).await;
         // The least urgent is the last.
         let unseen = notes.pop().unwrap();
-        let start =
-            format!("Role {role:?} doesn't see how old the transactions of other roles are");
-        reads(&unseen, Severity::Note, &start, ", so old ones may be missing here.");
+        let start = format!("Role {role:?} cannot see the age of other roles' transactions");
+        reads(&unseen, Severity::Note, &start, ", so long-running transactions may go unreported.");
         assert_eq!(unseen.mend, Some(format!("grant pg_read_all_stats to \"{role}\";")));
         let waits = findings(&client, Problem::OldestJobWaits).await;
         if access == Access::Reader {
             assert_eq!((notes.len(), waits.len()), (0, 1), "{notes:#?}");
         } else {
-            let text = format!("Role {role:?} may not look at these: waiting jobs, ");
+            let text = format!("Role {role:?} lacks the privileges to check: waiting jobs, ");
             reads(&notes[0], Severity::Warning, &text, ".");
             assert_eq!(waits, []);
         }
@@ -236,10 +235,10 @@ async fn no_lock_is_waited_for() {
     reads(
         unseen,
         Severity::Warning,
-        "Could not look at failed jobs: ",
+        "Could not check failed jobs: ",
         "lock timeout (SQLSTATE 55P03).",
     );
-    assert!(of(Problem::SessionPins).to_string().contains("can't be emptied"));
+    assert!(of(Problem::SessionPins).to_string().contains("cannot be pruned"));
     of(Problem::OldestJobWaits);
 }
 
@@ -251,7 +250,7 @@ async fn a_stranger_learns_that_nothing_was_seen() {
     common::make_role(&bench.sql, &role).await;
     let (connections, url) = (ClientOptions::default(), as_role(&bench.url, &role));
     let found = awa::diagnose(&*url, &bench.schema, connections, strict()).await.unwrap();
-    let start = "Could not look at the schema: permission denied for schema ";
+    let start = "Could not check the schema: permission denied for schema ";
     reads(&found[0], Severity::Urgent, start, "(SQLSTATE 42501).");
 }
 
@@ -266,7 +265,7 @@ async fn a_pooler_is_a_note() {
     reads(
         found,
         Severity::Note,
-        "This connection goes through a transaction pooler: ",
-        " where you can.",
+        "This connection goes through a transaction pooler. ",
+        " if you can.",
     );
 }
