@@ -64,12 +64,13 @@ impl Shared {
 }
 
 impl Attempt {
-    /// Begins a transaction on a connection of the handler's, whose [`AttemptTransaction::commit`] stores all together or
-    /// nothing: the handler's own rows, follow-up jobs, and that the attempt has succeeded.
+    /// Begins a transaction whose [`commit`](AttemptTransaction::commit) atomically stores the
+    /// handler's own writes, any follow-up jobs, and the job's completion.
     ///
-    /// Pass `&mut connection` of tokio-postgres, `&mut **connection` of deadpool-postgres, or `awa_sqlx::Sqlx(&pool)` of `sqlx` (also
-    /// `Sqlx(&mut connection)`). It must lead to the database that has the job, and its role needs the rights of a worker
-    /// ([`crate::grants_script`]). The transaction is READ COMMITTED, and keeps the connection's settings.
+    /// Pass `&mut connection` for tokio-postgres, `&mut **connection` for deadpool-postgres, or
+    /// `awa_sqlx::Sqlx(&pool)` or `Sqlx(&mut connection)` for `sqlx`. The connection must be to the
+    /// job's database, and its role needs `worker` privileges ([`crate::grants_script`]). The
+    /// transaction is READ COMMITTED and keeps the connection's settings.
     ///
     /// ```no_run
     /// # fn register(worker: awa::Worker, url: &'static str) -> awa::Worker {
@@ -84,12 +85,14 @@ impl Attempt {
     /// # }
     /// ```
     ///
-    /// For a connection of tokio-postgres that handlers use again and again, keep an [`awa::Prepared`](crate::Prepared) beside it, and pass
-    /// `(&mut connection, &mut prepared)`: the server then plans the statements of follow-up jobs and of the end once a connection,
-    /// which takes most of their time. Don't do so behind a transaction pooler.
+    /// If handlers reuse a tokio-postgres connection, keep an [`awa::Prepared`](crate::Prepared)
+    /// with it and pass `(&mut connection, &mut prepared)`. Awa's statements are then planned once
+    /// per connection, which saves most of their cost. This does not work behind a transaction
+    /// pooler.
     ///
     /// # Errors
-    /// PostgreSQL's; the connection is in a transaction already; the job's queue is in memory.
+    /// Fails on a database error, if the connection is already in a transaction, or if the client
+    /// is an in-memory test client.
     pub async fn begin<C: Begin>(
         &self,
         connection: C,
@@ -105,13 +108,15 @@ impl Attempt {
     }
 }
 
-/// A transaction of a handler that also ends its attempt: see [`Attempt::begin`]. It can be used as one of its client library: as
-/// `transaction.execute(..)` of tokio-postgres, or `query.execute(&mut *transaction)` of `sqlx`.
-/// If it is dropped, it is rolled back, and the attempt fails even if the handler returns `Ok`: its rows would be
+/// A handler's transaction that also completes its job. See [`Attempt::begin`].
+///
+/// Use it like your client library's own transaction: `transaction.execute(..)` with
+/// tokio-postgres, or `query.execute(&mut *transaction)` with `sqlx`. Dropping it rolls it back and
+/// fails the attempt, even if the handler returns `Ok`, because the handler's writes would be
 /// missing. To succeed without them, call [`AttemptTransaction::rollback`].
 ///
-/// Don't send `COMMIT` or `ROLLBACK` as text: the end of the attempt would no longer belong to your rows, so the server closes
-/// the connection at [`AttemptTransaction::commit`].
+/// Do not execute `COMMIT` or `ROLLBACK` as SQL. That would separate your writes from the job's
+/// completion, so the server closes the connection at [`AttemptTransaction::commit`].
 #[must_use = "it is rolled back unless it is committed"]
 pub struct AttemptTransaction<T> {
     transaction: T,
@@ -161,21 +166,23 @@ impl<T> fmt::Debug for AttemptTransaction<T> {
 }
 
 impl<T: Begun> AttemptTransaction<T> {
-    /// Enqueues a follow-up job, which exists once the transaction is committed, as [`Client::enqueue`] does.
+    /// Enqueues a follow-up job, which exists once the transaction commits. See
+    /// [`Client::enqueue`].
     ///
     /// # Errors
-    /// As for [`Client::enqueue`]. It has the unique key of the handler's own job: such jobs need
-    /// [`Until::Started`](crate::Until::Started).
+    /// Same as [`Client::enqueue`]. Also fails if the job has a unique key that the current job
+    /// still holds; use [`Until::Started`](crate::Until::Started) for jobs that re-enqueue their
+    /// own key.
     pub async fn enqueue(&mut self, job: impl Into<Job>) -> Result<JobId, Error> {
         let id = self.undecided.client().enqueue(job).tx(self.transaction.executor()).await?;
         self.check_own_key(&[id])?;
         Ok(id)
     }
 
-    /// Enqueues follow-up jobs, as [`AttemptTransaction::enqueue`] does one.
+    /// Enqueues several follow-up jobs.
     ///
     /// # Errors
-    /// As for [`AttemptTransaction::enqueue`].
+    /// See [`AttemptTransaction::enqueue`].
     pub async fn enqueue_many<J: Into<Job>>(
         &mut self,
         jobs: impl IntoIterator<Item = J>,
@@ -186,10 +193,11 @@ impl<T: Begun> AttemptTransaction<T> {
         Ok(ids)
     }
 
-    /// Enqueues follow-up jobs with unique keys, and tells which are new, as [`Client::enqueue_keyed`] does.
+    /// Enqueues follow-up jobs with unique keys and reports which are new, like
+    /// [`Client::enqueue_keyed`].
     ///
     /// # Errors
-    /// As for [`Client::enqueue_keyed`], and as for [`AttemptTransaction::enqueue`].
+    /// See [`Client::enqueue_keyed`] and [`AttemptTransaction::enqueue`].
     pub async fn enqueue_keyed<J: Into<Job>>(
         &mut self,
         jobs: impl IntoIterator<Item = J>,
@@ -206,21 +214,23 @@ impl<T: Begun> AttemptTransaction<T> {
         if ids.contains(&job) { Err(UserError::OwnKey { job }) } else { Ok(()) }
     }
 
-    /// Rolls back. The handler's result then says how the attempt ended.
+    /// Rolls back. The handler's return value then determines the attempt's outcome.
     ///
     /// # Errors
-    /// PostgreSQL's: the connection is lost, and the transaction undone.
+    /// Fails if the connection is lost, which also rolls the transaction back.
     pub async fn rollback(mut self) -> Result<(), Error> {
         self.undecided.is_rolled_back = true;
         self.transaction.rollback().await
     }
 
-    /// Commits the handler's rows and follow-up jobs together with the success of the attempt. Deferred constraints are
-    /// checked first. Results of jobs that were claimed together wait for this COMMIT, so the server closes the connection
-    /// if it doesn't come within 2 s: don't block the handler's thread meanwhile.
+    /// Commits the handler's writes and follow-up jobs, and completes the job.
     ///
-    /// After that the attempt is over: the handler should return, and its result is ignored. If it returns an error
-    /// all the same, that is logged.
+    /// Deferred constraints are checked first. Jobs from the same claim cannot store their outcomes
+    /// until this commit finishes, so the server closes the connection if the `COMMIT` does not
+    /// arrive within 2 s. Do not block the handler's thread during this call.
+    ///
+    /// A successful commit ends the attempt. The handler should then return; its result is ignored,
+    /// although an error is logged.
     ///
     /// # Errors
     /// See [`CommitError`].
@@ -269,18 +279,25 @@ fn refused(shared: &Shared) -> CommitError {
     CommitError::Ended
 }
 
-/// Why [`AttemptTransaction::commit`] failed. Return it from the handler with `?`, or begin another transaction.
+/// The error from [`AttemptTransaction::commit`]. Return it from the handler with `?`, or begin
+/// another transaction.
 #[derive(Clone, Debug)]
 pub enum CommitError {
-    /// The attempt had ended already, and nothing was stored: it passed its deadline, was cancelled by force or ended by the
-    /// handler itself, or its worker had fallen silent. Its job may run again or have run again. Or the connection leads to
-    /// another database: then the job is tried again, also if the handler reports success.
+    /// The attempt had already ended, and nothing was stored.
+    ///
+    /// It passed its deadline, was force-cancelled, was ended by the handler itself, or its worker
+    /// stopped sending heartbeats. The job may run again, or may already have done so. This error
+    /// also occurs if the connection is to a different database; the job is then retried even if
+    /// the handler returns `Ok`.
     Ended,
-    /// The connection was lost before COMMIT was answered, so everything is stored, or nothing. If nothing is, the attempt
-    /// counts as failed, also if the handler reports success. To learn it at once, begin another transaction and repeat the
-    /// work: its commit says [`CommitError::Ended`] if this one was stored.
+    /// The connection was lost during `COMMIT`, so either everything or nothing was stored.
+    ///
+    /// If nothing was stored, the attempt fails even if the handler returns `Ok`. To find out
+    /// immediately, repeat the work in a new transaction: its commit returns [`CommitError::Ended`]
+    /// if the first one succeeded.
     Unknown(Error),
-    /// Nothing was stored, for example because a deferred constraint is violated. The attempt goes on.
+    /// Nothing was stored, for example because a deferred constraint was violated. The attempt
+    /// continues.
     Failed(Error),
 }
 

@@ -55,19 +55,23 @@ const PATIENCE: Duration = Duration::from_millis(100);
 /// Default number of a client's connections.
 const CONNECTIONS: usize = 8;
 
-/// How a [`Client`] connects.
+/// Connection options for a [`Client`].
 #[derive(Clone, Copy, Debug)]
 pub struct ClientOptions {
-    /// Maximum number of connections, 1 to 262,143 ([`crate::engine::limits::CONNECTIONS_MAX`]); 8 by
-    /// default. A [`crate::Worker`] uses the same ones, and has three more for itself: to listen, to
-    /// lead, and to send heartbeats.
+    /// The connection pool size, from 1 to 262,143 ([`crate::engine::limits::CONNECTIONS_MAX`]).
+    /// Default: 8.
+    ///
+    /// A [`crate::Worker`] shares this pool and opens three more connections, for notifications,
+    /// leadership and heartbeats.
     pub connections: usize,
-    /// Set it if a transaction pooler stands between, which gives each transaction another server
-    /// connection (H57). A pooler is detected in any case; setting this skips the detection.
+    /// Set this when connecting through a transaction pooler. Poolers are detected automatically,
+    /// so this only skips the detection.
     pub behind_pooler: bool,
-    /// The silence after which another connection asks whether the server still works on an answer;
-    /// 5 s by default. A lost connection is given up within four times as long, an answer that a
-    /// pooler lost within six times.
+    /// How long to wait for a response before using another connection to check whether the server
+    /// is still working on the query. Default: 5 s.
+    ///
+    /// A lost connection is abandoned within four times this duration, and a response lost by a
+    /// pooler within six times.
     pub answer_within: Duration,
 }
 
@@ -77,7 +81,7 @@ impl Default for ClientOptions {
     }
 }
 
-/// A handle on one installation. Cheap to clone; all clones share connections.
+/// A handle to an Awa installation. Cloning is cheap, and clones share a connection pool.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -119,14 +123,15 @@ fn connector(place: impl TryInto<Connector, Error: Into<Error>>) -> Result<Conne
 }
 
 impl Client {
-    /// Connects to the installation in `schema`. It must have been migrated. `place` is a
-    /// connection string as for `psql` (see [`Connector::from_text`]), or a [`Connector`], for TLS,
-    /// settings or passwords of one's own. Reaching an address may take 5 s, unless
-    /// `connect_timeout` says otherwise.
+    /// Connects to the installation in `schema`, which must already be [migrated](crate::migrate).
+    ///
+    /// `place` is a `psql`-style connection string (see [`Connector::from_text`]), or a
+    /// [`Connector`] for custom TLS, settings or passwords. Each address has a 5 s timeout unless
+    /// `connect_timeout` is set.
     ///
     /// # Errors
-    /// The server can't be reached ([`Error::is_connection`]; the error names it); the schema holds no
-    /// installation of this build's version.
+    /// Fails if the server is unreachable ([`Error::is_connection`]; the error names the server),
+    /// or if the schema does not contain a compatible installation.
     pub async fn connect(
         place: impl TryInto<Connector, Error: Into<Error>>,
         schema: &str,
@@ -137,8 +142,8 @@ impl Client {
     /// Like [`Client::connect`], with options.
     ///
     /// # Errors
-    /// As for [`Client::connect`]; the number of connections is out of range, which is checked
-    /// before connecting.
+    /// Same as [`Client::connect`]. Also fails, before connecting, if the pool size is out of
+    /// range.
     pub async fn connect_with(
         place: impl TryInto<Connector, Error: Into<Error>>,
         schema: &str,
@@ -197,8 +202,9 @@ impl Client {
         Self { patience: PATIENCE, ..self.clone() }
     }
 
-    /// The same client with operations in READ ONLY transactions, so that the server refuses a change whatever the role may do.
-    /// For `awa-page`. Don't enqueue with it: enqueues share transactions with those of its clones.
+    /// Returns a client that uses `READ ONLY` transactions, so the server rejects writes whatever
+    /// the role's privileges. Intended for `awa-page`. Do not enqueue with it: enqueues share
+    /// transactions with the client's clones.
     #[doc(hidden)]
     #[must_use]
     pub fn read_only(&self) -> Self {
@@ -210,8 +216,9 @@ impl Client {
         self.shared.sessions.take(self.patience).await
     }
 
-    /// The same client, whose workers send a heartbeat every `interval`; all times that depend on it are in proportion.
-    /// For tests that wait until a worker counts as dead: all processes of the installation must use the same interval.
+    /// Returns a client whose workers send a heartbeat every `interval`, with all dependent
+    /// timeouts scaled to match. Intended for tests that wait for a worker to be declared dead.
+    /// Every process in the installation must use the same interval.
     #[doc(hidden)]
     #[must_use]
     pub fn with_heartbeats_every(self, interval: Duration) -> Self {
@@ -264,7 +271,7 @@ impl Client {
         &self.shared.options
     }
 
-    /// Runs one operation of `awa-core` in a transaction of its own.
+    /// Runs one `awa-core` operation in its own transaction.
     ///
     /// # Errors
     /// See [`awa_driver::Session::run`].
@@ -323,15 +330,16 @@ impl Client {
         }
     }
 
-    /// Creates a queue with `shards` lanes for each priority, or adds the lanes that it lacks;
-    /// shards are never removed. Order is kept within a shard; one shard means strict order
-    /// (`R026-31`). Running workers learn of new lanes from the first notification there, or find
-    /// them within minutes.
+    /// Creates a queue with `shards` lanes per priority, or adds shards to an existing queue.
+    /// Idempotent; shards are never removed. Returns the queue's shard count.
     ///
-    /// Returns the number of shards that the queue has now.
+    /// Jobs of one priority are claimed in order within a shard, but not across shards. Claim order
+    /// is not completion order: concurrency and retries reorder jobs. Running workers discover a
+    /// new lane at its first notification, or otherwise within minutes.
     ///
     /// # Errors
-    /// The name or the number is out of bounds. A name with control characters is taken only if the queue exists.
+    /// Fails if the name or shard count is out of range. A name with control characters is accepted
+    /// only if that queue already exists.
     pub async fn declare_queue(&self, name: &str, shards: i64) -> Result<i64, Error> {
         let queue = QueueName::existing(name)?;
         if let Err(refused) = QueueName::new(name) {

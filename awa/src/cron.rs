@@ -1,8 +1,9 @@
 //! The times of an expression as for `cron`, in a time zone.
 //!
-//! The hours of the expression decide how it goes on when clocks change. If they are named, as in `30 2 * * *`, each local time counts once: one
-//! that doesn't exist is due right after the gap, and one that exists twice is due at the first. If they begin with `*`, as in
-//! `*/30 * * * *`, the schedule goes by the time that passes: it goes on while the clock repeats an hour.
+//! The hour field decides what happens when clocks change. If it is explicit, as in `30 2 * * *`,
+//! each local time counts once: a skipped time is due right after the gap, and a repeated time is
+//! due the first time. If it starts with `*`, skipped times are not due and repeated times are due
+//! twice. That keeps `*` evenly spaced, but not a step such as `*/2`.
 
 use std::iter::successors;
 
@@ -112,6 +113,17 @@ mod tests {
             let hours: Vec<_> = hours.iter().map(String::as_str).collect();
             check("30 * * * *", zone, &format!("{day}T00:00:00Z"), &hours);
         }
+    }
+
+    /// A step in the hour field follows the local clock, so its intervals vary at a change.
+    #[test]
+    fn a_step_of_hours_follows_the_local_clock() {
+        // 00:00, 04:00 and 06:00 in Berlin: 02:00 is skipped.
+        let next = ["2026-03-28T23:00:00Z", "2026-03-29T02:00:00Z", "2026-03-29T04:00:00Z"];
+        check("0 */2 * * *", "Europe/Berlin", "2026-03-28T22:00:00Z", &next);
+        // 02:00 twice, then 04:00.
+        let next = ["2026-10-25T00:00:00Z", "2026-10-25T01:00:00Z", "2026-10-25T03:00:00Z"];
+        check("0 */2 * * *", "Europe/Berlin", "2026-10-24T23:00:00Z", &next);
     }
 
     #[test]

@@ -1,14 +1,14 @@
-//! The engine's own types, for tools, tests and client libraries. A service doesn't need them.
+//! Low-level types for tools, tests and database client adapters. Most applications do not need
+//! them.
 //!
-//! - **Tools for operators** look at the rings of table partitions that hold all jobs, and rotate or
-//!   prune them by hand: [`Client::ring`], [`Client::measure_ring`], [`Client::prune`].
-//! - **Tests** run a single operation of [`ops`] or [`ask`] with [`Client::run`], and check names and
-//!   JSON as the engine does: [`QueueName`], [`json`], [`limits`].
-//! - **Client libraries** other than tokio-postgres implement [`Executor`], so that
-//!   [`Enqueue::tx`] accepts their transactions. The package `awa-sqlx` does so for `sqlx`.
+//! - **Operator tools** inspect, rotate and prune the rings of table partitions that store jobs:
+//!   [`Client::ring`], [`Client::measure_ring`], [`Client::prune`].
+//! - **Tests** run a single operation from [`ops`] or [`ask`] with [`Client::run`], and validate
+//!   names and JSON as the engine does: [`QueueName`], [`json`], [`limits`].
+//! - **Adapters** for clients other than tokio-postgres implement [`Executor`], so that
+//!   [`Enqueue::tx`] accepts their transactions. `awa-sqlx` does this for `sqlx`.
 //!
-//! `ARCHITECTURE.md` explains how the engine works, and has a glossary. These types change more often
-//! than the rest of `awa`.
+//! `ARCHITECTURE.md` explains the engine and has a glossary.
 //!
 //! [`Client::ring`]: crate::Client::ring
 //! [`Client::measure_ring`]: crate::Client::measure_ring

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use awa_driver::core::{Field, json, limits, span_in_range};
 
-/// How an attempt failed. `?` on any [`std::error::Error`] gives [`Failure::retry`]; other types
-/// (`anyhow::Error`, `Box<dyn Error>`) need `.map_err(Failure::retry)?`. Each constructor takes an
-/// error or a text, and keeps an error's causes ([`Reason`]).
+/// A handler error that determines what happens to the job next.
 ///
-/// A [`Handler`](crate::Handler) may return other errors, and its job is tried again. To say otherwise in a function that returns an
-/// `anyhow::Result`, make an error of a failure ([`Failure::into_error`]).
+/// Using `?` on any [`std::error::Error`] produces [`Failure::retry`]. Other error types, such as
+/// `anyhow::Error` and `Box<dyn Error>`, need `.map_err(Failure::retry)?`. Constructors accept an
+/// error or a string, and record the error's chain of causes ([`Reason`]).
+///
+/// A [`Handler`](crate::Handler) can also return other error types, which cause a retry. To choose
+/// a different outcome in a function that returns `anyhow::Result`, use [`Failure::into_error`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub(crate) error: String,
@@ -46,15 +48,17 @@ pub(crate) enum Again {
 }
 
 impl Failure {
-    /// The job is tried again after the backoff, while attempts are left: after a second, then two, four and so on, up to a day.
+    /// Retries the job after a backoff, if it has attempts left. The default backoff starts at one
+    /// second and doubles, up to one day.
     pub fn retry<Form>(error: impl Reason<Form>) -> Self {
         Self::because(&error.text(), Again::Backoff)
     }
 
-    /// The job is tried again after `delay`, while attempts are left: from zero to a century
-    /// ([`limits::DELAY_MAX`]), to the microsecond. A delay out of range is no error here, because
-    /// the attempt has failed in any case: the backoff is used instead, and the stored error begins
-    /// with that.
+    /// Retries the job after `delay`, if it has attempts left.
+    ///
+    /// The delay has microsecond precision and can be from zero to 100 years
+    /// ([`limits::DELAY_MAX`]). If it is out of range, the normal backoff applies and the stored
+    /// error notes the invalid delay.
     pub fn retry_after<Form>(error: impl Reason<Form>, delay: Duration) -> Self {
         let error = error.text();
         match span_in_range(Field::RetryAfter, delay, Duration::ZERO, limits::DELAY_MAX) {
@@ -66,25 +70,25 @@ impl Failure {
         }
     }
 
-    /// The job failed for good, even if attempts are left. An operator can retry it for
-    /// `failed_retention`.
+    /// Fails the job permanently, even if it has attempts left. An operator can still retry it
+    /// during `failed_retention`.
     pub fn permanent<Form>(error: impl Reason<Form>) -> Self {
         Self::because(&error.text(), Again::Never)
     }
 
-    /// The handler stopped because its job was cancelled ([`Attempt::cancelled`](crate::Attempt::cancelled)): the job is not tried
-    /// again. If nobody cancelled it, this is a [`Failure::retry`].
+    /// Reports that the handler stopped because the job was cancelled
+    /// ([`Attempt::cancelled`](crate::Attempt::cancelled)). The job is not retried. If the job was
+    /// not actually cancelled, this behaves like [`Failure::retry`].
     #[must_use]
     pub fn cancelled() -> Self {
         Self::retry("its handler stopped because the job was cancelled")
     }
 
-    /// The job is put off and has not failed: it may run again after `delay`, the attempt is not
-    /// counted, and no error is kept. From a second to a century ([`limits::DELAY_MAX`]); with any
-    /// other delay the attempt fails, and the error says so.
+    /// Snoozes the job for `delay`, without counting the attempt or recording an error.
     ///
-    /// For a job that isn't ready to run, such as one that checks each minute whether a file has
-    /// arrived. There is no bound on how often a job is put off.
+    /// Use this when a job is not ready to run, such as one that polls for a file. A job can be
+    /// snoozed any number of times. The delay must be from one second to 100 years
+    /// ([`limits::DELAY_MAX`]); otherwise the attempt fails with an error that explains why.
     #[must_use]
     pub fn snooze(delay: Duration) -> Self {
         match span_in_range(Field::RunIn, delay, Duration::from_secs(1), limits::DELAY_MAX) {
@@ -93,17 +97,18 @@ impl Failure {
         }
     }
 
-    /// This process can't run the job but another may, for example because a command or a newer
-    /// release is missing here. The job is put off for a minute, then two, and so on up to an hour,
-    /// and the attempts are not counted. When that has lasted for a day
-    /// ([`Worker::unsupported_limit`](crate::Worker::unsupported_limit)), the job fails for good with this
-    /// reason.
+    /// Reports that this process cannot run the job but another might, for example during a rolling
+    /// deploy or because a command is missing.
+    ///
+    /// The job is deferred without counting the attempt: first for a minute, then doubling up to an
+    /// hour. After [`Worker::unsupported_limit`](crate::Worker::unsupported_limit), it fails
+    /// permanently with this reason.
     pub fn unsupported<Form>(reason: impl Reason<Form>) -> Self {
         Self::because(&reason.text(), Again::Elsewhere)
     }
 
-    /// The failure as an error of its own, which keeps its meaning inside an `anyhow::Error` or a `Box<dyn Error + Send + Sync>`, also
-    /// with context around it:
+    /// Converts the failure into a standard error that keeps its meaning inside an `anyhow::Error`
+    /// or a `Box<dyn Error + Send + Sync>`, even with added context:
     ///
     /// ```
     /// fn check(address: &str) -> anyhow::Result<()> {
@@ -171,15 +176,16 @@ fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
     causes.filter_map(|error| error.downcast_ref::<FailureError>()).map(|found| &found.0).next()
 }
 
-/// An error that a [`Handler`](crate::Handler) may return: a [`Failure`], or an error after which the job is tried again.
+/// An error type that a [`Handler`](crate::Handler) can return: a [`Failure`], or any other error,
+/// which causes a retry.
 ///
-/// `Form` tells the implementations apart. The compiler infers it.
+/// `Form` is an inferred marker that keeps the blanket implementations from overlapping.
 pub trait IntoFailure<Form> {
-    /// How the attempt failed.
+    /// Converts the error into a [`Failure`].
     fn into_failure(self) -> Failure;
 }
 
-/// The error is a [`Failure`] itself.
+/// Marker for a [`Failure`] itself.
 #[derive(Debug)]
 pub enum OfFailure {}
 
@@ -199,35 +205,34 @@ impl<Form, R: Reason<Form>> IntoFailure<(Form,)> for R {
     }
 }
 
-/// An error or a text that says why an attempt failed.
+/// An error or string that explains why an attempt failed.
 ///
-/// Many errors name only their own kind, and the details are in their causes. So an error is stored
-/// with all its causes: `send mail: db error: no such column`. That holds for each
-/// [`std::error::Error`], for `Box<dyn Error>` with `Send` and `Sync` or without, and for
-/// `anyhow::Error` and its like.
+/// An error is stored with its whole chain of causes, such as
+/// `send mail: db error: no such column`. This works for any [`std::error::Error`], for
+/// `Box<dyn Error>` with or without `Send` and `Sync`, and for `anyhow::Error` and similar types.
 ///
-/// `Form` tells the implementations apart. The compiler infers it.
+/// `Form` is an inferred marker that keeps the blanket implementations from overlapping.
 pub trait Reason<Form> {
-    /// The text that is stored.
+    /// Returns the message to store.
     fn text(self) -> String;
 
-    /// The failure that the error was made of, if any.
+    /// Returns the [`Failure`] that this error wraps, if any.
     #[doc(hidden)]
     fn failure(&self) -> Option<&Failure> {
         None
     }
 }
 
-/// The [`Reason`] is a [`std::error::Error`].
+/// Marker for a [`Reason`] that is a [`std::error::Error`].
 #[derive(Debug)]
 pub enum OfError {}
-/// The [`Reason`] holds an error that can be sent to other threads.
+/// Marker for a [`Reason`] that wraps a thread-safe error.
 #[derive(Debug)]
 pub enum OfReport {}
-/// The [`Reason`] is a box with an error that can't be sent to other threads.
+/// Marker for a [`Reason`] that is a boxed error without `Send`.
 #[derive(Debug)]
 pub enum OfBox {}
-/// The [`Reason`] is a text.
+/// Marker for a [`Reason`] that is a string.
 #[derive(Debug)]
 pub enum OfText {}
 

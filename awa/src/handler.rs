@@ -20,7 +20,7 @@ use crate::handler::typed::{Handler, States};
 use crate::job::JobArgs;
 use crate::worker::cancels::Cancels;
 
-/// The attempt that a handler works on.
+/// One attempt to run a job, as seen by its handler.
 #[derive(Clone, Debug)]
 pub struct Attempt {
     claimed: Arc<ClaimedJob>,
@@ -47,25 +47,25 @@ impl Attempt {
         &self.claimed
     }
 
-    /// The job.
+    /// The job id.
     #[must_use]
     pub fn job(&self) -> JobId {
         self.claimed.receipt.job
     }
 
-    /// The number of this attempt, from 1.
+    /// The attempt number, starting at 1.
     #[must_use]
     pub fn number(&self) -> i16 {
         self.claimed.attempt.0
     }
 
-    /// The number of attempts that the job may have.
+    /// The job's maximum number of attempts.
     #[must_use]
     pub fn max_attempts(&self) -> i16 {
         self.claimed.max_attempts
     }
 
-    /// The kind, for a handler that serves several.
+    /// The job kind, which is useful in a handler for several kinds.
     #[must_use]
     pub fn kind(&self) -> &str {
         &self.claimed.kind
@@ -77,13 +77,14 @@ impl Attempt {
         &self.claimed.args
     }
 
-    /// Metadata, tags and earlier errors as JSON text, if there are any.
+    /// The job's metadata, tags and earlier errors as JSON text, if it has any.
     #[must_use]
     pub fn payload(&self) -> Option<&str> {
         self.claimed.payload.as_deref()
     }
 
-    /// The trace that the job was enqueued in ([`Job::trace_parent`](crate::Job::trace_parent)).
+    /// The `traceparent` that the job was enqueued with
+    /// ([`Job::trace_parent`](crate::Job::trace_parent)).
     #[must_use]
     pub fn trace_parent(&self) -> Option<String> {
         #[derive(serde::Deserialize)]
@@ -95,7 +96,7 @@ impl Attempt {
         serde_json::from_str(payload).ok().map(|payload: Payload| payload.traceparent)
     }
 
-    /// The due time that the job was enqueued for, if a schedule has done so.
+    /// The schedule occurrence that this job is for, if a schedule enqueued it.
     #[must_use]
     pub fn due_at(&self) -> Option<Instant> {
         #[derive(Deserialize)]
@@ -107,13 +108,13 @@ impl Attempt {
         due_us.map(Instant::from_unix_us)
     }
 
-    /// The value of this type that was given to [`Worker::state`](crate::Worker::state).
+    /// The value of type `S` registered with [`Worker::state`](crate::Worker::state), if any.
     #[must_use]
     pub fn state<S: 'static>(&self) -> Option<&S> {
         self.shared.states().get()
     }
 
-    /// The time by which the attempt must be over, if there is one.
+    /// The attempt's deadline, if it has one.
     #[must_use]
     pub fn deadline(&self) -> Option<tokio::time::Instant> {
         self.deadline

@@ -21,8 +21,10 @@ pub(crate) mod digest;
 pub(crate) mod time;
 pub(crate) mod turn;
 
-/// A job to be enqueued: a kind, args and, if they differ from the defaults, a queue, a priority
-/// and a time. Nothing is clamped: the first setting that is wrong is the error of the enqueue, or of [`Job::check`].
+/// A job to enqueue: a kind, args, and optional settings such as the queue, priority and run time.
+///
+/// Builder methods do not fail or clamp values. Instead, the first invalid setting is reported by
+/// the enqueue or by [`Job::check`]; each method's "Errors" section describes that deferred error.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -32,7 +34,7 @@ pub(crate) mod turn;
 /// # job.check().unwrap();
 /// ```
 ///
-/// A type of your own that is [`JobArgs`] becomes one by itself, with its settings.
+/// Any [`JobArgs`] type converts into a `Job` with that type's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a job is stored only when it is enqueued"]
 pub struct Job(Result<JobParts, UserError>);
@@ -74,13 +76,15 @@ pub(crate) enum Due {
 }
 
 impl Job {
-    /// The queue of a job that names none.
+    /// The queue used when a job does not specify one.
     pub const DEFAULT_QUEUE: &'static str = "default";
 
-    /// A job of `kind` whose args are `args` as JSON, on queue `default`, priority 2, 25 attempts.
+    /// Creates a job of `kind` with `args` serialized as JSON. Defaults: queue `default`, priority
+    /// 2, and 25 attempts.
     ///
     /// # Errors
-    /// Of the enqueue: the kind is empty or too long; the args don't serialise, hold what `jsonb` can't, or are too big.
+    /// The kind is empty or too long, or the args cannot be serialized, are not valid `jsonb`, or
+    /// are too large.
     pub fn new<A: Serialize + ?Sized>(kind: &str, args: &A) -> Self {
         match serde_json::to_string(args) {
             Ok(text) => Self::from_json(kind, text),
@@ -90,20 +94,21 @@ impl Job {
         }
     }
 
-    /// Like [`Job::new`], with args that are JSON text already. They are stored as `jsonb`: numbers
-    /// keep all their digits, of a key that occurs twice in one object the last value is kept, and
-    /// blanks and the order of keys are lost.
+    /// Like [`Job::new`], with args that are already JSON text.
+    ///
+    /// Args are stored as `jsonb`: numbers keep their full precision, the last of any duplicate
+    /// keys wins, and whitespace and key order are not preserved.
     ///
     /// # Errors
-    /// As for [`Job::new`].
+    /// See [`Job::new`].
     pub fn from_json(kind: &str, args: String) -> Self {
         Self(JobParts::new(kind, args))
     }
 
-    /// Checks the job's settings as an enqueue does.
+    /// Validates the job's settings without enqueuing it.
     ///
     /// # Errors
-    /// The first setting that is wrong.
+    /// Returns the first invalid setting.
     pub fn check(self) -> Result<Self, UserError> {
         self.parts().map(|parts| Self(Ok(parts)))
     }
@@ -116,10 +121,10 @@ impl Job {
         Self(self.0.and_then(|mut parts| set(&mut parts).map(|()| parts)))
     }
 
-    /// Sets the queue. It must be declared before the job is enqueued.
+    /// Sets the queue, which must be declared before the job is enqueued.
     ///
     /// # Errors
-    /// Of the enqueue: the name is empty, too long or holds NUL.
+    /// The name is empty, too long, or contains NUL.
     pub fn queue(self, name: &str) -> Self {
         self.set(|job| {
             job.queue = QueueName::new(name)?;
@@ -127,10 +132,10 @@ impl Job {
         })
     }
 
-    /// Sets the priority: 1 is the most urgent, 4 the least.
+    /// Sets the priority, from 1 (highest) to 4 (lowest).
     ///
     /// # Errors
-    /// Of the enqueue: out of range.
+    /// The priority is out of range.
     pub fn priority(self, priority: i64) -> Self {
         self.set(|job| {
             let max = limits::PRIORITY_MAX.into();
@@ -139,10 +144,10 @@ impl Job {
         })
     }
 
-    /// Sets the shard of the queue, from 0. Order is kept within a shard only.
+    /// Sets the queue shard, starting at 0. Claim order is preserved only within a shard.
     ///
     /// # Errors
-    /// Of the enqueue: out of range.
+    /// The shard is out of range.
     pub fn shard(self, shard: i64) -> Self {
         self.set(|job| {
             let max = i64::from(limits::SHARDS_MAX) - 1;
@@ -151,10 +156,10 @@ impl Job {
         })
     }
 
-    /// Sets the number of attempts, 1 to 32,767.
+    /// Sets the maximum number of attempts, from 1 to 32,767.
     ///
     /// # Errors
-    /// Of the enqueue: out of range.
+    /// The number is out of range.
     pub fn max_attempts(self, attempts: i64) -> Self {
         self.set(|job| {
             let max = limits::ATTEMPTS_MAX.into();
@@ -163,12 +168,11 @@ impl Job {
         })
     }
 
-    /// Runs the job not before `at`, an instant of the database's clock, to the microsecond; until
-    /// the end of the year 9999 ([`limits::RUN_AT_MAX`]). A past instant, however long past, means
-    /// now.
+    /// Sets the earliest start time, by the database clock, with microsecond precision. A time in
+    /// the past means now.
     ///
     /// # Errors
-    /// [`UserError::TooLate`].
+    /// [`UserError::TooLate`] if `at` is after the year 9999 ([`limits::RUN_AT_MAX`]).
     pub fn run_at(self, at: SystemTime) -> Self {
         self.set(|job| {
             job.due = Due::At(instant(at)?);
@@ -176,10 +180,10 @@ impl Job {
         })
     }
 
-    /// Like [`Job::run_at`], with an instant as the database gives it.
+    /// Like [`Job::run_at`], with an [`Instant`] from the database.
     ///
     /// # Errors
-    /// As for [`Job::run_at`].
+    /// See [`Job::run_at`].
     pub fn run_at_instant(self, at: Instant) -> Self {
         self.set(|job| {
             job.due = Due::At(match u64::try_from(at.unix_us()) {
@@ -190,11 +194,11 @@ impl Job {
         })
     }
 
-    /// Runs the job not before `delay` from the database's now (H59: this process's clock doesn't
-    /// matter), to the microsecond; from zero to a century ([`limits::DELAY_MAX`]).
+    /// Delays the job by `delay`, with microsecond precision. The delay is measured on the database
+    /// clock, so this process's clock does not matter.
     ///
     /// # Errors
-    /// [`UserError::SpanOutOfRange`].
+    /// [`UserError::SpanOutOfRange`] if `delay` exceeds 100 years ([`limits::DELAY_MAX`]).
     pub fn run_in(self, delay: Duration) -> Self {
         self.set(|job| {
             let delay = span_in_range(Field::RunIn, delay, Duration::ZERO, limits::DELAY_MAX)?;
@@ -203,12 +207,12 @@ impl Job {
         })
     }
 
-    /// Shortens the time that a handler may take for one attempt: from a millisecond to a century ([`limits::DELAY_MAX`]), to the
-    /// microsecond. A limit of its worker's holds, too ([`Worker::deadline`](crate::Worker::deadline)). Workers of earlier releases
-    /// don't know of the job's.
+    /// Limits how long each attempt may run, with microsecond precision. The worker's limit
+    /// ([`Worker::deadline`](crate::Worker::deadline)) still applies, so this can only shorten it.
+    /// Workers of release `3714838` ignore this setting.
     ///
     /// # Errors
-    /// Of the enqueue: out of range.
+    /// The deadline is not between 1 ms and 100 years ([`limits::DELAY_MAX`]).
     pub fn deadline(self, deadline: Duration) -> Self {
         self.set(|job| {
             let (min, max) = (limits::DEADLINE_MIN, limits::DELAY_MAX);
@@ -217,12 +221,14 @@ impl Job {
         })
     }
 
-    /// Gives the job a unique key: while a job of the same kind holds it, whatever the queue, no other one is
-    /// enqueued with it. Held until the job has ended, unless [`Job::unique`] says otherwise.
-    /// [`Client::enqueue_keyed`](crate::Client::enqueue_keyed) tells which job has the key.
+    /// Sets a unique key. While a job holds a key, no other job of the same kind is enqueued with
+    /// it, in any queue.
+    ///
+    /// The key is held until the job finishes, unless [`Job::unique`] selects another mode.
+    /// [`Client::enqueue_keyed`](crate::Client::enqueue_keyed) reports which job holds it.
     ///
     /// # Errors
-    /// Of the enqueue: the key is empty, longer than 1,000 bytes or holds a control character.
+    /// The key is empty, exceeds 1,000 bytes, or contains a control character.
     pub fn key(self, key: &str) -> Self {
         self.set(|job| {
             check_name(key, Field::Key, limits::KEY_BYTES_MAX)?;
@@ -231,10 +237,10 @@ impl Job {
         })
     }
 
-    /// Sets how long the job holds its unique key.
+    /// Sets how long the job holds its unique key. See [`Until`].
     ///
     /// # Errors
-    /// Of the enqueue: a period is shorter than a second or longer than a century.
+    /// The period is shorter than one second or longer than 100 years.
     pub fn unique(self, until: Until) -> Self {
         self.set(|job| {
             if let Until::For(period) = until {
@@ -245,29 +251,30 @@ impl Job {
         })
     }
 
-    /// Adds a key to the job's metadata. A job with metadata takes the general path when it ends.
+    /// Adds an entry to the job's metadata. Jobs with metadata cannot use the compact completion
+    /// path, so completing them costs more.
     ///
     /// # Errors
-    /// Of the enqueue: the key or value holds what `jsonb` can't, or the metadata is too big.
+    /// The key or value is not valid `jsonb`, or the metadata is too large.
     pub fn metadata(self, key: &str, value: Value) -> Self {
         self.set(|job| job.more_metadata([(key.to_owned(), value.to_string())]))
     }
 
-    /// Adds all keys of a JSON object to the job's metadata. Stored like the args of
+    /// Adds every entry of a JSON object to the job's metadata. The object is stored as in
     /// [`Job::from_json`].
     ///
     /// # Errors
-    /// Of the enqueue: the text is no JSON object, holds what `jsonb` can't, or makes the metadata too big.
+    /// The text is not a JSON object, is not valid `jsonb`, or makes the metadata too large.
     pub fn metadata_json(self, object: &str) -> Self {
         self.set(|job| job.add_metadata_json(object))
     }
 
-    /// Sets the trace that the job belongs to: a `traceparent` of W3C Trace Context, which a handler gets by
-    /// [`Attempt::trace_parent`](crate::Attempt::trace_parent). [`Client::with_trace_parents`](crate::Client::with_trace_parents) does it
-    /// for all jobs.
+    /// Sets the job's W3C Trace Context `traceparent`, which the handler reads with
+    /// [`Attempt::trace_parent`](crate::Attempt::trace_parent).
+    /// [`Client::with_trace_parents`](crate::Client::with_trace_parents) sets it for every job.
     ///
     /// # Errors
-    /// Of the enqueue: the text is empty, longer than 200 bytes or holds a control character.
+    /// The value is empty, exceeds 200 bytes, or contains a control character.
     pub fn trace_parent(self, trace_parent: &str) -> Self {
         self.set(|job| {
             check_trace_parent(trace_parent)?;
@@ -279,7 +286,7 @@ impl Job {
     /// Adds a tag.
     ///
     /// # Errors
-    /// Of the enqueue: the tag is empty, too long or holds a control character.
+    /// The tag is empty, too long, or contains a control character.
     pub fn tag(self, tag: &str) -> Self {
         self.set(|job| {
             check_name(tag, Field::Tag, limits::NAME_BYTES_MAX)?;

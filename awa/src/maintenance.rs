@@ -49,16 +49,16 @@ pub(crate) const FINISH_WITHIN: Duration = Duration::from_secs(8);
 /// A timer that fires this much too late means that the process was frozen.
 const FROZEN: Duration = Duration::from_secs(1);
 
-/// Settings of maintenance.
+/// Retention settings for the maintenance leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Maintenance {
-    /// A failed job stays retryable for at least this long (`R032-11`).
+    /// The minimum time for which a failed job can be retried. Default: 72 hours.
     pub failed_retention: Duration,
-    /// Completed history is kept for about this long, if the ring has room for it.
+    /// Roughly how long completed jobs are retained, if the ring has room. Default: 24 hours.
     pub completed_retention: Duration,
-    /// Failed jobs of queues that keep dead letters are kept for at least this long, and for up to a quarter more
-    /// ([`Client::keep_dead_letters`]); so are completed jobs that a queue keeps ([`Client::keep_completed`]). Give all workers of
-    /// an installation the same: the one that does the maintenance goes by its own.
+    /// The minimum retention of dead letters ([`Client::keep_dead_letters`]) and of retained
+    /// completed jobs ([`Client::keep_completed`]); they may stay up to 25% longer. Default: 14
+    /// days. Use the same value on every worker, because the current leader's value applies.
     pub dead_letter_retention: Duration,
 }
 
@@ -82,31 +82,31 @@ impl Default for Maintenance {
     }
 }
 
-/// Counters of maintenance and the rings as last seen, while this process leads.
+/// Maintenance counters and ring state, updated while this process is the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MaintenanceStats {
-    /// Whether this process leads.
+    /// Whether this process is the leader.
     pub leading: bool,
-    /// Jobs promoted.
+    /// Due jobs made available.
     pub promoted: u64,
-    /// Attempts ended because they were past their deadline, or their worker fell silent.
+    /// Attempts failed because of their deadline or an unresponsive worker.
     pub rescued: u64,
-    /// Segments opened.
+    /// Slots opened.
     pub rotated: u64,
     /// Slots pruned.
     pub pruned: u64,
-    /// Waiting jobs that were moved to the open slot, because the ring needed the slots that they waited in.
+    /// Waiting jobs carried to the open slot so that their slot could be pruned.
     pub carried_waiting_jobs: u64,
-    /// Failed rows carried. Divided by the failures, this is how often a row was rewritten.
+    /// Failed jobs carried. Divided by the number of failures, this is the rewrites per job.
     pub carried_failed_rows: u64,
     /// Slots rolled up.
     pub rolled_up: u64,
-    /// The rings as last seen.
+    /// The last observed state of each ring.
     pub rings: BTreeMap<Ring, RingReport>,
 }
 
-/// Running maintenance.
+/// Runs maintenance in the background whenever this process is the leader.
 pub struct MaintenanceService {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
@@ -117,7 +117,7 @@ pub struct MaintenanceService {
 }
 
 impl MaintenanceService {
-    /// Takes part in the election, and leads when elected.
+    /// Joins the leader election.
     #[must_use]
     pub fn start(client: Client, maintenance: Maintenance) -> Self {
         let (stop, stopped) = watch::channel(false);
@@ -160,21 +160,20 @@ impl MaintenanceService {
         }
     }
 
-    /// The counters and rings so far.
+    /// Returns the current statistics.
     #[must_use]
     pub fn stats(&self) -> MaintenanceStats {
         self.stats.borrow().clone()
     }
 
-    /// Watches the counters and rings for changes.
+    /// Subscribes to changes in the statistics.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<MaintenanceStats> {
         self.stats.subscribe()
     }
 
-    /// Finishes duties under way and gives up leadership. A duty that has not ended after eight
-    /// seconds, because it waits for a lock or for a server that is gone, is stopped and its
-    /// transaction rolled back.
+    /// Finishes running tasks and resigns leadership. A task still blocked on a lock or an
+    /// unreachable server after 8 s is aborted and rolled back.
     pub async fn shutdown(self) {
         self.end_by(tokio::time::Instant::now() + FINISH_WITHIN).await;
     }

@@ -1,6 +1,7 @@
-//! Tests of services: a queue in memory, jobs that were enqueued, handlers that run when the test says so.
+//! Test helpers: an in-memory queue, assertions on enqueued jobs, and handlers that run on demand.
 //!
-//! Needs the feature `testing`: `awa = { .., features = ["testing"] }` in `[dev-dependencies]`.
+//! Requires the `testing` feature: add `awa = { .., features = ["testing"] }` to
+//! `[dev-dependencies]`.
 //!
 //! ```
 //! use awa::{Client, JobArgs, JobState, Worker, testing};
@@ -36,14 +37,15 @@
 //! # }
 //! ```
 //!
-//! The client in memory runs the same operations as on a server, on the model that Awa itself is tested against: jobs are claimed, tried
-//! again, unique and counted as on PostgreSQL. It has no transactions of your own ([`Enqueue::tx`](crate::Enqueue::tx)), and refuses
-//! [`Worker::start`]. All functions here also take a client of a server.
+//! The in-memory client runs the real operations against the model that Awa itself is tested with,
+//! so claims, retries, unique keys and counts behave as on PostgreSQL. It does not support caller
+//! transactions ([`Enqueue::tx`](crate::Enqueue::tx)) or [`Worker::start`]. The functions in this
+//! module also accept a client connected to a real server.
 //!
-//! With `#[tokio::test(start_paused = true)]`, a handler that sleeps for twenty minutes takes none.
+//! With `#[tokio::test(start_paused = true)]`, handlers that sleep finish instantly.
 //!
-//! The first [`drain`] stores the worker's schedules (`Worker::cron`), later ones enqueue the jobs of those that have come to be due: so drain,
-//! [`advance`] the clock by a day, and drain again.
+//! The first [`drain`] registers the worker's schedules (`Worker::cron`), and later calls enqueue
+//! the occurrences that are due. To test a schedule, drain, [`advance`] the clock, and drain again.
 
 mod database;
 
@@ -70,10 +72,10 @@ const PAGE: u16 = 1_000;
 /// States of jobs that are still to run.
 const WAITING: [JobState; 3] = [JobState::Available, JobState::Scheduled, JobState::Retryable];
 
-/// A client of a new installation in memory, with these queues.
+/// Creates a client for a new in-memory installation with the given queues.
 ///
 /// # Errors
-/// A queue's name is wrong.
+/// Fails if a queue name is invalid.
 pub async fn client(queues: &[&str]) -> Result<Client, Error> {
     let client = Client::in_memory()?;
     for queue in queues {
@@ -82,13 +84,13 @@ pub async fn client(queues: &[&str]) -> Result<Client, Error> {
     Ok(client)
 }
 
-/// The waiting jobs of a type, also those for later, in the order in which they were enqueued. Await it, or let it look in a
-/// transaction of yours first ([`Enqueued::tx`]).
+/// Returns the args of waiting jobs of type `A`, including scheduled jobs, in enqueue order. Use
+/// [`Enqueued::tx`] to include jobs from an open transaction.
 pub fn enqueued<A: JobArgs>(client: &Client) -> Enqueued<'_, A> {
     Enqueued { client, transaction: None, args: PhantomData }
 }
 
-/// The jobs that [`enqueued`] finds.
+/// A pending query for enqueued jobs, from [`enqueued`].
 #[must_use = "nothing is read until this is awaited"]
 pub struct Enqueued<'a, A, Tx = &'static awa_driver::tokio_postgres::Client> {
     client: &'a Client,
@@ -97,7 +99,7 @@ pub struct Enqueued<'a, A, Tx = &'static awa_driver::tokio_postgres::Client> {
 }
 
 impl<'a, A> Enqueued<'a, A> {
-    /// Also finds jobs that this transaction has enqueued.
+    /// Includes jobs enqueued in this uncommitted transaction.
     pub fn tx<Tx: Executor>(self, transaction: Tx) -> Enqueued<'a, A, Tx> {
         Enqueued { client: self.client, transaction: Some(transaction), args: PhantomData }
     }
@@ -161,27 +163,32 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
     }
 }
 
-/// Runs the due jobs of the worker's queues until there are none, also those of due schedules, and those that come of others: one after another
-/// in this task, the most urgent first. Gives each job as it was after its attempt, so a job that is tried again at once is there twice.
+/// Runs due jobs from the worker's queues until none remain, including jobs from due schedules and
+/// follow-up jobs. Jobs run sequentially in the current task, highest priority first.
+///
+/// Returns a snapshot of the job after each attempt, so a job that is retried immediately appears
+/// more than once.
 ///
 /// # Errors
-/// As for [`Worker::start`]; after 2,000 attempts, since a handler may enqueue its own job for ever.
+/// Same as [`Worker::start`]. Also fails after 2,000 attempts, in case a handler keeps enqueuing
+/// itself.
 pub async fn drain(worker: Worker) -> Result<Vec<JobRow>, Error> {
     worker.drain().await
 }
 
-/// The first attempt of a job, for a test that calls a handler itself. [`progress`] tells what the handler reported.
+/// Creates a job's first attempt, for calling a handler directly. Use [`progress`] to read what the
+/// handler reported.
 ///
 /// # Errors
-/// The job's settings are wrong.
+/// Fails if the job is invalid.
 pub async fn attempt(job: impl Into<Job>) -> Result<Attempt, Error> {
     Attempt::alone(job.into()).await
 }
 
-/// The last value that a handler gave to [`Attempt::progress`].
+/// Returns the last value that the handler passed to [`Attempt::progress`].
 ///
 /// # Errors
-/// It doesn't fit `T`.
+/// Fails if the value does not deserialize as `T`.
 pub fn progress<T: DeserializeOwned>(attempt: &Attempt) -> Result<Option<T>, Error> {
     let why =
         |e: serde_json::Error| UserError::Misfit { field: Field::Progress, why: e.to_string() };
@@ -189,17 +196,19 @@ pub fn progress<T: DeserializeOwned>(attempt: &Attempt) -> Result<Option<T>, Err
     Ok(text.map(|text| serde_json::from_str(&text)).transpose().map_err(why)?)
 }
 
-/// Has an [`attempt`] learn that its job is cancelled ([`Attempt::cancelled`]).
+/// Signals cancellation to an [`attempt`] ([`Attempt::cancelled`]).
 pub fn cancel(attempt: &Attempt) {
     attempt.cancel_alone();
 }
 
-/// Lets time pass for the jobs that wait for theirs, and for schedules. In memory the clock moves. On a server it can't: there waiting jobs
-/// come to be due earlier, and the schedules of workers on this client, or on a clone of it, go by the later time. Workers on another client
-/// of the same database don't know of it: call [`Client::run_schedule`] for these.
+/// Advances time for deferred jobs and schedules.
+///
+/// In memory, this moves the clock. On a real server, it moves the jobs' run times earlier and
+/// offsets the schedules of workers that use this client or its clones. Workers on other clients
+/// are unaffected; use [`Client::run_schedule`] for them.
 ///
 /// # Errors
-/// PostgreSQL's.
+/// Fails on a database error.
 pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
     if client.advance_clock(by) {
         return Ok(());

@@ -49,7 +49,7 @@ const WAKES_KEPT: usize = 16;
 /// Upper bound of a grace, so that adding it to an instant can't overflow.
 const FOREVER: Duration = Duration::from_secs(100 * 366 * 86_400);
 
-/// A worker to be started: which queues, how many jobs at a time, which handlers.
+/// A builder for a worker: its queues, concurrency and handlers.
 pub struct Worker {
     client: Client,
     queues: BTreeMap<QueueName, u32>,
@@ -65,28 +65,27 @@ pub struct Worker {
     flaw: Option<UserError>,
 }
 
-/// Counters of a worker since it started.
+/// A worker's counters since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkerStats {
     /// Jobs claimed.
     pub claimed: u64,
-    /// Attempts that succeeded, stored.
+    /// Successful attempts that have been stored.
     pub completed: u64,
-    /// Attempts that failed, stored.
+    /// Failed attempts that have been stored.
     pub failed: u64,
-    /// Of these, the attempts whose jobs are not tried again.
+    /// The subset of `failed` whose jobs will not be retried.
     pub failed_for_good: u64,
-    /// Attempts whose jobs were put off, by their handlers or because this worker can't run them.
+    /// Attempts snoozed by their handler, or deferred because this worker cannot run them.
     pub snoozed: u64,
-    /// Attempts that ended because their jobs were cancelled, stored.
+    /// Cancelled attempts that have been stored.
     pub cancelled: u64,
-    /// Attempts that were given back to their lanes, by a shutdown or by their handlers (H60), or
-    /// because no place came free for them.
+    /// Jobs released by a shutdown, by their handler, or after waiting too long in prefetch.
     pub handed_back: u64,
-    /// Attempts whose end was refused: rescued or otherwise ended meanwhile (H15).
+    /// Outcomes rejected because the attempt had already ended, for example by a rescue.
     pub stale: u64,
-    /// Attempts whose end the server would not store.
+    /// Outcomes that the server refused to store.
     pub rejected: u64,
 }
 
@@ -115,7 +114,7 @@ impl WorkerStats {
 }
 
 impl Worker {
-    /// A worker on the installation of `client`, with maintenance.
+    /// Creates a worker for the installation of `client`, with maintenance enabled.
     #[must_use]
     pub fn new(client: Client) -> Self {
         Self {
@@ -133,16 +132,14 @@ impl Worker {
         }
     }
 
-    /// Works a declared queue, up to `concurrency` jobs of it at a time, from 1 on. A worker needs
-    /// at least one queue, and each once: [`Worker::start`] refuses anything else. For maintenance
-    /// alone, use a [`MaintenanceService`].
+    /// Serves a declared queue, running up to `concurrency` (at least 1) of its jobs at a time.
     ///
-    /// While jobs end within milliseconds, and if more than one may run at a time, the worker
-    /// claims up to as many again in advance. They begin in the order in which they were claimed.
-    /// If no place comes free for a second, or a tenth of the deadline, they are handed back for
-    /// other workers.
+    /// With concurrency above 1, short jobs are prefetched ([`Worker::claim_ahead`]) and started in
+    /// claim order. A prefetched job is released if it has not started within a second or a tenth
+    /// of the deadline.
     ///
-    /// [`Worker::start`] also refuses a name that no queue can have.
+    /// [`Worker::start`] requires at least one queue, and rejects invalid or duplicate names. To
+    /// run only maintenance, use [`MaintenanceService`].
     #[must_use]
     pub fn queue(mut self, name: &str, concurrency: u32) -> Self {
         let added = self.add_queue(name, concurrency);
@@ -165,9 +162,8 @@ impl Worker {
         self
     }
 
-    /// Claims up to `rows` jobs at a time, 1 to 4096; 512 by default (`R026-31`).
-    ///
-    /// [`Worker::start`] refuses other numbers.
+    /// Sets the maximum number of jobs per claim. Default: 512. [`Worker::start`] rejects values
+    /// outside 1 to 4096.
     #[must_use]
     pub fn claim_batch_size(mut self, rows: i64) -> Self {
         let rows = in_range(Field::Limit, rows, 1, limits::CLAIM_ROWS_MAX.into());
@@ -175,58 +171,59 @@ impl Worker {
         self.noting(set)
     }
 
-    /// Sets whether jobs that end quickly are claimed before there is a place for them: as many as
-    /// should begin within 10 ms, 1,024 a queue at most. On by default, since it makes such queues
-    /// several times as fast. If a worker is killed, each job that it had claimed runs again within
-    /// 45 s and has one attempt less, whether it had begun or not.
+    /// Sets whether to prefetch short jobs. Default: on, which makes them several times faster.
+    ///
+    /// The worker prefetches as many jobs as it expects to start within 10 ms, up to 1,024 per
+    /// queue. If it is killed, every claimed job loses an attempt, started or not, and runs again
+    /// within 45 s.
     #[must_use]
     pub fn claim_ahead(mut self, ahead: bool) -> Self {
         self.claims_ahead = ahead;
         self
     }
 
-    /// Sets how long jobs are put off that no worker can run, since their kind has no handler or
-    /// their args don't fit it. Then they fail for good. A day by default; with zero they fail at
-    /// once.
+    /// Sets how long to keep deferring a job that has no handler or whose args do not deserialize,
+    /// before it fails permanently. Default: one day. Zero fails such jobs immediately.
     #[must_use]
     pub fn unsupported_limit(mut self, limit: Duration) -> Self {
         self.unsupported_limit = limit.into();
         self
     }
 
-    /// Sets how this worker takes part in maintenance; `None`: other processes must do it.
+    /// Sets the maintenance settings. With `None`, another process must run maintenance.
     #[must_use]
     pub fn maintenance(mut self, maintenance: Option<Maintenance>) -> Self {
         self.maintenance = maintenance;
         self
     }
 
-    /// Starts working. Failed attempts are logged through `tracing`, with job, kind, queue, attempt
-    /// and error. At `info`: a handler failed, and the job is tried again. At `warn`: a job failed
-    /// for good, a handler panicked or did not end by its deadline, or, once a kind, this worker
-    /// can't run a job because its kind has no handler here or its args don't fit it.
+    /// Starts the worker. Dropping the returned [`RunningWorker`] stops it immediately, like a
+    /// crash, and other workers later rescue its jobs.
     ///
-    /// Dropping the returned [`RunningWorker`] stops at once, as a crash would; jobs are then rescued.
+    /// Failed attempts are logged through `tracing` with the job, kind, queue, attempt and error.
+    /// Retries log at `info`. Permanent failures, panics, missed deadlines and (once per kind) jobs
+    /// that this worker cannot run log at `warn`.
     ///
-    /// The worker sends a heartbeat every 5 s, on a thread of its own. If it falls silent for 30 s, its
-    /// jobs are given to others, and those attempts count as failed. So it stops its handlers and hands
-    /// their jobs back if no heartbeat was confirmed for 20 s. A handler that blocks its thread can't be
-    /// stopped, and may run beside the next attempt: its result is refused.
+    /// A dedicated thread sends a heartbeat every 5 s. After 30 s without one, the worker's
+    /// attempts count as failed and other workers retry the jobs. To avoid running a job twice at
+    /// once, the worker aborts its handlers and releases their jobs after 20 s without a confirmed
+    /// heartbeat. A handler that blocks its thread cannot be aborted and may overlap the next
+    /// attempt; its result is rejected.
     ///
-    /// Environment variables set how the ends of attempts are batched before they are stored
-    /// (`R026-31`). A variable that is not set means its default.
+    /// These environment variables control how attempt outcomes are batched:
     ///
     /// | variable | meaning | range | default |
     /// |---|---|---|---|
-    /// | `AWA_COMPLETION_BATCH_SIZE` | ends that are stored together at most | 1 to 4096 | 512 |
-    /// | `AWA_COMPLETION_FLUSH_MS` | milliseconds that an end waits for others | 0 to 10000 | 1 |
-    /// | `AWA_COMPLETION_SHARDS` | flushes that are under way at a time | 1 to 64 | 1; 4 from 512 jobs at a time on |
+    /// | `AWA_COMPLETION_BATCH_SIZE` | maximum outcomes per batch | 1 to 4096 | 512 |
+    /// | `AWA_COMPLETION_FLUSH_MS` | milliseconds to wait for more outcomes | 0 to 10000 | 1 |
+    /// | `AWA_COMPLETION_SHARDS` | concurrent flushes | 1 to 64 | 1, or 4 with concurrency of 512 or more |
     ///
     /// # Errors
-    /// A queue is not declared; the server can't be reached. A user's error before anything is asked of the
-    /// server: no queue or no handler ([`UserError::Empty`] of [`Field::Queues`] or [`Field::Handlers`]); a
-    /// queue, a kind's handler or the fallback given twice ([`UserError::Twice`]); a kind that no job can
-    /// have; a deadline out of range ([`UserError::SpanOutOfRange`]); [`UserError::Variable`].
+    /// Fails if a queue is not declared or the server is unreachable. These are rejected before any
+    /// query: no queue or no handler ([`UserError::Empty`] with [`Field::Queues`] or
+    /// [`Field::Handlers`]); a duplicate queue, handler or fallback ([`UserError::Twice`]); an
+    /// invalid kind; a deadline out of range ([`UserError::SpanOutOfRange`]); and an invalid
+    /// environment variable ([`UserError::Variable`]).
     pub async fn start(self) -> Result<RunningWorker, Error> {
         self.check()?;
         let batching = variables::batching(|name| std::env::var_os(name))?;
@@ -324,7 +321,8 @@ impl Worker {
     }
 }
 
-/// A running worker. It stops when this is dropped; [`RunningWorker::shutdown`] lets jobs end first.
+/// A running worker. Dropping it stops the worker immediately; use [`RunningWorker::shutdown`] to
+/// stop gracefully.
 #[must_use = "the worker stops when this is dropped"]
 pub struct RunningWorker {
     client: Client,
@@ -342,42 +340,40 @@ pub struct RunningWorker {
 }
 
 impl RunningWorker {
-    /// The counters so far.
+    /// Returns the current counters.
     #[must_use]
     pub fn stats(&self) -> WorkerStats {
         *self.stats.borrow()
     }
 
-    /// Watches the counters for changes.
+    /// Subscribes to changes in the counters.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<WorkerStats> {
         self.stats.subscribe()
     }
 
-    /// The maintenance that this worker takes part in.
+    /// Returns the worker's maintenance service, if it is enabled.
     #[must_use]
     pub fn maintenance(&self) -> Option<&MaintenanceService> {
         self.maintenance.as_ref()
     }
 
-    /// Stops within `grace`. Choose less than the supervisor waits before it kills: 8 s of Docker's
-    /// 10 s, or 25 s of Kubernetes' 30 s.
+    /// Shuts down gracefully within `grace`. Choose less than your supervisor's kill timeout: for
+    /// example 8 s for Docker's 10 s, or 25 s for Kubernetes' 30 s.
     ///
-    /// The worker claims nothing more and hands back at once the jobs that have not begun (H60,
-    /// H70). Handlers may go on for three quarters of the grace, or until 5 s before its end if
-    /// that is later; then they are stopped and their jobs handed back. The rest of the time is for
-    /// storing how attempts ended, notifying other workers and finishing maintenance. With a grace
-    /// below 8 s the handlers have less, but the rest may take 8 s in all. A grace of a century or
-    /// more means no limit.
+    /// The worker stops claiming and releases jobs that have not started. Handlers may run for
+    /// three quarters of `grace`, or until 5 s before it ends if that is later; they are then
+    /// aborted and their jobs released. The remaining time is for storing outcomes, notifying other
+    /// workers and finishing maintenance. If `grace` is under 8 s, handlers get less time but
+    /// shutdown can still take 8 s. A `grace` of 100 years or more means no limit.
     ///
-    /// A job that is handed back is in its lane at once, and other workers are notified. The
-    /// attempt is not counted and leaves no error, so deploys use up none of a job's attempts. Its
-    /// run lease still counts every claim. If a worker dies instead, its jobs run again within 45 s, and
-    /// those attempts count as failed.
+    /// A released job is available to other workers immediately. The attempt is not counted and
+    /// records no error, so deploys do not use up attempts (`run_lease` still counts every claim).
+    /// If a worker dies instead, its attempts count as failed and its jobs run again within 45 s.
     ///
     /// # Errors
-    /// The server did not store how attempts ended: their jobs are tried again within a minute. Or one
-    /// of the worker's tasks panicked.
+    /// Fails if a worker task panicked, or if outcomes could not be stored; those jobs are retried
+    /// within a minute.
     pub async fn shutdown(mut self, grace: Duration) -> Result<WorkerStats, ShutdownError> {
         let limits = ShutdownLimits::new(grace.min(FOREVER).into());
         let begun = tokio::time::Instant::now();
@@ -444,7 +440,7 @@ impl Drop for RunningWorker {
     }
 }
 
-/// A worker's shutdown that failed.
+/// The error from [`RunningWorker::shutdown`].
 #[derive(Debug)]
 pub struct ShutdownError(Cause);
 
@@ -455,8 +451,8 @@ enum Cause {
 }
 
 impl ShutdownError {
-    /// Attempts whose ends the server did not store in time: their jobs are tried again within a
-    /// minute. `None` if a task panicked instead.
+    /// The number of attempts whose outcomes were not stored in time; their jobs are retried within
+    /// a minute. `None` if the error is a panic.
     #[must_use]
     pub fn unstored(&self) -> Option<u64> {
         match &self.0 {

@@ -34,12 +34,12 @@ impl fmt::Display for Miscount {
     }
 }
 
-/// A job that can't be shown.
+/// A job that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UnreadableJob {
-    /// The job.
+    /// The job id.
     pub job: JobId,
-    /// Why it can't be shown.
+    /// Why the job could not be read.
     pub why: Unreadable,
 }
 

@@ -9,62 +9,61 @@ use crate::damage::{Unreadable, UnreadableJob, WrongCounts};
 use crate::ids::JobId;
 use crate::words::texts;
 
-/// An input that a user can correct. Nothing was written.
+/// Invalid input that the caller can correct. Nothing was written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum UserError {
     /// The field must not be empty.
     Empty { field: Field },
-    /// The field holds a NUL character, which PostgreSQL's text cannot.
+    /// The field contains a NUL character, which PostgreSQL text cannot store.
     Nul { field: Field },
-    /// The field holds a control character, such as a line feed or an escape character.
+    /// The field contains a control character, such as a newline or escape.
     Control { field: Field },
-    /// The schema is one of PostgreSQL's own.
+    /// The schema is a PostgreSQL system schema.
     SystemSchema { schema: String },
-    /// The field is longer than it may be.
+    /// The field is too long.
     TooLong { field: Field, bytes: usize, max: usize },
-    /// The number lies outside its range, bounds included.
+    /// The number is outside its inclusive range.
     OutOfRange { field: Field, value: i64, min: i64, max: i64 },
-    /// The length of time lies outside its range, bounds included.
+    /// The duration is outside its inclusive range.
     SpanOutOfRange { field: Field, span: Duration, min: Duration, max: Duration },
-    /// The instant lies later than any that is taken; both count from 1970.
+    /// The time is too far in the future. Both values are relative to the Unix epoch.
     TooLate { field: Field, since_1970: Duration, max: Duration },
-    /// The instant has passed, on the database's clock.
+    /// The time is in the past, by the database clock.
     Past { field: Field },
-    /// Something that may be given only once was given again; `name` says which, if there are
-    /// several.
+    /// A setting was given more than once. `name` identifies it if there can be several.
     Twice { field: Field, name: Option<String> },
-    /// The field is not JSON that PostgreSQL's `jsonb` can hold.
+    /// The field is not JSON that `jsonb` can store.
     Json { field: Field, path: String, reason: JsonReason, line: usize, column: usize },
-    /// The value can't be serialised as JSON; `why` is the serialiser's message.
+    /// The value cannot be serialized as JSON; `why` is the serializer's message.
     NotJson { field: Field, why: String },
-    /// The field's JSON doesn't fit the type that is to hold it; `why` is the reader's message.
+    /// The field's JSON does not match the target type; `why` is the deserializer's message.
     Misfit { field: Field, why: String },
-    /// Some jobs have a time of their own, but only jobs that are due now are taken.
+    /// Some jobs have a run time, but the operation accepts only immediately due jobs.
     NotDue { jobs: usize },
-    /// So many jobs have a unique key, which a bulk copy can't look at.
+    /// Some jobs have a unique key, which bulk `COPY` does not support.
     Keyed { jobs: usize },
-    /// The token has enqueued other jobs.
+    /// The idempotency token was already used for different jobs.
     TokenReused,
-    /// A job says how long it holds its unique key, and has none.
+    /// The job has a uniqueness mode but no unique key.
     NoKey,
-    /// A handler enqueued a job with the unique key that its own job holds until it has ended.
+    /// A handler enqueued a job with the unique key that its own job still holds.
     OwnKey { job: JobId },
-    /// The handler of jobs of this kind needs a state that its worker was not given.
+    /// The handler for this kind needs a state value that the worker does not have.
     NoState { kind: String, state: String },
-    /// No such queue: declare it first.
+    /// The queue is not declared.
     UnknownQueue { queue: String },
-    /// The queue has fewer shards than the job asks for.
+    /// The job's shard does not exist in the queue.
     UnknownShard { queue: String, shard: i16 },
-    /// An environment variable is not a whole number in its range, bounds included.
+    /// An environment variable is not an integer in its inclusive range.
     Variable { name: String, value: String, min: i64, max: i64 },
-    /// The schema has no Awa in it: migrate first.
+    /// Awa is not installed in the schema. Run the migrations first.
     UnknownSchema { schema: String },
-    /// The schedule has no times or no job; `why` says what is wrong.
+    /// The schedule's expression, time zone or job is invalid; `why` has the details.
     Schedule { name: String, why: String },
-    /// The client's queue is in memory, for tests, where jobs run only when the test says so.
+    /// The operation is not available on an in-memory test client.
     InMemory,
-    /// There is no such schedule.
+    /// The schedule does not exist.
     UnknownSchedule { name: String },
 }
 

@@ -13,40 +13,41 @@ use crate::state::JobState;
 use crate::step::If;
 use crate::time::Instant;
 
-/// Conditions on jobs, all of which must hold. The default has none, and selects every job.
+/// A filter that matches jobs meeting all of its conditions. The default matches every job.
 ///
-/// The time of a job is when it ended. A job that has not ended goes by the time when it was enqueued.
+/// `since` and `until` compare the time when a job finished or, if it is unfinished, when it was
+/// enqueued.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct JobFilter {
-    /// Only this queue's.
+    /// Only jobs in this queue.
     pub queue: Option<QueueName>,
-    /// Only this kind's.
+    /// Only jobs of this kind.
     pub kind: Option<Kind>,
-    /// Only jobs whose last error contains this text. Case matters.
+    /// Only jobs whose last error contains this text (case-sensitive).
     pub error: Option<String>,
-    /// Only jobs of this time, on the database's clock, or a later one.
+    /// Only jobs at or after this time, by the database clock.
     pub since: Option<Instant>,
-    /// Only jobs of this time, on the database's clock, or an earlier one.
+    /// Only jobs at or before this time, by the database clock.
     pub until: Option<Instant>,
 }
 
 impl JobFilter {
-    /// All jobs of a queue.
+    /// Matches all jobs in a queue.
     #[must_use]
     pub fn of_queue(queue: QueueName) -> Self {
         Self { queue: Some(queue), ..Self::default() }
     }
 
-    /// All jobs of a kind.
+    /// Matches all jobs of a kind.
     #[must_use]
     pub fn of_kind(kind: Kind) -> Self {
         Self { kind: Some(kind), ..Self::default() }
     }
 
-    /// Checks that the server can search for the text.
+    /// Validates the filter.
     ///
     /// # Errors
-    /// The text of the error is empty, longer than any error that is stored, or holds a NUL character.
+    /// Fails if the error text is empty, is longer than any stored error can be, or contains NUL.
     pub fn check(&self) -> Result<(), UserError> {
         match &self.error {
             Some(error) => check_storable(error, Field::Error, ERROR_BYTES_MAX),
@@ -66,28 +67,28 @@ impl fmt::Display for JobFilter {
     }
 }
 
-/// Selects a page of a list: retained jobs of one state, by id.
+/// Selects one page of stored jobs in one state, ordered by id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListFilter {
     /// Only jobs in this state.
     pub state: JobState,
-    /// Other conditions.
+    /// Further conditions.
     pub jobs: JobFilter,
-    /// Only jobs that were enqueued with this unique key, whether or not they still hold it. Of a key that is held for a period or for ever,
-    /// or that replaces jobs, only the newest job is found.
+    /// Only jobs enqueued with this unique key, whether or not they still hold it. For keys in
+    /// `For`, `Forever` or `Replaced` mode, only the newest job is found.
     pub key: Option<JobKey>,
-    /// Whether the smallest id comes first, and not the largest.
+    /// Whether to sort by ascending id instead of descending id.
     pub oldest_first: bool,
-    /// The last job of the previous page; `None`: the first page.
+    /// The last job of the previous page, or `None` for the first page.
     pub after: Option<JobId>,
-    /// The id at which the list ends, without that job; `None`: it goes on to the last job.
+    /// The id at which the list stops (exclusive), or `None` to continue to the end.
     pub short_of: Option<JobId>,
-    /// Rows of a page, at least 1.
+    /// The page size, at least 1.
     pub limit: u16,
 }
 
 impl ListFilter {
-    /// The newest `limit` jobs in this state.
+    /// Selects the newest `limit` jobs in this state.
     #[must_use]
     pub fn newest(state: JobState, limit: u16) -> Self {
         Self {
@@ -101,7 +102,7 @@ impl ListFilter {
         }
     }
 
-    /// The ids between which the page lies. Neither bound is included.
+    /// Returns the exclusive id bounds of the page.
     #[must_use]
     pub fn bounds(&self) -> (JobId, JobId) {
         let Self { after, short_of, .. } = *self;
@@ -119,19 +120,19 @@ impl fmt::Display for ListFilter {
     }
 }
 
-/// Selects failed and cancelled jobs that an operator retries or discards.
+/// Selects failed or cancelled jobs to retry or discard.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TerminalFilter {
-    /// Those of these jobs that failed or were cancelled.
+    /// The listed jobs, if they are failed or cancelled.
     Jobs(Vec<JobId>),
-    /// Failed jobs.
+    /// Failed jobs that match the filter.
     Failed(JobFilter),
-    /// Cancelled jobs.
+    /// Cancelled jobs that match the filter.
     Cancelled(JobFilter),
 }
 
 impl TerminalFilter {
-    /// The jobs that are named, if they are.
+    /// Returns the job ids, if the filter is a list of jobs.
     #[must_use]
     pub fn names(&self) -> Option<&[JobId]> {
         match self {
@@ -140,7 +141,7 @@ impl TerminalFilter {
         }
     }
 
-    /// The conditions on jobs; `None`: the jobs are named.
+    /// Returns the conditions, or `None` if the filter is a list of jobs.
     #[must_use]
     pub const fn conditions(&self) -> Option<&JobFilter> {
         match self {

@@ -26,7 +26,7 @@ macro_rules! ids {
 }
 
 ids! {
-    /// A job's id, which it keeps for its whole life: through retries, promotions and carries.
+    /// A job's id, which never changes, even when the job is retried or moved.
     JobId(i64);
     /// A lane: one (queue, priority, shard). Jobs of a lane are claimed in lane order.
     LaneId(i64) "lane ";
@@ -49,9 +49,9 @@ ids! {
     Shard(i16);
     /// A transaction's id as PostgreSQL's 64-bit `xid8` counts it.
     Xid(u64) "xid ";
-    /// A request that a caller made in a transaction.
+    /// The id of a cancel or retry request made in a caller's transaction.
     RequestId(i64);
-    /// A worker process. Drawn at random, since a sequence goes back in some failovers.
+    /// The id of a worker process. It is random, because a sequence can go backwards in a failover.
     WorkerId(i64) "worker ";
     /// One of the rows that a counter is spread over (`R026-22`); see
     /// [`crate::rules::counter_bucket`].

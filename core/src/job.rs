@@ -270,51 +270,52 @@ pub struct ReadyRef {
     pub lane_seq: LaneSeq,
 }
 
-/// A whole job, wherever it is (`R026-03`).
+/// A stored job in any state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct JobRow {
-    /// Its id.
+    /// The job id.
     pub job: JobId,
-    /// Its state.
+    /// The current state.
     pub state: JobState,
-    /// Its queue.
+    /// The queue name.
     pub queue: String,
-    /// Its priority.
+    /// The priority, from 1 (highest) to 4.
     pub priority: Priority,
-    /// Its shard.
+    /// The queue shard.
     pub shard: Shard,
-    /// Its kind.
+    /// The job kind.
     pub kind: String,
-    /// Attempts made since it was last enqueued or retried.
+    /// The number of attempts since the job was enqueued or manually retried.
     pub attempt: Attempt,
-    /// Claims made in its whole life.
+    /// The total number of times that the job has been claimed.
     pub run_lease: RunLease,
-    /// Attempts allowed.
+    /// The maximum number of attempts.
     pub max_attempts: i16,
-    /// When it was, or is, to run.
+    /// When the job is or was due.
     pub run_at: Instant,
-    /// When it was first enqueued.
+    /// When the job was first enqueued.
     pub created_at: Instant,
-    /// When its last attempt began.
+    /// When the last attempt started.
     pub attempted_at: Option<Instant>,
-    /// When it ended.
+    /// When the job finished.
     pub finalized_at: Option<Instant>,
-    /// Its args as JSON text; a list leaves them out (H40).
+    /// The args as JSON text. Omitted in lists.
     pub args: Option<String>,
-    /// Metadata, tags and errors as JSON text; a list leaves them out.
+    /// Metadata, tags and errors as JSON text. Omitted in lists.
     pub payload: Option<String>,
-    /// The error of its last attempt that had one. It stays when a later attempt succeeds.
+    /// The most recent error, which is kept even if a later attempt succeeds.
     pub last_error: Option<String>,
-    /// The worker process that runs it. `None`: it isn't running, or its claim names no worker.
+    /// The worker running the job. `None` if the job is not running or its claim has no worker id.
     pub worker: Option<WorkerId>,
-    /// Whether it is a dead letter, or a completed job that is kept with these.
+    /// Whether the job is in dead-letter storage, as a failed or retained completed job.
     pub is_kept_apart: bool,
 }
 
 impl JobRow {
-    /// The time on the database's clock until which a failed job can be retried at least, by the retentions that the workers
-    /// have (`R032-01`). After it the job may be dropped at any moment. `None`: it has not failed.
+    /// Returns the time until which a failed job is guaranteed to be retained, given the workers'
+    /// retention settings. After that, it can be pruned at any moment. Returns `None` unless the
+    /// job is `failed`.
     #[must_use]
     pub fn retryable_until(
         &self,
@@ -327,41 +328,41 @@ impl JobRow {
     }
 }
 
-/// Exact counts of one queue, as one statement saw them (`R026-23`, `R032-08`).
+/// Exact job counts for one queue, from a single snapshot. Discarded and deleted jobs are not
+/// counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct QueueCounts {
-    /// In a lane, unclaimed.
+    /// Due and waiting for a worker.
     pub available: i64,
-    /// Waiting for the first `run_at`.
+    /// Not due yet.
     pub scheduled: i64,
-    /// Waiting for the next attempt.
+    /// Waiting to be retried after a failed attempt.
     pub retryable: i64,
-    /// Claimed and open.
+    /// Claimed by a worker.
     pub running: i64,
-    /// Open, waiting for an outside event.
+    /// Waiting for an external event.
     pub waiting_external: i64,
-    /// Retained successes, those hidden by a delete left out.
+    /// Completed and still stored.
     pub completed: i64,
-    /// Retained failures: all of them can be retried.
+    /// Failed permanently and still stored, so they can be retried.
     pub failed: i64,
-    /// Retained cancellations.
+    /// Cancelled and still stored.
     pub cancelled: i64,
-    /// Successes and cancellations that left the ring, ever.
+    /// The total number of completed and cancelled jobs that have been pruned.
     pub pruned_other: i64,
-    /// Failures that left the ring past the floor, ever: no longer retryable.
+    /// The total number of failed jobs that have been pruned and can no longer be retried.
     pub pruned_failed: i64,
 }
 
 impl QueueCounts {
-    /// The number of retained terminal jobs.
+    /// The number of finished jobs that are still stored.
     #[must_use]
     pub const fn terminal_retained(&self) -> i64 {
         self.completed + self.failed + self.cancelled
     }
 
-    /// The number of jobs that the queue accounts for. With the discarded ones, it is every job
-    /// ever enqueued (H36).
+    /// The sum of all counts: every job ever enqueued, except discarded and deleted jobs.
     #[must_use]
     pub const fn total(&self) -> i64 {
         let (counts, mut total, mut index) = (self.named(), 0, 0);
@@ -372,7 +373,7 @@ impl QueueCounts {
         total
     }
 
-    /// The fields with their names, in the order of a job's life.
+    /// The counts with their names, in lifecycle order.
     #[must_use]
     pub const fn named(&self) -> [(&'static str, i64); 10] {
         [

@@ -20,23 +20,31 @@ impl fmt::Display for JobKey {
     }
 }
 
-/// How long a job holds its unique key. Meanwhile no other job of its kind can be enqueued with that key.
+/// How long a job holds its unique key. While the key is held, enqueuing another job of the same
+/// kind and key stores nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Until {
-    /// While the job waits: for its time, in its queue, or for its next attempt. Not while it runs.
+    /// Held while the job is `scheduled`, `available` or `retryable`, but not while it is
+    /// `running`.
     Started,
-    /// While the job waits, as with `Started`. Besides, no two jobs with this setting and one key run at the same time: the next
-    /// one begins when this one has ended, or waits for its next attempt.
+    /// Held as with `Started`, and jobs with the same key never run concurrently: the next job
+    /// starts once the current attempt has ended.
+    ///
+    /// This coalesces work; it is not an ordered queue. Jobs enqueued while another is waiting are
+    /// dropped, even if their args differ. A new job can be enqueued during each attempt, so if
+    /// attempts keep failing, several jobs with the same key can be `retryable` at once, and they
+    /// can run in any order.
     InTurn,
-    /// Until another job is enqueued with the key. If this one waits then, also for its next attempt, it is cancelled when its turn
-    /// comes. If it runs, the other one begins when it has ended, as with `InTurn`.
+    /// A new job replaces the waiting job with the same key, including a `retryable` job. The
+    /// replaced job is cancelled when a worker claims it. If a job is running, the new job starts
+    /// after that attempt ends, as with `InTurn`.
     Replaced,
-    /// Until the job has ended: completed, failed for good, cancelled or deleted.
+    /// Held until the job is `completed`, `failed` or `cancelled`, or is deleted.
     Done,
-    /// Until the current period is over, whatever becomes of the job. Periods follow one another from
-    /// 1970-01-01 00:00 UTC on, by the database's clock: with 24 hours, there is one job a calendar day.
+    /// Held until the end of the current period, whatever happens to the job. Periods are aligned
+    /// to 1970-01-01 00:00 UTC on the database clock, so 24 hours allows one job per UTC day.
     For(Duration),
-    /// For ever, whatever becomes of the job.
+    /// Held permanently, whatever happens to the job.
     Forever,
 }
 

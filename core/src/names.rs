@@ -16,15 +16,16 @@ macro_rules! names {
         pub struct $name(String);
 
         impl $name {
-            /// Checks `text`: not empty, not over the documented length in bytes, no control characters.
+            /// Validates `text`: non-empty, within the length limit, and without control
+            /// characters.
             ///
             /// # Errors
-            /// Names the field and what is wrong with it.
+            /// The error names the field and the problem.
             pub fn new(text: &str) -> Result<Self, UserError> {
                 check_name(text, $field, $max).map(|()| Self(text.to_owned()))
             }
 
-            /// The text.
+            /// Returns the name as a string.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0

@@ -5,23 +5,23 @@ use alloc::string::String;
 use crate::names::QueueName;
 use crate::time::Instant;
 
-/// A pause of one queue, or of all queues. Nobody claims their jobs meanwhile.
+/// A pause of one queue or of all queues. Workers do not claim jobs from a paused queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Pause {
-    /// The queue; `None`: all queues.
+    /// The paused queue, or `None` for all queues.
     pub queue: Option<QueueName>,
-    /// When it began.
+    /// When the pause started.
     pub paused_at: Instant,
-    /// When it ends by itself; `None`: never.
+    /// When the pause expires, or `None` if it lasts until resumed.
     pub until: Option<Instant>,
     /// The person or program that paused the queue.
     pub by: String,
-    /// The reason.
+    /// Why the queue was paused.
     pub reason: String,
 }
 
 impl Pause {
-    /// Whether the pause holds for `queue`.
+    /// Whether the pause applies to `queue`.
     #[must_use]
     pub fn covers(&self, queue: &str) -> bool {
         self.queue.as_ref().is_none_or(|paused| paused.as_str() == queue)

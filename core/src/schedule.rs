@@ -10,38 +10,38 @@ use crate::time::{Instant, Span};
 /// A due time without a job counts as missed from then on.
 const MISSED_AFTER: Span = Span::from_secs(60);
 
-/// A schedule as it is stored.
+/// A stored cron schedule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Schedule {
-    /// Its name.
+    /// The schedule's name.
     pub name: String,
-    /// The expression that gives its due times, as for `cron`.
+    /// The cron expression.
     pub expression: String,
     /// The time zone of the expression.
     pub zone: String,
-    /// The job that each due time gets.
+    /// The job enqueued at each occurrence.
     pub job: ScheduledJob,
-    /// How many due times that were missed get a job each: the newest ones.
+    /// How many of the most recent missed occurrences are enqueued.
     pub catch_up: i16,
-    /// The next due time.
+    /// The next occurrence.
     pub next_at: Instant,
-    /// The person or program that has paused it; `None`: it is not paused.
+    /// The person or program that paused the schedule, if it is paused.
     pub paused_by: Option<String>,
-    /// When it was last resumed. Due times before that get no job any more.
+    /// When the schedule was last resumed. Earlier occurrences are skipped.
     pub resumed_at: Option<Instant>,
-    /// The last due time that got a job.
+    /// The last occurrence that enqueued a job.
     pub last_at: Option<Instant>,
-    /// That job.
+    /// The job enqueued at `last_at`.
     pub last_job: Option<JobId>,
-    /// The process that declared it last, with its host.
+    /// The process and host that last declared the schedule.
     pub declared_by: String,
-    /// When it did so.
+    /// When the schedule was last declared.
     pub declared_at: Instant,
-    /// The worker in that process.
+    /// The worker that last declared the schedule.
     pub worker: WorkerId,
-    /// Whether that worker runs. Not stored, but found out when schedules are read.
+    /// Whether that worker is running. Computed when the schedule is read.
     pub is_worker_known: bool,
-    /// Counts changes: a program may only change what it has read. 0: there is no such schedule yet.
+    /// A version number for optimistic concurrency control; 0 if the schedule is not stored yet.
     pub revision: i64,
 }
 
@@ -65,8 +65,9 @@ pub struct ScheduledJob {
 }
 
 impl Schedule {
-    /// The schedule to be stored when `self` is declared and there is one of its name. The next due time stays, unless the
-    /// expression or the zone is another: otherwise a schedule would never be due if programs started more often than that.
+    /// Merges this declaration with the stored schedule of the same name. The next occurrence is
+    /// kept unless the expression or zone changed; otherwise frequent restarts could keep a
+    /// schedule from ever running.
     #[must_use]
     pub fn in_place_of(self, stored: Self) -> Self {
         let next_at = if self.is_due_as(&stored) { stored.next_at } else { self.next_at };
@@ -85,8 +86,9 @@ impl Schedule {
         (&self.expression, &self.zone) == (&other.expression, &other.zone)
     }
 
-    /// The due times that get a job, if the next one has come: `passed` gives those until `now`, the newest first. Of those
-    /// that were missed, only the newest ones get one. A time before the schedule was resumed gets none.
+    /// Returns the occurrences to enqueue, if the next one is due. `passed` yields occurrences up
+    /// to `now`, newest first. Only the most recent missed occurrences are included, and none from
+    /// before the schedule was resumed.
     #[must_use]
     pub fn due(&self, now: Instant, passed: impl Iterator<Item = Instant>) -> Vec<Instant> {
         let most = usize::try_from(self.catch_up).unwrap_or(0).max(1);

@@ -3,31 +3,32 @@
 use crate::words::words;
 
 words! {
-    /// The state of a job, in the words of the public surface. Listed in the order in which a job usually passes them.
+    /// The state of a job, in lifecycle order.
     #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
     #[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
     pub enum JobState {
-        /// In its lane, unclaimed.
+        /// Due and waiting for a worker.
         Available = "available",
-        /// To be made available at its `run_at`; never tried.
+        /// Waiting for its run time, and not yet attempted.
         Scheduled = "scheduled",
-        /// Failed an attempt; to be made available again at its `run_at`.
+        /// Waiting to be retried after a failed attempt.
         Retryable = "retryable",
-        /// Claimed; the attempt is open.
+        /// Claimed by a worker.
         Running = "running",
-        /// The attempt waits for an outside event and holds a materialised lease.
+        /// The attempt is waiting for an external event.
         WaitingExternal = "waiting_external",
-        /// Succeeded. Terminal.
+        /// Finished successfully.
         Completed = "completed",
-        /// Failed: no attempts left, or not to be retried. Terminal, retryable for the floor.
+        /// Failed permanently or ran out of attempts. An operator can retry it while it is
+        /// retained.
         Failed = "failed",
-        /// Ended by an operator. Terminal.
+        /// Cancelled before it could finish.
         Cancelled = "cancelled",
     }
 }
 
 impl JobState {
-    /// Whether the job has ended, so that nothing happens to it unless an operator asks.
+    /// Whether the job has finished, so that only an operator can change it.
     #[must_use]
     pub const fn is_terminal(self) -> bool {
         match self {

@@ -4,7 +4,8 @@
 use core::fmt;
 use core::time::Duration;
 
-/// An instant of the database's clock: microseconds since 1970-01-01 UTC, as exact as `timestamptz`.
+/// A time on the database clock, in microseconds since the Unix epoch (the precision of
+/// `timestamptz`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Instant(i64);
@@ -20,7 +21,8 @@ impl Instant {
     /// The latest instant that can be stored.
     pub const LAST: Self = Self(LAST_US);
 
-    /// `us` microseconds after 1970; saturates at [`Instant::FIRST`] and [`Instant::LAST`].
+    /// Creates an instant from Unix microseconds, saturating at [`Instant::FIRST`] and
+    /// [`Instant::LAST`].
     #[must_use]
     pub const fn from_unix_us(us: i64) -> Self {
         if us < FIRST_US {
@@ -32,7 +34,7 @@ impl Instant {
         }
     }
 
-    /// Microseconds since 1970.
+    /// Returns the microseconds since the Unix epoch.
     #[must_use]
     pub const fn unix_us(self) -> i64 {
         self.0
@@ -44,13 +46,13 @@ impl Instant {
         Self::from_unix_us(self.0.saturating_add(span.us()))
     }
 
-    /// This instant less `span`, saturating: "keep for ever" gives [`Instant::FIRST`].
+    /// This instant minus `span`, saturating at [`Instant::FIRST`].
     #[must_use]
     pub const fn before(self, span: Span) -> Self {
         Self::from_unix_us(self.0.saturating_sub(span.us()))
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Span {
         let us = self.0.saturating_sub(earlier.0);

@@ -13,7 +13,8 @@ const SHORTEST_LOG2: u32 = 7;
 /// Microseconds from which on all times are counted together: 28.6 hours.
 const LONGEST_US: u64 = 6 << 34;
 
-/// Counts of times, in buckets with fixed bounds: from 128 µs to 28 hours, each bound is 14 to 25 % above the one before.
+/// A histogram of durations with fixed buckets from 128 µs to 28 hours. Each bound is 14% to 25%
+/// above the previous bound.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Histogram([u64; BUCKETS]);
 
@@ -32,7 +33,7 @@ impl fmt::Debug for Histogram {
 }
 
 impl Histogram {
-    /// Counts a time.
+    /// Records a duration.
     pub fn add(&mut self, time: Span) {
         self.0[bucket_of(time)] += 1;
     }
@@ -42,14 +43,14 @@ impl Histogram {
         self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum = sum.saturating_add(count));
     }
 
-    /// How many times were counted.
+    /// The number of recorded durations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.0.iter().fold(0, |sum: u64, count| sum.saturating_add(*count))
     }
 
-    /// The time that so many percent did not exceed: 50 gives the median. It is never too short, and at most 25 % too long; times below 128 µs
-    /// are given as 128 µs, and those above 28 hours as 28 hours. `None`: nothing was counted.
+    /// Returns a percentile (50 is the median), or `None` if the histogram is empty. The result is
+    /// rounded up by at most 25%, and is limited to the range from 128 µs to 28 hours.
     ///
     /// ```
     /// # use awa_core::{Histogram, Span};
@@ -92,23 +93,24 @@ fn upper_bound(bucket: usize) -> Duration {
     Duration::from_micros(us)
 }
 
-/// How long attempts ran, and how long their jobs had been due when they were claimed.
+/// Run time and wait time histograms for attempts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobTimes {
-    /// From the handler's beginning to its end, by the worker's monotonic clock. Handlers that a shutdown stopped are left out.
+    /// Handler run time, by the worker's monotonic clock. Excludes handlers aborted by a shutdown.
     pub run: Histogram,
-    /// From when the job was due to its claim, by the database's clock. A job that was handed back is due since it was first.
+    /// Time from becoming due to being claimed, by the database clock. A released job keeps its
+    /// original due time.
     pub wait: Histogram,
 }
 
 impl JobTimes {
-    /// Adds the counts of others.
+    /// Adds the counts from `other`.
     pub fn merge(&mut self, other: &Self) {
         self.run.merge(&other.run);
         self.wait.merge(&other.wait);
     }
 
-    /// The buckets that are not empty, as they are stored: number, run times, waiting times.
+    /// The non-empty buckets in stored form: index, run count and wait count.
     #[doc(hidden)]
     pub fn stored(&self) -> impl Iterator<Item = (i16, i64, i64)> {
         let counts = self.run.0.iter().zip(&self.wait.0).enumerate();
@@ -116,7 +118,7 @@ impl JobTimes {
         counts.map(|(bucket, (run, wait))| (bucket as i16, *run as i64, *wait as i64))
     }
 
-    /// Puts the counts of a stored bucket in. `None`: there is no such bucket.
+    /// Restores a stored bucket's counts. Returns `None` if the index is invalid.
     #[doc(hidden)]
     pub fn restore(&mut self, (bucket, run, wait): (i64, i64, i64)) -> Option<()> {
         let bucket = usize::try_from(bucket).ok()?;

@@ -46,10 +46,10 @@ type Asking = Pin<Box<dyn Future<Output = Result<String, Problem>> + Send>>;
 /// Default time without an answer after which a connection is checked.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// Makes connections to one database.
+/// Opens connections to one database.
 ///
-/// [`Connector::from_text`] connects as `psql` does with the same text and environment. Use
-/// [`Connector::new`] for TLS or settings that no text can express.
+/// [`Connector::from_text`] connects the way `psql` does. Use [`Connector::new`] for TLS or
+/// settings that a connection string cannot express.
 #[derive(Clone)]
 pub struct Connector {
     source: Source,
@@ -66,9 +66,11 @@ enum Source {
 }
 
 impl Connector {
-    /// Connects by `config`, over `tls`. Limits that `config` leaves at tokio-postgres's defaults become
-    /// shorter: 5 s for an attempt on an address, and about 10 s until a vanished peer is noticed. With
-    /// several hosts, the first one that takes writes is used, unless `target_session_attrs` is `ReadOnly`.
+    /// Connects with `config` over `tls`.
+    ///
+    /// Timeouts left at tokio-postgres's defaults are shortened: 5 s per address, and about 10 s to
+    /// detect a dead peer. With several hosts, the first writable host is used unless
+    /// `target_session_attrs` is `ReadOnly`.
     pub fn new<T>(config: Config, tls: T) -> Self
     where
         T: MakeTlsConnect<Stream> + Clone + Send + Sync + 'static,
@@ -84,18 +86,25 @@ impl Connector {
         Self { source, password: None, behind_pooler, history, reach }
     }
 
-    /// Connects as `psql` would with the same text and environment: `postgresql://..`, `key=value ..`, or
-    /// the name of a database. The rest comes from a service file, `PGHOST`, `PGPASSWORD` and the like,
-    /// `~/.pgpass`, `~/.postgresql`, and defaults, so an empty text will do. All of this is read anew for each
-    /// connection, so that new passwords and certificates are found.
+    /// Connects like `psql`, given a URL (`postgresql://..`), `key=value` pairs, or a database
+    /// name.
     ///
-    /// Unlike `psql`: an attempt may take 5 s unless `connect_timeout` says otherwise; with several hosts one
-    /// that takes writes is looked for unless `target_session_attrs` says otherwise; parameters of other
-    /// clients are ignored with a warning; `pgbouncer=true` says that a transaction pooler stands between.
-    /// TLS needs the Cargo feature `tls`.
+    /// Missing settings come from a service file, `PGHOST`, `PGPASSWORD` and similar variables,
+    /// `~/.pgpass`, `~/.postgresql` and defaults, so an empty string is valid. These sources are
+    /// re-read for each connection, which picks up rotated passwords and certificates.
+    ///
+    /// Differences from `psql`:
+    ///
+    /// - Each attempt times out after 5 s unless `connect_timeout` is set.
+    /// - With several hosts, a writable host is chosen unless `target_session_attrs` says
+    ///   otherwise.
+    /// - Parameters meant for other clients are ignored with a warning.
+    /// - `pgbouncer=true` declares a transaction pooler.
+    /// - TLS requires the `tls` Cargo feature.
     ///
     /// # Errors
-    /// The text, or a file that it names, can't be used. The error says why and holds no password.
+    /// Fails if the string, or a file that it names, is invalid. The error never contains a
+    /// password.
     pub fn from_text(text: &str) -> Result<Self, Error> {
         let settings = Settings::read(text, &Process).map_err(Error::settings)?;
         if !settings.ignored.is_empty() {
@@ -107,8 +116,8 @@ impl Connector {
         Ok(Self::of(Source::Text(text.into()), behind_pooler))
     }
 
-    /// Calls `password` for each new connection, for passwords that expire, such as tokens of cloud
-    /// providers. It has as much time as an attempt to connect: 5 s, or `connect_timeout`.
+    /// Calls `password` for each new connection, to support expiring credentials such as cloud IAM
+    /// tokens. The callback has the connection timeout: 5 s, or `connect_timeout`.
     #[must_use]
     pub fn with_password<F, P, E>(mut self, password: F) -> Self
     where
@@ -123,18 +132,18 @@ impl Connector {
         self
     }
 
-    /// Whether the text has `pgbouncer=true`: a pooler gives each transaction another server connection.
+    /// Whether the connection string declares a transaction pooler with `pgbouncer=true`.
     #[must_use]
     pub fn behind_pooler(&self) -> bool {
         self.behind_pooler
     }
 
-    /// Connects to the first suitable server. Each address has its own time limit, so that one that
-    /// never answers does not keep the others from being tried.
+    /// Connects to the first suitable server. Each address has its own timeout, so an unresponsive
+    /// address does not block the rest.
     ///
     /// # Errors
-    /// No server can be reached ([`Error::is_connection`]), or one refuses this user or database. The error
-    /// names each server that was tried, and why it would not do.
+    /// Fails if no server is reachable ([`Error::is_connection`]), or if a server rejects the user
+    /// or database. The error lists each server tried and why it failed.
     pub async fn connect(&self) -> Result<Link, Error> {
         let mut plan = self.plan().map_err(Error::settings)?;
         if let Some(password) = &self.password {
@@ -167,18 +176,18 @@ impl Connector {
         })
     }
 
-    /// Whether no server could be reached at the last attempt. The log reports an outage once, not
-    /// for each failure meanwhile.
+    /// Whether the last connection attempt reached no server. An outage is logged once, not for
+    /// every failure.
     #[must_use]
     pub fn is_unreachable(&self) -> bool {
         self.reach.is_lost()
     }
 
-    /// Does `work` on its own connection. A lost connection is closed, and the work fails; a busy
-    /// server may take its time.
+    /// Runs `work` on a dedicated connection. It fails if the connection is lost, but waits for a
+    /// server that is only busy.
     ///
     /// # Errors
-    /// Those of [`Connector::connect`] and of `work`.
+    /// Same as [`Connector::connect`], plus any error from `work`.
     pub async fn with<T>(
         &self,
         work: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,

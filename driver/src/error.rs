@@ -15,9 +15,11 @@ use crate::connect::{Tried, Unusable};
 pub use client::{ClientError, ServerError};
 pub use mismatch::{Damage, Mismatch};
 
-/// An operation that failed. Its text names the operation and the consequence; the cause is its
-/// [`source`](std::error::Error::source), down to the server's own message. `{:#}` prints all of it
-/// in one line, as anyhow does.
+/// An error from an Awa operation.
+///
+/// The message names the operation and its consequence. The [`source`](std::error::Error::source)
+/// chain leads to the server's own message, and `{:#}` prints the whole chain on one line, as
+/// `anyhow` does.
 #[derive(Clone)]
 pub struct Error(Arc<Kind>);
 
@@ -55,17 +57,17 @@ enum Kind {
 }
 
 impl Error {
-    /// PostgreSQL's error while `doing` something that is not an operation of the engine.
+    /// Wraps a PostgreSQL error that occurred outside an engine operation.
     pub fn postgres(doing: impl Into<String>, source: impl Into<ClientError>) -> Self {
         Self(Arc::new(Kind::Postgres { doing: doing.into(), source: source.into() }))
     }
 
-    /// The connection was lost while `doing` something, after COMMIT may have been sent.
+    /// Reports a connection lost after `COMMIT` may have been sent.
     pub fn unknown(doing: impl Into<String>, source: impl Into<ClientError>) -> Self {
         Self(Arc::new(Kind::Unknown { doing: doing.into(), source: source.into() }))
     }
 
-    /// PostgreSQL's answer to COMMIT, or that there was none.
+    /// Wraps a failed or unacknowledged `COMMIT`.
     pub fn of_commit(source: impl Into<ClientError>) -> Self {
         let source = source.into();
         if source.hides_a_commit(true) {
@@ -85,12 +87,12 @@ impl Error {
         Self(Arc::new(Kind::Unreachable(tried)))
     }
 
-    /// The engine's own error while `doing` something.
+    /// Wraps an engine fault.
     pub fn fault(doing: impl Into<String>, fault: Fault) -> Self {
         Self(Arc::new(Kind::Fault { doing: doing.into(), fault }))
     }
 
-    /// A panic while `doing` something, with its message.
+    /// Reports a panic with its message.
     pub fn panicked(doing: impl Into<String>, said: impl Into<String>) -> Self {
         Self(Arc::new(Kind::Panicked { doing: doing.into(), said: said.into() }))
     }
@@ -99,7 +101,7 @@ impl Error {
         Self(Arc::new(Kind::Installation(mismatch)))
     }
 
-    /// `doing` something took longer than `limit`, and nothing was done.
+    /// Reports that an operation exceeded `limit` and changed nothing.
     pub fn overdue(doing: impl Into<String>, limit: Duration) -> Self {
         Self(Arc::new(Kind::Overdue { doing: doing.into(), limit }))
     }
@@ -118,7 +120,7 @@ impl Error {
         Self(Arc::new(Kind::Locked { doing, patience, holder }))
     }
 
-    /// Contention that didn't end while `doing` something.
+    /// Reports contention that did not resolve.
     pub fn refused(doing: impl Into<String>, refusal: Refusal) -> Self {
         Self(Arc::new(Kind::Refused { doing: doing.into(), refusal }))
     }
@@ -129,14 +131,14 @@ impl Error {
         Self(Arc::new(Kind::Isolation { doing: doing.into(), level }))
     }
 
-    /// Whether the outcome is unknown: the connection was lost after COMMIT was sent.
-    /// Check the state before repeating; completions may be repeated without a check (H22).
+    /// Whether the connection was lost after `COMMIT` was sent, so the operation may or may not
+    /// have taken effect. Check before retrying; only completions are safe to retry unchecked.
     #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(&*self.0, Kind::Unknown { .. })
     }
 
-    /// Whether the connection is gone: make a new one and repeat.
+    /// Whether the connection failed or was lost. Reconnect and retry.
     #[must_use]
     pub fn is_connection(&self) -> bool {
         match &*self.0 {
@@ -156,35 +158,35 @@ impl Error {
         }
     }
 
-    /// Whether a write was refused because the server is read-only: after a failover another one
-    /// takes writes. It counts as a lost connection.
+    /// Whether a write was rejected because the server is read-only, as after a failover. This also
+    /// counts as a connection error.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.sqlstate() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION)
     }
 
-    /// Whether nothing was done because another process leads now.
+    /// Whether nothing was done because another process is now the leader.
     #[must_use]
     pub fn is_not_leading(&self) -> bool {
         matches!(&*self.0, Kind::NotLeading)
     }
 
-    /// Whether the cause is a bug in this program, not the server, the moment or the input: a
-    /// violated invariant, or a panic. Nothing was committed, unless the panic came after COMMIT.
+    /// Whether the cause is a bug: a violated invariant or a panic. Nothing was committed, unless
+    /// the panic came after `COMMIT`.
     #[must_use]
     pub fn is_bug(&self) -> bool {
         matches!(&*self.0, Kind::Fault { .. } | Kind::Panicked { .. })
     }
 
-    /// Whether the server refused the data itself: repeating is useless (SQLSTATE classes 22 and
-    /// 23, and programs' own limits, 54).
+    /// Whether the server rejected the data itself (SQLSTATE class 22, 23 or 54), so retrying will
+    /// not help.
     #[must_use]
     pub fn is_invalid_data(&self) -> bool {
         self.sqlstate().is_some_and(|s| ["22", "23", "54"].iter().any(|c| s.code().starts_with(c)))
     }
 
-    /// Whether the jobs of several callers that shared a transaction can be enqueued again, each caller's
-    /// by themselves: PostgreSQL certainly rolled the transaction back, and the reason may lie in one of them.
+    /// Whether enqueues that shared a transaction can be retried separately: PostgreSQL definitely
+    /// rolled back, and one caller's jobs may be the cause.
     #[must_use]
     pub fn can_be_split(&self) -> bool {
         match &*self.0 {
@@ -205,26 +207,26 @@ impl Error {
         }
     }
 
-    /// The engine's own error, if this is one: nothing was changed.
+    /// Returns the engine fault, if that is the cause. Nothing was changed.
     #[must_use]
     pub fn as_fault(&self) -> Option<&Fault> {
         if let Kind::Fault { fault, .. } = &*self.0 { Some(fault) } else { None }
     }
 
-    /// The user's error, if this is one: nothing was written.
+    /// Returns the invalid input, if that is the cause. Nothing was written.
     #[must_use]
     pub fn as_user_error(&self) -> Option<&UserError> {
         if let Kind::User(user) = &*self.0 { Some(user) } else { None }
     }
 
-    /// The reason why the installation doesn't work with this program, if this is that error: nothing was written.
+    /// Returns why the installation is incompatible, if that is the cause. Nothing was written.
     #[must_use]
     pub fn as_mismatch(&self) -> Option<&Mismatch> {
         if let Kind::Installation(mismatch) = &*self.0 { Some(mismatch) } else { None }
     }
 
-    /// The contention that refused the caller's own transaction, which must be rolled back, or that
-    /// kept a migration from its locks.
+    /// Returns the lock contention that aborted a migration or the caller's transaction, if that is
+    /// the cause. The caller's transaction must be rolled back.
     #[must_use]
     pub fn as_refusal(&self) -> Option<Refusal> {
         if let Kind::Refused { refusal, .. } = &*self.0 {
@@ -233,15 +235,16 @@ impl Error {
         matches!(&*self.0, Kind::Locked { .. }).then_some(Refusal::LockTimeout)
     }
 
-    /// The isolation level of the caller's own transaction, if the operation was refused for it:
-    /// everything but enqueuing needs READ COMMITTED. Nothing was done, and the transaction can go on.
+    /// Returns the isolation level of the caller's transaction, if it was too strict: everything
+    /// except plain enqueuing requires READ COMMITTED. Nothing was done, and the transaction is
+    /// still usable.
     #[must_use]
     pub fn as_isolation(&self) -> Option<&str> {
         if let Kind::Isolation { level, .. } = &*self.0 { Some(level) } else { None }
     }
 
-    /// tokio-postgres's own error, if it is the cause: it has the constraint, the detail and the
-    /// hint of the server's message.
+    /// Returns the underlying tokio-postgres error, if any, which includes the server's constraint
+    /// name, detail and hint.
     #[must_use]
     pub fn as_postgres(&self) -> Option<&tokio_postgres::Error> {
         self.client_error()?.as_postgres()
@@ -257,7 +260,7 @@ impl Error {
         Some(source)
     }
 
-    /// The SQLSTATE code, if the error is PostgreSQL's.
+    /// Returns the SQLSTATE code, if PostgreSQL reported the error.
     #[must_use]
     pub fn sqlstate(&self) -> Option<&SqlState> {
         self.client_error()?.code()

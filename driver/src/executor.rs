@@ -21,18 +21,18 @@ use crate::error::ClientError;
 /// Bytes of a COPY's data that are sent as one message.
 const COPY_BYTES: usize = 1 << 20;
 
-/// Executes statements: a connection, a transaction or a savepoint of any PostgreSQL client. This is
-/// all that a client library must provide to carry operations.
+/// A connection, transaction or savepoint that can execute statements. Implementing this trait is
+/// all that a PostgreSQL client library needs in order to run Awa's operations.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a transaction that Awa can use",
     note = "pass `&transaction` of tokio-postgres, `&*transaction` of deadpool-postgres, or `awa_sqlx::Sqlx(&mut *transaction)` of sqlx"
 )]
 pub trait Executor: Send {
-    /// A row of an answer.
+    /// A result row.
     type Row: Row + Send;
 
-    /// Sends `statements` and gives their answers, both in order, up to the first error. If the
-    /// client can send them all before it reads an answer, a flush costs one round trip.
+    /// Executes `statements` in order and returns their results, stopping at the first error. A
+    /// client that pipelines statements needs only one round trip.
     fn execute(
         &mut self,
         statements: Vec<Statement>,
@@ -82,16 +82,16 @@ impl<C: GenericClient + Sync> Executor for &C {
     }
 }
 
-/// Awa's statements that are prepared on one connection of tokio-postgres. Keep one beside each
-/// connection of your own: the server then parses and plans an enqueue once a connection, and not
-/// once a transaction.
+/// A cache of Awa's prepared statements for one tokio-postgres connection. Keep one with each
+/// connection, so that an enqueue is parsed and planned once per connection instead of once per
+/// transaction.
 #[derive(Default)]
 pub struct Prepared(BTreeMap<Arc<str>, tokio_postgres::Statement>);
 
 impl Prepared {
-    /// Lends a transaction on that connection to Awa, as in
-    /// `client.enqueue_many(jobs).tx(prepared.on(&transaction))`. Don't use it behind a transaction
-    /// pooler, which gives each transaction another server connection.
+    /// Pairs the cache with a transaction on its connection, as in
+    /// `client.enqueue_many(jobs).tx(prepared.on(&transaction))`. This does not work behind a
+    /// transaction pooler.
     pub fn on<'a, C: GenericClient + Sync>(&'a mut self, transaction: &'a C) -> impl Executor + 'a {
         Pipeline { client: transaction, named: Some(self) }
     }

@@ -42,7 +42,7 @@ pub fn host_name() -> String {
     whoami::hostname().unwrap_or_default()
 }
 
-/// The SQL script with which an installation's owner grants `access` to `role`; see [`Access`].
+/// Returns the SQL script that the installation's owner runs to grant [`Access`] to `role`.
 #[must_use]
 pub fn grants_script(
     schema: &awa_core::SchemaName,
@@ -52,7 +52,7 @@ pub fn grants_script(
     awa_migrations::grants(schema.as_str(), role.as_str(), access)
 }
 
-/// The SQL script that a migration of an empty database runs.
+/// Returns the SQL script that migrates an empty database.
 #[must_use]
 pub fn migration_script(schema: &awa_core::SchemaName) -> String {
     awa_migrations::script(schema.as_str())

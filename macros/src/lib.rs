@@ -1,11 +1,12 @@
-//! Derives `awa::JobArgs`. Use it through `awa`, which documents the settings.
+//! The derive macro for `awa::JobArgs`. Use it through the `awa` crate.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{format_ident, quote, quote_spanned};
 use syn::parse::ParseStream;
 use syn::{Data, DeriveInput, Error, Ident, Index, LitStr, Result, Token, parse_macro_input};
 
-/// Makes a type the args of jobs of one kind: `#[derive(awa::JobArgs)] #[job(kind = "..", ..)]`. The trait of this name documents the settings.
+/// Derives `JobArgs`: `#[derive(awa::JobArgs)] #[job(kind = "..", ..)]`. The `JobArgs` trait
+/// documents the attributes.
 #[proc_macro_derive(JobArgs, attributes(job))]
 pub fn job_args(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     let input = parse_macro_input!(input as DeriveInput);

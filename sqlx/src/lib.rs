@@ -1,6 +1,6 @@
-//! Lets services on `sqlx` enqueue Awa's jobs, and end them, in their own transactions.
+//! Enqueue and complete Awa jobs in `sqlx` transactions.
 //!
-//! [`Sqlx`] lends a transaction, a savepoint or a connection to Awa:
+//! Wrap a transaction, savepoint or connection in [`Sqlx`] to pass it to Awa:
 //!
 //! ```no_run
 //! # use awa_sqlx::Sqlx;
@@ -17,39 +17,38 @@
 //! # }
 //! ```
 //!
-//! A handler stores its own rows together with the success of its job in `attempt.begin(Sqlx(&pool))`:
+//! In a handler, `attempt.begin(Sqlx(&pool))` commits your writes atomically with the job's
+//! completion:
 //!
 //! ```no_run
 //! # use awa_sqlx::Sqlx;
 //! # async fn ship(attempt: awa::Attempt, pool: sqlx_postgres_0_8::PgPool) -> Result<(), awa::Failure> {
 //! let mut transaction = attempt.begin(Sqlx(&pool)).await?;
 //! // sqlx::query("update orders set is_shipped = true ...").execute(&mut *transaction).await?;
-//! transaction.enqueue(awa::Job::new("tell", &"ada@example.org")).await?;
+//! transaction.enqueue(awa::Job::new("notify", &"ada@example.org")).await?;
 //! transaction.commit().await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! `sqlx` 0.8 is supported by default, 0.9 by the feature `sqlx-0-9`. A [`Worker`] runs on its own
-//! connections: `sqlx` waits for each answer before it sends the next statement, so a claim would
-//! cost six round trips and not one.
-//!
-//! [`Worker`]: https://docs.rs/awa
+//! `sqlx` 0.8 is supported by default, and 0.9 with the `sqlx-0-9` feature. An `awa::Worker` still
+//! uses its own connections: `sqlx` does not pipeline statements, so a claim would take six round
+//! trips instead of one.
 
 mod adapter;
 
-/// A connection of `sqlx` that Awa may use: `Sqlx(&mut *transaction)` for `awa::Enqueue::tx`, `Sqlx(&pool)` or
-/// `Sqlx(&mut connection)` for `awa::Attempt::begin`.
+/// Adapts a `sqlx` connection for Awa. Use `Sqlx(&mut *transaction)` with `awa::Enqueue::tx`, and
+/// `Sqlx(&pool)` or `Sqlx(&mut connection)` with `awa::Attempt::begin`.
 #[derive(Debug)]
 pub struct Sqlx<C>(pub C);
 
-/// A transaction of `sqlx` that Awa began for a handler.
+/// A `sqlx` transaction started by `awa::Attempt::begin`.
 #[derive(Debug)]
 pub struct SqlxTransaction<T>(T);
 
 /// Given as text, it is refused inside another transaction, where `sqlx` would make a savepoint otherwise.
 const BEGIN: &str = "begin isolation level read committed";
 
-/// A row of `sqlx`.
+/// A row returned by `sqlx`.
 #[derive(Debug)]
 pub struct SqlxRow<R>(R);

@@ -133,14 +133,18 @@ impl ProgressStore {
 }
 
 impl Attempt {
-    /// Keeps `value` for the next attempt, which gets it from [`Attempt::checkpoint`] if this one fails, is put off or handed
-    /// back, or loses its worker. The last value counts. Others read it by [`Client::progress`], up to a second later.
+    /// Records the job's progress. Each call replaces the previous value.
     ///
-    /// The handler doesn't wait. Values are stored with the attempt's end; and each second, for all attempts of the worker
-    /// together, in case the worker dies.
+    /// If this attempt fails, is snoozed or released, or its worker dies, the next attempt reads
+    /// the value with [`Attempt::checkpoint`]. Other processes can read it with
+    /// [`Client::progress`], up to a second later.
+    ///
+    /// This call does not wait for the database. The value is written with the attempt's outcome,
+    /// and once per second in a batch for the whole worker in case the worker dies.
     ///
     /// # Errors
-    /// The value is no JSON that can be stored, or longer than 64 KiB ([`limits::PROGRESS_BYTES_MAX`]).
+    /// Fails if the value cannot be stored as JSON or exceeds 64 KiB
+    /// ([`limits::PROGRESS_BYTES_MAX`]).
     pub fn progress<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), UserError> {
         let field = Field::Progress;
         let text = serde_json::to_string(value)
@@ -160,10 +164,10 @@ impl Attempt {
         Ok(())
     }
 
-    /// The last value that an earlier attempt gave to [`Attempt::progress`]; `None` if none did.
+    /// Returns the last value that an earlier attempt passed to [`Attempt::progress`], if any.
     ///
     /// # Errors
-    /// The value doesn't fit `T`, as after a deploy.
+    /// Fails if the value does not deserialize as `T`, for example after a deploy changed the type.
     pub fn checkpoint<T: DeserializeOwned>(&self) -> Result<Option<T>, serde_json::Error> {
         self.payload().map_or(Ok(None), checkpoint)
     }
@@ -189,11 +193,12 @@ impl Attempt {
 }
 
 impl Client {
-    /// The progress of a job: the last value that its handler gave to [`Attempt::progress`], up to a second old while it runs. `None`: there
-    /// is no such job or no value, as after a success.
+    /// Returns the last value that the job's handler passed to [`Attempt::progress`]. For a running
+    /// job, it can be up to a second old. Returns `None` if the job does not exist or has no
+    /// progress value; completion clears the value.
     ///
     /// # Errors
-    /// The value doesn't fit `T`.
+    /// Fails if the value does not deserialize as `T`.
     pub async fn progress<T: DeserializeOwned>(&self, job: JobId) -> Result<Option<T>, Error> {
         let row = self.run_settled(LoadJob { job }).await?;
         // A success doesn't store its own progress: the one that is there is of an earlier attempt.

@@ -28,12 +28,16 @@ const OPEN: [JobState; 5] = [
     JobState::WaitingExternal,
 ];
 
-/// A change of all jobs that match a filter: await it, or limit, follow or only count it before.
+/// A bulk operation on all jobs that match a filter. Await it to run it; you can first set a limit
+/// or a progress callback, or only count the matches.
 ///
-/// Jobs that fail, or are enqueued, after it began are left alone: without [`JobFilter::until`], the database's time is read first and
-/// holds for all of it. To retry or discard exactly what was counted before, read [`Client::database_time`], and set `until` to it for both.
+/// Jobs that fail or are enqueued after the operation starts are not affected: unless
+/// [`JobFilter::until`] is set, the database time at the start is used as the cutoff. To retry or
+/// discard exactly the jobs that you counted, set `until` to the same [`Client::database_time`] for
+/// both calls.
 ///
-/// It takes many transactions. If it fails or is dropped, the jobs that it has reached stay changed: run it again for the rest.
+/// The operation spans many transactions. If it fails or is dropped, the jobs already processed
+/// stay changed; run it again to process the rest.
 #[must_use = "nothing is changed until this is awaited"]
 pub struct Bulk<'a, Out> {
     extent: Extent<'a>,
@@ -58,22 +62,23 @@ impl<'a, Out> Bulk<'a, Out> {
         Self { extent, count: Box::pin(count), run: Box::new(run) }
     }
 
-    /// Takes up to `limit` jobs, those with the smallest ids first. A cancel takes those that wait before those that run.
+    /// Processes at most `limit` jobs, lowest ids first. Cancellation processes waiting jobs before
+    /// running jobs.
     pub fn limit(mut self, limit: u64) -> Self {
         self.extent.limit = limit;
         self
     }
 
-    /// Calls `listener` after each transaction with the number of matching jobs that were reached so far.
+    /// Calls `listener` after each transaction with the number of matching jobs processed so far.
     pub fn on_progress(mut self, listener: impl FnMut(u64) + Send + 'a) -> Self {
         self.extent.on_progress = Box::new(listener);
         self
     }
 
-    /// Counts the jobs that match now, up to the limit, and changes nothing.
+    /// Counts the jobs that currently match, up to the limit, without changing them.
     ///
     /// # Errors
-    /// The queue is not declared.
+    /// Fails if the queue is not declared.
     pub async fn count(self) -> Result<u64, Error> {
         Ok(self.count.await?.min(self.extent.limit))
     }
@@ -96,33 +101,41 @@ impl<Out> fmt::Debug for Bulk<'_, Out> {
 
 /// Repair: retry, discard or cancel all jobs that match a filter.
 impl Client {
-    /// Retries failed or cancelled jobs, a thousand and more in a transaction (`R032-09`). Of the jobs that matched, the outcome says
-    /// how many are retried, have a conflict of their unique keys, are lost or raced.
+    /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts
+    /// for every matching job as retried, in conflict, lost or raced.
     ///
     /// # Errors
-    /// The queue is not declared; the text of the error can't be searched for.
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
         let counted = self.count_terminal(filter.clone());
         Bulk::new(counted, move |extent| Box::pin(self.retry_within(filter, extent)))
     }
 
-    /// Deletes failed or cancelled jobs from history. They stay counted.
+    /// Discards failed or cancelled jobs, so that they can no longer be listed, loaded or retried.
+    ///
+    /// Discarded jobs are removed from the queue's counts. This is not secure erasure: their args
+    /// remain on disk until their slot is pruned.
     ///
     /// # Errors
-    /// The queue is not declared; the text of the error can't be searched for.
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
         let counted = self.count_terminal(filter.clone());
         Bulk::new(counted, move |extent| Box::pin(self.discard_within(filter, extent)))
     }
 
-    /// Cancels all jobs that match and have not ended, or only those in `state`. Handlers of running jobs have `grace` to end, as with
-    /// [`Client::cancel`]. The outcome has each job that was taken. Workers go on claiming meanwhile: pause the queue first if no more of these jobs may begin.
+    /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
+    /// returns the outcome for each. Running handlers have `grace` to stop, as with
+    /// [`Client::cancel`].
     ///
-    /// With a `state`, or a text of the error, only jobs that match when it begins are taken. Of those in a state of waiting, the ones that a worker has
-    /// claimed since are left alone: their outcome is [`CancelOutcome::Running`].
+    /// Workers keep claiming jobs during the operation, so pause the queue first if no more
+    /// matching jobs may start.
+    ///
+    /// With a `state` or an error filter, only jobs that match at the start are affected. If you
+    /// select a waiting state, a job that a worker claims in the meantime is skipped and reported
+    /// as [`CancelOutcome::Running`].
     ///
     /// # Errors
-    /// The queue is not declared; the text of the error can't be searched for.
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn cancel_all(
         &self,
         state: Option<JobState>,

@@ -33,25 +33,31 @@ struct Pending {
 }
 
 impl Client {
-    /// Cancels jobs, also those that run, and says what happened to each:
+    /// Cancels jobs, including running jobs, and returns the outcome for each:
     ///
-    /// - [`CancelOutcome::Cancelled`]: it waited.
-    /// - [`CancelOutcome::Stopped`]: its worker ended the attempt. The handler learns of the cancel from
-    ///   [`Attempt::cancelled`](crate::Attempt::cancelled) and has `grace` to return; then it is stopped.
-    /// - [`CancelOutcome::Forced`]: its worker did not end the attempt within 10 s after the grace (21 s in all at
-    ///   least), because it is dead or frozen, or of an earlier release. The result of its handler is refused.
-    /// - [`CancelOutcome::AlreadyEnded`]: it had ended, or its handler succeeded meanwhile. Also a job that this call has
-    ///   cancelled in a transaction whose COMMIT got no answer.
-    /// - [`CancelOutcome::Running`], [`CancelOutcome::KeptMoving`]: other sessions held its locks for too long.
+    /// - [`CancelOutcome::Cancelled`]: the job was waiting.
+    /// - [`CancelOutcome::Stopped`]: its worker ended the attempt. The handler is signalled through
+    ///   [`Attempt::cancelled`](crate::Attempt::cancelled) and has `grace` to return before it is
+    ///   aborted.
+    /// - [`CancelOutcome::Forced`]: its worker did not end the attempt within 10 s after the grace
+    ///   period (at least 21 s in total), because it is dead, frozen, or runs release `3714838`.
+    ///   The handler's result is rejected.
+    /// - [`CancelOutcome::AlreadyEnded`]: the job had already finished, or its handler succeeded in
+    ///   the meantime. Also returned if this call cancelled the job but the `COMMIT` was not
+    ///   acknowledged.
+    /// - [`CancelOutcome::Running`], [`CancelOutcome::KeptMoving`]: other sessions held the job's
+    ///   locks for too long.
     ///
-    /// A job whose attempt fails or is handed back meanwhile is cancelled, too, and not tried again. If this call is
-    /// dropped or fails, workers carry out all the same what was requested until then. Until the attempt has ended, the job keeps its unique
-    /// key: an enqueue with that key gives the job that is being cancelled.
+    /// If the attempt fails or is released during cancellation, the job is cancelled instead of
+    /// retried. If this call fails or is dropped, workers still carry out the cancellations already
+    /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
+    /// the job being cancelled.
     ///
-    /// To cancel as a part of your own transaction, hand it over: `client.cancel(&[job], grace).tx(&transaction).await?` ([`OnJobs::tx`]).
+    /// To cancel in your own transaction, use [`OnJobs::tx`]:
+    /// `client.cancel(&[job], grace).tx(&transaction).await?`.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub fn cancel<'a>(
         &'a self,
         jobs: &'a [JobId],

@@ -13,10 +13,12 @@ use crate::client::Client;
 /// A dump that was restored and a database that logical replication has filled are copies. So is one made by `create database .. template`, or that was renamed:
 /// if it has no unfinished jobs, it is accepted when a program connects. A copy of the server's files or disk can't be told from a failover, and runs all jobs.
 impl Client {
-    /// Lets a copy run the jobs that it was copied with. Workers that are connected begin at once. Returns whether it was such a copy; if not, nothing changes.
+    /// Allows a copied or restored database to run the jobs that it contains. Connected workers
+    /// start immediately. Returns `false`, and changes nothing, if the database is not an
+    /// unaccepted copy.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn accept_copy(&self) -> Result<bool, Error> {
         let session = self.session().await?;
         match session.home().await? {
@@ -28,11 +30,15 @@ impl Client {
         Ok(true)
     }
 
-    /// Has copies accepted that are made of this installation from now on and used within a day: before the database moves to another server. That holds for
-    /// each of them, and for their copies. Returns when it ends, on the database's clock; `None`: this is a copy itself, and was not accepted.
+    /// Pre-approves copies of this installation that are made from now on and first used within a
+    /// day. Call it before moving the database to another server. The approval covers every such
+    /// copy, including copies of copies.
+    ///
+    /// Returns when the approval expires, by the database clock, or `None` if this database is
+    /// itself an unaccepted copy.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn accept_copies_in_advance(&self) -> Result<Option<Instant>, Error> {
         self.session().await?.expect_copies().await
     }

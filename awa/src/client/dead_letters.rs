@@ -10,33 +10,38 @@ use crate::client::Client;
 
 /// Operate: keep the failed jobs of a queue apart and for longer, and its completed ones, too.
 impl Client {
-    /// Has `queue` keep dead letters from now on, or not (`on`): its jobs that fail for good are stored apart from the history
-    /// of other jobs, for [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention). They are failed
-    /// jobs like others: counted, listed, retried and discarded in the same ways.
+    /// Turns dead-letter storage on or off for `queue`.
     ///
-    /// This suits queues with many failures, which otherwise are copied whenever the history around them is dropped. Jobs
-    /// that have failed before stay where they are until then. Workers of a release before this one store failures as before:
-    /// these follow in the same way.
+    /// When it is on, permanently failed jobs are stored outside the job ring for
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention). They are
+    /// still ordinary `failed` jobs for counting, listing, retrying and discarding.
+    ///
+    /// Use this for queues with many failures, which would otherwise be copied each time their slot
+    /// is pruned. Existing failures, and any that workers of release `3714838` write to the job
+    /// ring, move to dead-letter storage when their slot is pruned.
     ///
     /// # Errors
-    /// The queue is not declared.
+    /// Fails if the queue is not declared.
     pub async fn keep_dead_letters(&self, queue: &str, on: bool) -> Result<(), Error> {
         self.keep(queue, on, false).await
     }
 
-    /// Has `queue` keep its completed jobs with their args as long as its dead letters, or not (`on`): for audits, and for
-    /// services that look up old jobs. Other completed jobs go after about
-    /// [`Maintenance::completed_retention`](crate::Maintenance::completed_retention). Those that are kept are counted,
-    /// listed, loaded and deleted as before. The queue then keeps dead letters, too, and goes on with that when it no longer
-    /// keeps completed jobs.
+    /// Turns long-term retention of completed jobs on or off for `queue`, for audits or for looking
+    /// up old jobs.
     ///
-    /// Each job is copied once, about a day after it has ended. That costs the server some 10 µs and 320 bytes of WAL, and the
-    /// job takes 200 bytes of disk until it goes; each besides its args. A hundred jobs a second are 120 million in 14 days:
-    /// for much more than that, have handlers write a table of your own ([`Attempt::begin`](crate::Attempt::begin)). While a
-    /// worker of a release before this one does the maintenance, jobs go as if the queue kept none.
+    /// When it is on, completed jobs and their args are retained as long as dead letters, instead
+    /// of for about [`Maintenance::completed_retention`](crate::Maintenance::completed_retention).
+    /// They are counted, listed, loaded and deleted as usual. Turning this on also turns on dead
+    /// letters; turning it off leaves dead letters on.
+    ///
+    /// Each job is copied once, about a day after it completes. Excluding args, that costs about 10
+    /// µs of server time, 320 bytes of WAL and 200 bytes of disk per job. At 100 jobs per second,
+    /// 14 days hold 120 million jobs; for much higher rates, have handlers write to your own table
+    /// ([`Attempt::begin`](crate::Attempt::begin)). A maintenance leader running release `3714838`
+    /// ignores this setting.
     ///
     /// # Errors
-    /// The queue is not declared.
+    /// Fails if the queue is not declared.
     pub async fn keep_completed(&self, queue: &str, on: bool) -> Result<(), Error> {
         self.keep(queue, on, true).await
     }
@@ -47,11 +52,12 @@ impl Client {
         self.run_settled(KeepDeadLetters { queue, on, completed }).await
     }
 
-    /// Retries one failed or cancelled job with `args` in place of its own. All else stays: queue, priority, attempts given,
-    /// metadata, tags, deadline, errors. `retried` is empty if the job is neither failed nor cancelled.
+    /// Retries a failed or cancelled job with new `args`. The queue, priority, maximum attempts,
+    /// metadata, tags, deadline and errors are unchanged. `retried` is empty if the job is in any
+    /// other state.
     ///
     /// # Errors
-    /// `args` don't serialise, hold what `jsonb` can't, or are too big.
+    /// Fails if `args` cannot be serialized, are not valid `jsonb`, or are too large.
     pub async fn retry_with<A: Serialize + ?Sized>(
         &self,
         job: JobId,

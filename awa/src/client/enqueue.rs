@@ -26,19 +26,22 @@ pub(super) type OwnTransaction = &'static awa_driver::tokio_postgres::Client;
 
 /// Enqueue, alone or in a transaction of your own.
 impl Client {
-    /// Enqueues one job and wakes a worker: a [`Job`], or a type of yours that is [`JobArgs`](crate::JobArgs). The job is stored
-    /// when this has been awaited. To enqueue in a transaction of your own, hand it over first ([`Enqueue::tx`]).
+    /// Enqueues a job and notifies workers. `job` is a [`Job`] or any [`JobArgs`](crate::JobArgs)
+    /// type. The job is committed when the future resolves. To enqueue in your own transaction, use
+    /// [`Enqueue::tx`].
     ///
-    /// Calls that run at the same time share transactions, which makes them several times cheaper: clone the
-    /// client into your tasks. Each call gets its own outcome, and none is delayed to wait for more.
+    /// Concurrent calls on a client and its clones share transactions, which makes them several
+    /// times cheaper. Each call gets its own result, and no call is delayed to fill a batch.
     ///
-    /// If another job has the job's unique key ([`Job::key`]), nothing is stored, and the id is the other job's.
-    /// [`Client::enqueue_keyed`] tells them apart.
+    /// If another job holds the same unique key ([`Job::key`]), nothing is stored and that job's id
+    /// is returned. Use [`Client::enqueue_keyed`] to distinguish the two cases.
     ///
-    /// If the future is dropped before it ends, as by a timeout, the job may be enqueued or not.
+    /// If the future is dropped early, for example by a timeout, the job may or may not be
+    /// enqueued.
     ///
     /// # Errors
-    /// The job's settings are wrong; the queue is not declared; see also [`Error::is_outcome_unknown`].
+    /// Fails if the job is invalid or its queue is not declared. See also
+    /// [`Error::is_outcome_unknown`].
     pub fn enqueue(&self, job: impl Into<Job>) -> Enqueue<'_, JobId> {
         // One job has one outcome: the operation has checked that.
         Enqueue::new(self, [job], |outcomes| match outcomes.first() {
@@ -47,11 +50,12 @@ impl Client {
         })
     }
 
-    /// Enqueues jobs, all or none. Ids come in the order given; jobs of a lane are claimed in it. Up to 16 small
-    /// jobs that are due now may share a transaction with other calls. Unique keys as in [`Client::enqueue`].
+    /// Enqueues jobs atomically and returns their ids in input order. Jobs in the same lane are
+    /// claimed in that order. A batch of up to 16 small, immediately due jobs may share a
+    /// transaction with other calls. Unique keys work as in [`Client::enqueue`].
     ///
     /// # Errors
-    /// As for [`Client::enqueue`].
+    /// See [`Client::enqueue`].
     pub fn enqueue_many<J: Into<Job>>(
         &self,
         jobs: impl IntoIterator<Item = J>,
@@ -112,10 +116,10 @@ impl Client {
         Ok(in_order(&order, done.ready, done.deferred))
     }
 
-    /// Enqueues jobs that are all due now by COPY, for many at a time. Gives no ids.
+    /// Bulk-loads immediately due jobs with `COPY`. Returns the number of jobs, not their ids.
     ///
     /// # Errors
-    /// As for [`Client::enqueue`]; a job with a time or a unique key of its own is refused.
+    /// Same as [`Client::enqueue`]. Also rejects jobs that have a run time or a unique key.
     pub async fn copy(&self, jobs: Vec<Job>) -> Result<u64, Error> {
         let jobs = jobs.into_iter().map(Job::parts).collect::<Result<Vec<_>, _>>()?;
         let keyed = jobs.iter().filter(|job| job.is_keyed()).count();
@@ -210,11 +214,11 @@ impl Client {
         Ok(lane(&self.find_lanes(&job.queue).await?)?)
     }
 
-    /// Notifies workers that a queue has jobs: after the COMMIT of a transaction that used
-    /// the SQL function.
+    /// Notifies workers that a queue has new jobs. Call it after committing a transaction that
+    /// enqueued through the SQL functions.
     ///
     /// # Errors
-    /// The queue is not declared.
+    /// Fails if the queue is not declared.
     pub async fn notify_workers(&self, queue: &str) -> Result<(), Error> {
         let lanes = self.lanes(&QueueName::existing(queue)?).await?;
         self.wake(lanes.iter().map(|l| l.lane).collect());

@@ -11,9 +11,10 @@ use super::Client;
 use super::enqueue::OwnTransaction;
 use crate::job::{Job, JobParts};
 
-/// Jobs to be enqueued: await it, or hand it a transaction of your own before ([`Enqueue::tx`]).
+/// A pending enqueue. Await it, optionally after attaching your own transaction with
+/// [`Enqueue::tx`].
 ///
-/// For `tokio::spawn` or `join!`, which need a future, call `into_future()` of [`IntoFuture`].
+/// Where a `Future` is required, as in `tokio::spawn` or `join!`, call [`IntoFuture::into_future`].
 #[must_use = "nothing is enqueued until this is awaited"]
 pub struct Enqueue<'a, Out, Tx = OwnTransaction> {
     client: &'a Client,
@@ -44,14 +45,16 @@ impl<'a, Out> Enqueue<'a, Out> {
         Self { client, jobs, tells_keys: false, token: None, transaction: None, answer }
     }
 
-    /// Enqueues the jobs as a part of the caller's transaction: they exist if it commits. `transaction` is
-    /// `&tx` of tokio-postgres, or that of any other client that is an [`Executor`]. Workers are notified
-    /// soon after the COMMIT: this client asks the server, on another connection, whether the transaction is
-    /// over, after a millisecond and then after half of the time that it has been open, for 4 s. A NOTIFY
-    /// inside it would make producers wait for one another's commits.
+    /// Enqueues in the caller's transaction, so the jobs exist only if it commits. `transaction` is
+    /// `&tx` for tokio-postgres, or any other [`Executor`].
+    ///
+    /// Workers are notified shortly after the commit. A `NOTIFY` inside the transaction would
+    /// serialize producers' commits, so the client instead polls the transaction's status on
+    /// another connection for up to 4 s: first after 1 ms, then at intervals of half the
+    /// transaction's age.
     ///
     /// # Errors
-    /// As without a transaction. If an error comes from the server, the transaction can only be rolled back.
+    /// Same as without a transaction. After a server error, the transaction must be rolled back.
     pub fn tx<Tx: Executor>(self, transaction: Tx) -> Enqueue<'a, Out, Tx> {
         let Self { client, jobs, tells_keys, token, transaction: _, answer } = self;
         Enqueue { client, jobs, tells_keys, token, transaction: Some(transaction), answer }

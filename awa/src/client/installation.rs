@@ -6,23 +6,27 @@ use awa_driver::{Connector, Error, Migrated, SchemaLock, Sql, sequences};
 
 use super::connector;
 
-/// Opens a connection for transactions that [`crate::Enqueue::tx`] is to be a part of. It is
-/// made as [`crate::Client::connect`] makes its own, and driven by a task that ends with it.
-/// `place` is a connection string (see [`Connector::from_text`]) or a [`Connector`].
+/// Opens a tokio-postgres connection, for example for use with [`crate::Enqueue::tx`].
+///
+/// It connects the same way as [`crate::Client::connect`], and a background task drives the
+/// connection until it closes. `place` is a connection string (see [`Connector::from_text`]) or a
+/// [`Connector`].
 ///
 /// # Errors
-/// `place` can't be used; the server can't be reached or refuses. The error names the server.
+/// Fails if `place` is invalid, or if the server is unreachable or rejects the connection. The
+/// error names the server.
 pub async fn connect(
     place: impl TryInto<Connector, Error: Into<Error>>,
 ) -> Result<tokio_postgres::Client, Error> {
     Ok(connector(place)?.connect().await?.into_client())
 }
 
-/// Brings the schema to the version of this build, on a connection made as by [`connect`]. Safe to call from
-/// many processes at once.
+/// Creates or upgrades Awa's schema, connecting as [`connect`] does. Idempotent, and safe to call
+/// from many processes at once.
 ///
 /// # Errors
-/// The server can't be reached or is too old, the schema is newer or its name is invalid.
+/// Fails if the server is unreachable or too old, if the schema is too new for this version of Awa,
+/// or if the schema name is invalid.
 pub async fn migrate(
     place: impl TryInto<Connector, Error: Into<Error>>,
     schema: &str,
@@ -30,10 +34,10 @@ pub async fn migrate(
     connector(place)?.with(async |client| migrate_on(client, schema).await).await
 }
 
-/// Like [`migrate`], on a connection that the caller made.
+/// Like [`migrate`], on an existing connection.
 ///
 /// # Errors
-/// As for [`migrate`].
+/// See [`migrate`].
 pub async fn migrate_on(
     client: &mut tokio_postgres::Client,
     schema: &str,
@@ -44,10 +48,10 @@ pub async fn migrate_on(
     Ok(migrated)
 }
 
-/// Drops an installation and its schema with everything in it: for tests and demonstrations.
+/// Drops an installation's schema and everything in it. Intended for tests and demos.
 ///
 /// # Errors
-/// The schema holds no installation; the server can't be reached or refuses.
+/// Fails if the schema contains no installation, or on a database error.
 pub async fn drop_installation(
     place: impl TryInto<Connector, Error: Into<Error>>,
     schema: &SchemaName,
@@ -55,12 +59,11 @@ pub async fn drop_installation(
     connector(place)?.with(async |client| awa_driver::drop_installation(client, schema).await).await
 }
 
-/// Lists the database's schemas that hold an installation, of any version, and whose names begin
-/// with `prefix`. Names that Awa no longer takes for a schema are left out: rename such a schema,
-/// then migrate it.
+/// Lists the schemas whose names start with `prefix` and that contain an installation of any
+/// version. Schemas whose names are no longer valid are omitted; rename and then migrate them.
 ///
 /// # Errors
-/// The server can't be reached or refuses.
+/// Fails on a database error.
 pub async fn installations(
     place: impl TryInto<Connector, Error: Into<Error>>,
     prefix: &str,
@@ -73,14 +76,14 @@ pub async fn installations(
     Ok(found.iter().filter_map(|row| SchemaName::new(row.get(0)).ok()).collect())
 }
 
-/// Locks the name `schema`, also before there is an installation. `None`: another session has the
-/// lock. It is advisory: only processes that ask for it know of it, and it keeps nobody from using
-/// the installation. The server releases it when the returned value is dropped or the process ends,
-/// so it shows that the process lives.
+/// Takes an advisory lock on the name `schema`, which need not exist yet. Returns `None` if another
+/// session holds the lock.
+///
+/// The lock does not restrict use of the installation. It is released when the returned value is
+/// dropped or the process exits, so it shows that its holder is alive.
 ///
 /// # Errors
-/// The server can't be reached or refuses; a transaction pooler stands between, which can't keep a
-/// session's lock.
+/// Fails on a database error, or behind a transaction pooler, which cannot hold session locks.
 pub async fn lock_schema_name(
     place: impl TryInto<Connector, Error: Into<Error>>,
     schema: &SchemaName,

@@ -56,22 +56,25 @@ fn busy(names: &str, refusal: Refusal, then: &str) -> Error {
 
 /// Enqueue jobs with unique keys, or with a token.
 impl Client {
-    /// Enqueues those of the jobs whose unique key ([`Job::key`]) is free, and tells for each job whether it is
-    /// new or which one has its key. All new ones are stored, or none. Of several jobs with one key the first is enqueued.
+    /// Enqueues the jobs whose unique keys ([`Job::key`]) are free, and reports for each job
+    /// whether it is new or which job holds its key. The new jobs are stored atomically. If several
+    /// jobs in the call share a key, the first is enqueued.
     ///
-    /// Waits up to 10 s for other transactions that enqueue the same key: only when they have ended is it known whether
-    /// their job exists. Other keys are not waited for.
+    /// If another open transaction is enqueuing the same key, this call waits up to 10 s for it to
+    /// end. Different keys never block each other.
     ///
     /// # Errors
-    /// As for [`Client::enqueue`]; [`Error::as_refusal`] if another transaction kept a key for longer.
+    /// Same as [`Client::enqueue`]. A timeout on a key is reported by [`Error::as_refusal`].
     ///
-    /// # In a transaction of your own
-    /// It must be READ COMMITTED ([`Enqueue::tx`]). Until it ends, others that enqueue the same new keys wait, each for 5 s at
-    /// most: keep it short. A job that exists may begin before your COMMIT, and then doesn't see what you changed. If it must, enqueue
-    /// after the COMMIT, with [`Until::Started`](crate::Until::Started).
+    /// # In your own transaction
+    /// The transaction ([`Enqueue::tx`]) must be READ COMMITTED. Keep it short: it blocks other
+    /// producers of the same new keys, each for up to 5 s. A job that already exists may start
+    /// before you commit and miss your changes. To prevent that, enqueue after the commit, with
+    /// [`Until::Started`](crate::Until::Started).
     ///
-    /// [`Error::as_isolation`] if the transaction is above READ COMMITTED: nothing was done. [`Error::as_refusal`] if another
-    /// transaction kept a key for 5 s, or two waited for each other: roll back, and try again.
+    /// At a stricter isolation level, the call does nothing and fails with [`Error::as_isolation`].
+    /// After a 5 s wait for a key, or a deadlock, it fails with [`Error::as_refusal`]; roll back
+    /// and retry.
     pub fn enqueue_keyed<J: Into<Job>>(
         &self,
         jobs: impl IntoIterator<Item = J>,
@@ -79,40 +82,45 @@ impl Client {
         Enqueue::new(self, jobs, Ok).telling_keys()
     }
 
-    /// Enqueues the jobs as [`Client::enqueue_keyed`] does, but only once for `token`. The same call within 24 hours enqueues
-    /// nothing, and tells the ids of the first one as [`EnqueueOutcome::Repeated`]. So it can be repeated after
-    /// [`Error::is_outcome_unknown`], when nobody knows whether the COMMIT came through. Repeat it until there is an answer: a later
-    /// call that fails says nothing of the first.
+    /// Like [`Client::enqueue_keyed`], but idempotent for `token`.
     ///
-    /// In SQL, `awa.enqueue_once` does the same for one job. A call can be repeated from the other language, unless its args have
-    /// numbers that are written with an exponent, as floats from 1e16 on are: that is refused as
-    /// [`UserError::TokenReused`](crate::UserError::TokenReused), and enqueues nothing.
+    /// For 24 hours, repeating the call enqueues nothing and returns the original ids as
+    /// [`EnqueueOutcome::Repeated`]. This makes it safe to retry after
+    /// [`Error::is_outcome_unknown`]. Retry until a call succeeds: a failed retry does not show
+    /// whether the first call committed.
+    ///
+    /// The SQL function `awa.enqueue_once` does the same for one job. A call can be repeated across
+    /// Rust and SQL, unless its args contain numbers in exponent notation, such as floats from 1e16
+    /// up. That case enqueues nothing and fails with
+    /// [`UserError::TokenReused`](crate::UserError::TokenReused).
     ///
     /// ```no_run
     /// # async fn bill(client: awa::Client, order: u64) -> Result<(), Box<dyn std::error::Error>> {
-    /// let token = format!("bill order {order}"); // or a random number, if this process repeats the call itself
+    /// let token = format!("bill order {order}"); // or random, if only this process retries
     /// let jobs = vec![awa::Job::new("bill", &order), awa::Job::new("pack", &order)];
-    /// let told = loop {
+    /// let outcomes = loop {
     ///     match client.enqueue_once(&token, jobs.clone()).await {
     ///         Err(error) if error.is_connection() || error.as_refusal().is_some() => {
     ///             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     ///         }
-    ///         ended => break ended?,
+    ///         result => break result?,
     ///     }
     /// };
-    /// # let _ = told;
+    /// # let _ = outcomes;
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
-    /// As for [`Client::enqueue_keyed`]. [`UserError::TokenReused`](crate::UserError::TokenReused): the token has enqueued jobs
-    /// with other kinds, queues, args or unique keys. The token is empty, longer than 1,000 bytes or holds a control character. There
-    /// are no jobs.
+    /// Same as [`Client::enqueue_keyed`]. Fails with
+    /// [`UserError::TokenReused`](crate::UserError::TokenReused) if the token was used for jobs
+    /// with different kinds, queues, args or unique keys. Also fails if `jobs` is empty, or if the
+    /// token is empty, exceeds 1,000 bytes or contains a control character.
     ///
-    /// # In a transaction of your own
-    /// If the COMMIT got no answer, do all of it again in a new transaction, with this call first: if it tells
-    /// [`EnqueueOutcome::Repeated`], the first one came through, so roll this one back.
+    /// # In your own transaction
+    /// If your `COMMIT` is not acknowledged, repeat the whole transaction with this call first.
+    /// [`EnqueueOutcome::Repeated`] means that the original transaction committed, so roll the new
+    /// one back.
     pub fn enqueue_once<J: Into<Job>>(
         &self,
         token: &str,
@@ -188,20 +196,22 @@ impl Client {
         Ok(jobs)
     }
 
-    /// Finds the newest job of `kind` with a unique key, if it holds the key, or has given it free and runs.
+    /// Finds the newest job of `kind` with this unique key, if that job still holds the key or is
+    /// running.
     ///
     /// # Errors
-    /// The kind is empty or too long.
+    /// Fails if the kind is empty or too long.
     pub async fn find_by_key(&self, kind: &str, key: &str) -> Result<Option<JobId>, Error> {
         let keys = vec![key_digest(&Kind::existing(kind)?, key)];
         let holders = self.run_settled(FindHolders { keys }).await?;
         Ok(holders.first().map(|(_, job)| *job))
     }
 
-    /// Cancels the job that [`Client::find_by_key`] finds, as [`Client::cancel`] does. `None`: there is none.
+    /// Finds a job with [`Client::find_by_key`] and cancels it with [`Client::cancel`]. Returns
+    /// `None` if there is no such job.
     ///
     /// # Errors
-    /// As for these two.
+    /// See [`Client::find_by_key`] and [`Client::cancel`].
     pub async fn cancel_by_key(
         &self,
         kind: &str,
@@ -212,12 +222,13 @@ impl Client {
         Ok(self.cancel(&[job], grace).await?.pop_first())
     }
 
-    /// Frees a unique key that is held for a period or for ever ([`Until::For`](crate::Until::For),
-    /// [`Until::Forever`](crate::Until::Forever)): another job can have it at once if its job has ended, and otherwise as soon as that
-    /// has. Returns the job. `None`: the key is not held for a time.
+    /// Releases a unique key held with [`Until::For`](crate::Until::For) or
+    /// [`Until::Forever`](crate::Until::Forever). The key becomes free as soon as its job has
+    /// finished. Returns that job, or `None` if the key is not held in either mode.
     ///
     /// # Errors
-    /// As for [`Client::find_by_key`]; [`Error::as_refusal`] if another transaction that enqueues the key stays open.
+    /// Same as [`Client::find_by_key`]. Fails with [`Error::as_refusal`] if another open
+    /// transaction is enqueuing the key.
     pub async fn free_key(&self, kind: &str, key: &str) -> Result<Option<JobId>, Error> {
         let keys = vec![key_digest(&Kind::existing(kind)?, key)];
         let freed = self.run_settled(FreeKeys { keys }).await?;

@@ -14,11 +14,13 @@ const PIECE: u16 = 1_000;
 
 /// Operate: move waiting jobs.
 impl Client {
-    /// Moves a waiting job to another queue or another priority; `None` leaves that as it is. The job keeps its id, attempts,
-    /// errors and time. It goes behind the jobs that wait there, and to the same shard, if the other queue has as many.
+    /// Moves a waiting job to another queue or priority; `None` keeps the current value.
+    ///
+    /// The job keeps its id, attempts, errors and run time. It goes to the back of its new lane,
+    /// and keeps its shard number if the new queue has enough shards.
     ///
     /// # Errors
-    /// The queue is not declared; the priority is out of bounds.
+    /// Fails if the queue is not declared or the priority is out of range.
     pub async fn move_job(
         &self,
         job: JobId,
@@ -34,13 +36,14 @@ impl Client {
         Ok(outcome)
     }
 
-    /// Moves all jobs that wait in `from`, also those that wait for a time, as [`Client::move_job`] does. Returns their
-    /// number. Jobs that run stay, as do those that are enqueued meanwhile: move again, until none is left.
+    /// Moves all `available`, `scheduled` and `retryable` jobs in `from`, like
+    /// [`Client::move_job`], and returns how many moved. Running jobs and jobs enqueued during the
+    /// call stay behind, so repeat it until none remain.
     ///
-    /// Up to 1,000 jobs of a lane are moved in one transaction, and those that wait for a time one by one.
+    /// Available jobs move up to 1,000 per transaction; other jobs move one at a time.
     ///
     /// # Errors
-    /// A queue is not declared; the priority is out of bounds.
+    /// Fails if either queue is not declared or the priority is out of range.
     pub async fn move_jobs(
         &self,
         from: &str,

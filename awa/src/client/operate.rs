@@ -27,31 +27,31 @@ use crate::job::time::instant;
 
 /// Watch: counts, lists and rings.
 impl Client {
-    /// The exact counts of a queue, from one statement (`R026-23`).
+    /// Returns a queue's exact job counts, from a single snapshot.
     ///
     /// # Errors
-    /// The queue is not declared. A count is below zero: [`Error::as_fault`] is then
-    /// [`Fault::CountsBelowZero`](awa_driver::core::Fault::CountsBelowZero), which has the other
-    /// counts.
+    /// Fails if the queue is not declared. If a count is negative, [`Error::as_fault`] returns
+    /// [`Fault::CountsBelowZero`](awa_driver::core::Fault::CountsBelowZero), which contains the
+    /// other counts.
     pub async fn counts(&self, queue: &str) -> Result<QueueCounts, Error> {
         let queue = QueueName::existing(queue)?;
         let counts = self.run_settled(CountQueue { queue: queue.clone() }).await?;
         counts.ok_or_else(|| UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into())
     }
 
-    /// Reads a whole job, if it is retained.
+    /// Loads a job with its args, or returns `None` if it is not stored.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn load(&self, job: JobId) -> Result<Option<JobRow>, Error> {
         self.run_settled(LoadJob { job }).await
     }
 
-    /// Lists a page of jobs, by id, without args. A job that can't be read is an error in
-    /// its place, which says what to do.
+    /// Lists one page of jobs, ordered by id, without their args. An unreadable job appears as an
+    /// `Err` item that explains how to fix it.
     ///
     /// # Errors
-    /// The filter's queue is not declared; its limit is 0; its text can't be searched for.
+    /// Fails if the filter's queue is not declared, its limit is 0, or its error text is invalid.
     pub async fn list(
         &self,
         filter: ListFilter,
@@ -74,18 +74,18 @@ impl Client {
         Ok(())
     }
 
-    /// A ring as it is now.
+    /// Returns the current state of a ring.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn ring(&self, ring: Ring) -> Result<RingView, Error> {
         self.run_settled(ObserveRing { ring }).await
     }
 
-    /// A ring and what its slots hold.
+    /// Returns the current state of a ring and the contents of its slots.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn measure_ring(
         &self,
         ring: Ring,
@@ -99,10 +99,10 @@ impl Client {
         self.run_settled(MeasureWaiting { slot }).await
     }
 
-    /// The time on the database's clock, which decides when jobs are due.
+    /// Returns the time on the database clock, which determines when jobs are due.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn database_time(&self) -> Result<Instant, Error> {
         Ok(self.ring(Ring::Queue).await?.now)
     }
@@ -110,20 +110,21 @@ impl Client {
 
 /// Repair: cancel jobs, and retry or discard those that failed.
 impl Client {
-    /// Cancels a job that is available, scheduled or retryable; returns the state of any other job.
-    /// [`Client::cancel`] also cancels jobs that run.
+    /// Cancels an `available`, `scheduled` or `retryable` job. For any other job, the outcome
+    /// reports its state. Use [`Client::cancel`] to cancel running jobs too.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
         self.run_settled(Cancel::new(job)).await
     }
 
-    /// Runs a scheduled or retryable job at `run_at`, which is taken as [`Job::run_at`](crate::Job::run_at) takes it, or now
-    /// (`None`). Its attempts and errors stay.
+    /// Reschedules a `scheduled` or `retryable` job for `run_at` (see
+    /// [`Job::run_at`](crate::Job::run_at)), or for now if `None`. Its attempts and errors are
+    /// unchanged.
     ///
     /// # Errors
-    /// `run_at` lies after the year 9999.
+    /// Fails if `run_at` is after the year 9999.
     pub async fn reschedule(
         &self,
         job: JobId,
@@ -137,13 +138,15 @@ impl Client {
         Ok(outcome)
     }
 
-    /// Hands an attempt back before its handler has ended, as a shutdown does (H60): for a handler
-    /// that must stop early for no fault of its job. The handler's result is ignored after that.
-    /// `false`: the attempt had ended before, by a rescue for example, and so the handler's result
-    /// is refused as stale.
+    /// Releases a running job back to its queue without counting the attempt, as a shutdown does.
+    /// Use it when a handler must stop early for reasons unrelated to the job. The handler's result
+    /// is then ignored.
+    ///
+    /// Returns `false` if the attempt had already ended, for example by a rescue; the handler's
+    /// result is then rejected as stale.
     ///
     /// # Errors
-    /// PostgreSQL's. If the outcome is unknown, it may be called again.
+    /// Fails on a database error. It is safe to retry if the outcome is unknown.
     pub async fn hand_back(&self, attempt: &Attempt, why: &str) -> Result<bool, Error> {
         let end = Finished::handed_back(attempt.claimed(), why);
         let mut plan = Finish::new(vec![Finished { progress: attempt.last_progress(), ..end }]);
@@ -158,19 +161,22 @@ impl Client {
         Ok(handed_back)
     }
 
-    /// Hides a completed job from public history; its receipt stays closed (`R026-17`).
+    /// Removes a completed job from listings and counts. The job does not run again, and its data
+    /// remains on disk until its slot is pruned.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn delete_completed(&self, job: JobId) -> Result<DeleteOutcome, Error> {
         self.run_settled(DeleteCompleted::new(job)).await
     }
 
-    /// Retries one failed or cancelled job. `retried` is empty if the job is neither. To retry as a part of your own transaction,
-    /// hand it over: `client.retry(job).tx(&transaction).await?` ([`OnJobs::tx`]).
+    /// Retries a failed or cancelled job. `retried` is empty if the job is in any other state.
+    ///
+    /// To retry in your own transaction, use [`OnJobs::tx`]:
+    /// `client.retry(job).tx(&transaction).await?`.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub fn retry(&self, job: JobId) -> OnJobs<'_, RetryFailedOutcome> {
         OnJobs::new(
             self,
@@ -179,19 +185,21 @@ impl Client {
         )
     }
 
-    /// Retries all failed jobs of a kind, in all queues (`R032-09`).
+    /// Retries all failed jobs of a kind, across all queues.
     ///
     /// # Errors
-    /// PostgreSQL's. Some jobs may have been retried then: call it again for the rest.
+    /// Fails on a database error. Some jobs may already have been retried; call it again for the
+    /// rest.
     pub async fn retry_failed_by_kind(&self, kind: &str) -> Result<RetryFailedOutcome, Error> {
         self.retry_failed(TerminalFilter::Failed(JobFilter::of_kind(Kind::existing(kind)?))).await
     }
 
-    /// Retries all failed jobs of a queue, and returns how many were pruned past retention
-    /// (`R032-09`).
+    /// Retries all failed jobs in a queue. The outcome also reports how many failed jobs have been
+    /// pruned and so cannot be retried.
     ///
     /// # Errors
-    /// The queue is not declared. After another error, some jobs may have been retried: call it again for the rest.
+    /// Fails if the queue is not declared. After any other error, some jobs may already have been
+    /// retried; call it again for the rest.
     pub async fn retry_failed_by_queue(&self, queue: &str) -> Result<RetryFailedOutcome, Error> {
         self.retry_failed(TerminalFilter::Failed(JobFilter::of_queue(QueueName::existing(queue)?)))
             .await
@@ -224,11 +232,11 @@ impl Client {
         Ok(done)
     }
 
-    /// Recomputes the terminal counters from history and trusts them again (`R026-26`). Returns and
-    /// logs by how much they were wrong.
+    /// Recomputes the counters of finished jobs from the stored rows and marks them as trusted.
+    /// Returns and logs the corrections.
     ///
     /// # Errors
-    /// [`Error::as_fault`] if the books don't balance.
+    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
     pub async fn rebuild_counts(&self) -> Result<RebuildOutcome, Error> {
         let done = self.run_settled(Rebuild).await?;
         log_corrected(&done.miscounts);
@@ -238,10 +246,10 @@ impl Client {
 
 /// Maintenance by hand, for tools and tests. A [`Worker`](crate::Worker) does all of it by itself.
 impl Client {
-    /// Moves due jobs into their lanes, up to `limit`. Returns their number.
+    /// Makes up to `limit` due `scheduled` or `retryable` jobs `available`, and returns how many.
     ///
     /// # Errors
-    /// `limit` is out of bounds.
+    /// Fails if `limit` is out of range.
     pub async fn promote_due(&self, limit: i64) -> Result<usize, Error> {
         Ok(self.promote_piece(limit).await?.jobs.len())
     }
@@ -252,10 +260,10 @@ impl Client {
         Ok(promoted)
     }
 
-    /// Ends overdue attempts, up to `limit`, as failed ones.
+    /// Fails up to `limit` attempts that are past their deadline.
     ///
     /// # Errors
-    /// `limit` is out of bounds.
+    /// Fails if `limit` is out of range.
     pub async fn rescue_overdue(&self, limit: i64) -> Result<Rescued, Error> {
         match self.run_settled(Rescue::new(limit)?).await {
             Err(error) if error.is_invalid_data() => self.rescue_one_by_one(limit, None).await,
@@ -308,10 +316,10 @@ impl Client {
         Ok(all)
     }
 
-    /// Opens the next pruned slot of a ring.
+    /// Seals a ring's open slot and opens the next free slot.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn rotate(&self, ring: Ring) -> Result<RotateOutcome, Error> {
         self.run_settled(Rotate::ring(ring)).await
     }
@@ -325,20 +333,21 @@ impl Client {
         self.run_settled(Rotate::away_from(ring, from)).await
     }
 
-    /// Prunes the oldest sealed slot of the queue ring. Failures younger than `failed_retention` are
-    /// carried; zero switches the floor off (`R032-01`).
+    /// Prunes the oldest sealed slot of the job ring. Failed jobs younger than `failed_retention`
+    /// are carried to the open slot; zero disables the retention floor.
     ///
     /// # Errors
-    /// [`Error::as_fault`] if the books don't balance.
+    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
     pub async fn prune_oldest(&self, failed_retention: Duration) -> Result<PruneOutcome, Error> {
         self.prune(Ring::Queue, None, failed_retention).await
     }
 
-    /// Prunes a slot of a ring, or its oldest sealed one. Wrong counters of the slot are corrected,
-    /// returned in the outcome and logged. Completed jobs of queues that keep them are moved to the dead letters before.
+    /// Prunes the given slot of a ring, or its oldest sealed slot. Incorrect counters for the slot
+    /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
+    /// first moved to dead-letter storage.
     ///
     /// # Errors
-    /// As for [`Client::prune_oldest`].
+    /// See [`Client::prune_oldest`].
     pub async fn prune(
         &self,
         ring: Ring,
@@ -386,11 +395,10 @@ impl Client {
         Ok(())
     }
 
-    /// Returns as text the plan that a prune would follow now. Nothing is executed and no lock
-    /// taken.
+    /// Describes the steps that a prune would take now, without running them or taking locks.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn explain_prune(
         &self,
         ring: Ring,
@@ -400,11 +408,11 @@ impl Client {
         self.run_settled(ExplainPrune::new(prune_of(ring, slot, failed_retention))).await
     }
 
-    /// Folds the pending counter deltas of sealed slots until a bounded number is folded; skips
-    /// slots that another session holds (`R026-24`).
+    /// Rolls up a bounded number of pending counter deltas from sealed slots, skipping slots that
+    /// another session has locked.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn rollup(&self) -> Result<Vec<RollupOutcome>, Error> {
         let slots = match self.run_settled(FindRollups).await? {
             RollupPlan::Deferred { pinned_by } => {

@@ -14,7 +14,8 @@ use crate::client::Client;
 use crate::client::requests::Alone;
 use crate::job::time::instant;
 
-/// A pause of a queue or its end: await it, or hand it a transaction of your own before ([`OnQueue::tx`]).
+/// A pending pause or resume. Await it, optionally after attaching your own transaction with
+/// [`OnQueue::tx`].
 #[must_use = "nothing is done until this is awaited"]
 pub struct OnQueue<'a, Out> {
     client: &'a Client,
@@ -25,13 +26,16 @@ pub struct OnQueue<'a, Out> {
 }
 
 impl<Out> OnQueue<'_, Out> {
-    /// Pauses or resumes as a part of the caller's transaction, which must be READ COMMITTED: workers honour it once that has committed, within
-    /// 2 s for a queue that is resumed. `transaction` is as for [`Enqueue::tx`](crate::Enqueue::tx). Nobody waits for it but others that pause or resume the
-    /// same queue: those wait until the transaction ends.
+    /// Pauses or resumes in the caller's transaction, which must be READ COMMITTED. See
+    /// [`Enqueue::tx`](crate::Enqueue::tx) for the accepted types.
+    ///
+    /// The change takes effect at commit; workers notice a resume within 2 s. Until the transaction
+    /// ends, it blocks only other pauses and resumes of the same queue.
     ///
     /// # Errors
-    /// As without a transaction, but for a time that has passed: that pause ends at once. [`Error::as_isolation`] if the transaction is
-    /// above READ COMMITTED. If an error comes from the server, the transaction can only be rolled back.
+    /// Same as without a transaction, except that an end time in the past is accepted and the pause
+    /// expires immediately. Fails with [`Error::as_isolation`] at a stricter isolation level. After
+    /// a server error, the transaction must be rolled back.
     pub async fn tx(self, transaction: impl Executor) -> Result<(), Error> {
         let Self { client, queue, pause, alone: _ } = self;
         let queue = client.declared(queue).await?;
@@ -60,21 +64,29 @@ impl<Out> fmt::Debug for OnQueue<'_, Out> {
 
 /// Operate: pause queues.
 impl Client {
-    /// Pauses a queue, or all queues (`None`), until `until`, or until it is resumed. Every worker honours it at its next
-    /// claim. Jobs that run go on, and jobs that a worker has claimed ahead begin within a second or go back to their lane.
-    /// Jobs can be enqueued, and wait, also those that become due. `by` and `reason` tell others why the queue stands still.
+    /// Pauses a queue, or all queues if `queue` is `None`, until `until` or until it is resumed.
+    /// `by` and `reason` are shown to operators.
     ///
-    /// Returns the pause that holds. If the queue was paused before for as long or longer, that is the earlier one
-    /// ([`PauseOutcome::Longer`]), and this one is not stored. The pause of all queues is one of
-    /// its own: a queue is paused while either holds. When the call returns, claims of the named queue that were under way have
-    /// ended, or have gone on for a second. Those of all queues may take jobs a moment longer.
+    /// Workers honour the pause at their next claim. Running jobs continue, and prefetched jobs
+    /// start or are released within a second. Jobs can still be enqueued and become due, but do not
+    /// start.
     ///
-    /// A long pause takes disk space: a slot of the ring with more than 1,000 waiting jobs can't be emptied, and keeps the
-    /// history of all queues. The log warns of it. Workers of a release before pauses don't know of them, and go on.
+    /// Returns the pause in effect. An existing pause that lasts at least as long is kept instead
+    /// ([`PauseOutcome::Longer`]). The pause of all queues is independent: a queue is paused while
+    /// either applies. For a named queue, the call waits up to a second for claims in progress.
+    /// When pausing all queues, such claims may still take jobs just after the call returns.
+    ///
+    /// A long pause uses disk space: a slot with more than 1,000 waiting jobs cannot be pruned, and
+    /// retains the history of every queue. Maintenance logs a warning about it. Workers of release
+    /// `3714838` ignore pauses.
     ///
     /// # Errors
-    /// Another transaction that pauses or resumes the same stays open for seconds ([`OnQueue::tx`]); the queue is not declared; `until` has passed on the database's clock, or lies after the year 9999; `by` or `reason` is empty, too long, or holds a
-    /// control character.
+    /// Fails if:
+    /// - the queue is not declared;
+    /// - `until` is in the past, by the database clock, or after the year 9999;
+    /// - `by` or `reason` is empty, too long, or contains a control character;
+    /// - another transaction that pauses or resumes the same queue ([`OnQueue::tx`]) stays open for
+    ///   several seconds.
     pub fn pause<'a>(
         &'a self,
         queue: Option<&'a str>,
@@ -108,11 +120,13 @@ impl Client {
         Ok(pause)
     }
 
-    /// Ends the pause of a queue, or the one of all queues (`None`), and wakes workers. Returns the pause; `None`: there was
-    /// none. A queue stays paused while the other pause holds.
+    /// Resumes a queue, or lifts the pause of all queues if `queue` is `None`, and notifies
+    /// workers. Returns the pause that was lifted, if any. A queue stays paused while the other
+    /// kind of pause applies.
     ///
     /// # Errors
-    /// The queue is not declared. Another transaction that pauses or resumes the same stays open for seconds.
+    /// Fails if the queue is not declared, or if another transaction that pauses or resumes the
+    /// same queue stays open for several seconds.
     pub fn resume<'a>(&'a self, queue: Option<&'a str>) -> OnQueue<'a, Option<Pause>> {
         let alone = Box::pin(self.resume_alone(queue));
         OnQueue { client: self, queue, pause: None, alone }
@@ -125,10 +139,10 @@ impl Client {
         Ok(ended.into_iter().next())
     }
 
-    /// The pauses that hold now.
+    /// Lists the pauses currently in effect.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn pauses(&self) -> Result<Vec<Pause>, Error> {
         self.run_settled(ReadPauses).await
     }

@@ -14,31 +14,36 @@ use crate::client::Client;
 /// Waiting jobs for which counts are kept for a second: counting them takes about a twentieth of that.
 const KEPT_A_SECOND: i64 = 100_000;
 
-/// A queue as operators see it.
+/// A queue's status, from [`Client::queues`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueueStatus {
-    /// Its name.
+    /// The queue name.
     pub queue: QueueName,
-    /// Its exact counts. The error: somebody has changed counters by hand, and some are below zero.
+    /// Exact job counts, or an error if counters were edited manually and some are negative.
     pub counts: Result<QueueCounts, WrongCounts>,
-    /// How long ago the jobs were counted. Zero, unless [`Client::queues`] was called before and found at least 100,000 waiting jobs.
+    /// The age of the counts. Zero unless an earlier [`Client::queues`] call found at least 100,000
+    /// available jobs, in which case counts are cached.
     pub counts_age: Duration,
-    /// For how long the oldest waiting job has been due: one that nobody has claimed. `None`: no job waits.
+    /// How long the oldest available job has been due, if there is one.
     pub oldest_waiting: Option<Duration>,
-    /// That job.
+    /// The id of the oldest available job.
     pub oldest_job: Option<JobId>,
-    /// The pauses that hold for it: its own, and the one of all queues.
+    /// The pauses that apply: the queue's own pause and the pause of all queues.
     pub pauses: Vec<Pause>,
-    /// The worker processes that work it. One that has died is counted for some seconds more.
+    /// The number of worker processes serving the queue. A dead worker is counted for a few more
+    /// seconds.
     pub workers: u64,
-    /// How long its jobs ran and waited, by kind: attempts that workers have reported in the last five minutes. They report once a minute at most, a
-    /// hundred kinds each; `*` stands for the others. A worker that is killed doesn't report its last minute.
+    /// Run and wait times by job kind, as reported by workers in the last five minutes.
+    ///
+    /// Workers report at most once per minute, and up to 100 kinds each; the rest are grouped under
+    /// `*`. A killed worker's last minute is not reported.
     pub times: BTreeMap<String, JobTimes>,
 }
 
 impl QueueStatus {
-    /// [`QueueStatus::times`] of all kinds together. `status.all_times().run.percentile(99)` is the time within which 99 of 100 handlers ended.
+    /// Merges [`QueueStatus::times`] across kinds. For example,
+    /// `status.all_times().run.percentile(99)` is the p99 run time.
     #[must_use]
     pub fn all_times(&self) -> JobTimes {
         let mut all = JobTimes::default();
@@ -77,15 +82,18 @@ fn keep_for(counts: &QueueCounts) -> Duration {
 }
 
 impl Client {
-    /// Lists all queues by name, with their counts, their oldest waiting job, pauses and workers, and how long jobs ran and waited
-    /// lately. Cheap enough to be called each second: the counts are exact, but those of a queue with a million waiting jobs may be 10 s old
-    /// ([`QueueStatus::counts_age`]). The counts of two queues are not of the same moment.
+    /// Lists all queues by name, with their counts, oldest available job, pauses, workers, and
+    /// recent run and wait times.
     ///
-    /// A job waits when it is due and nobody has claimed it. In each lane, which is a priority of a queue, the next job to be claimed
-    /// counts as the oldest. A job that was scheduled or tried before is due at its time, and not when it was enqueued.
+    /// It is cheap enough to call every second. Counts are exact, but for a queue with a million
+    /// available jobs they may be 10 s old ([`QueueStatus::counts_age`]). Different queues are
+    /// counted at slightly different times.
+    ///
+    /// In each lane, the next job to be claimed is treated as the oldest. A scheduled or retried
+    /// job's wait is measured from when it became due, not from when it was enqueued.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn queues(&self) -> Result<Vec<QueueStatus>, Error> {
         let large = &self.shared.large_counts;
         let mut counted = large.known();

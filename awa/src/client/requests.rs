@@ -10,7 +10,8 @@ use awa_driver::{Error, Executor};
 
 use super::Client;
 
-/// An operation on jobs: await it, or hand it a transaction of your own before ([`OnJobs::tx`]).
+/// A pending cancel or retry. Await it, optionally after attaching your own transaction with
+/// [`OnJobs::tx`].
 #[must_use = "nothing is done until this is awaited"]
 pub struct OnJobs<'a, Out> {
     client: &'a Client,
@@ -30,20 +31,30 @@ impl<'a, Out> OnJobs<'a, Out> {
         Self { client, asked: asked.into_iter().collect(), alone: Box::pin(alone) }
     }
 
-    /// Requests the operation as a part of the caller's transaction: a worker runs it after the COMMIT, and nothing happens if there is none.
-    /// `transaction` is as for [`Enqueue::tx`](crate::Enqueue::tx). Nobody waits for it, and it waits for nobody.
+    /// Records the operation as a request in the caller's transaction. A worker applies it after
+    /// the commit; a rollback discards it. The request neither blocks nor waits for other sessions.
+    /// See [`Enqueue::tx`](crate::Enqueue::tx) for the accepted types.
     ///
-    /// - No claim that begins after the COMMIT begins a job that is to be cancelled.
-    /// - The rest is done within about 2 s, by the process that does the maintenance. If that is of a release before requests, it is done
-    ///   once a newer one does the maintenance.
-    /// - Requests for one job are run in their order, each exactly once.
+    /// - A job to be cancelled is not started by any claim that begins after the commit.
+    /// - The maintenance leader does the rest within about 2 s. A leader running release `3714838`
+    ///   leaves requests pending until a newer worker takes over.
+    /// - Requests for the same job are applied in order, each exactly once.
     ///
-    /// Returns the number of each request. For a day, `select awa.request_outcome(NUMBER)` tells what became of it: null while it
-    /// waits; `retried`; `stopping`, while a job that ran is being cancelled; otherwise the state in which the job was left, as `cancelled` or
-    /// `completed`; `key_taken`, for a retry while another job has the unique key; `not_found`; or `refused`, if PostgreSQL refuses the change because of the job's data. The SQL functions `awa.cancel` and `awa.retry` do the same from any language.
+    /// Returns an id for each request. For a day, `select awa.request_outcome(ID)` returns its
+    /// outcome:
+    ///
+    /// - null while the request is pending;
+    /// - `retried`;
+    /// - `stopping` while a running job is being cancelled;
+    /// - the job's resulting state, such as `cancelled` or `completed`;
+    /// - `key_taken` if a retry found the job's unique key held by another job;
+    /// - `not_found`;
+    /// - `refused` if PostgreSQL rejected the change because of the job's data.
+    ///
+    /// The SQL functions `awa.cancel` and `awa.retry` do the same from any language.
     ///
     /// # Errors
-    /// PostgreSQL's. The transaction can then only be rolled back.
+    /// Fails on a database error, after which the transaction must be rolled back.
     pub async fn tx(self, transaction: impl Executor) -> Result<Vec<RequestId>, Error> {
         let Self { client, asked, alone: _ } = self;
         client.embedded()?.drive(transaction, AppendRequests { asked }).await

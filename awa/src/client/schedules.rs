@@ -11,27 +11,29 @@ use crate::client::Client;
 
 /// Operate: schedules. Workers declare them, with the feature `cron`.
 impl Client {
-    /// All schedules, by name.
+    /// Lists all schedules, ordered by name.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn schedules(&self) -> Result<Vec<Schedule>, Error> {
         Ok(self.run_settled(ReadSchedules).await?.1)
     }
 
-    /// Pauses a schedule until it is resumed: its due times get no jobs. `by` tells others who did so.
+    /// Pauses a schedule, so that it enqueues no jobs until it is resumed. `by` records who paused
+    /// it.
     ///
     /// # Errors
-    /// There is no such schedule; `by` is empty, too long, or holds a control character.
+    /// Fails if the schedule does not exist, or if `by` is empty, too long, or contains a control
+    /// character.
     pub async fn pause_schedule(&self, name: &str, by: &str) -> Result<(), Error> {
         check_name(by, Field::PausedBy, NAME_BYTES_MAX)?;
         self.change_schedule(name, |schedule, _| schedule.paused_by = Some(by.to_owned())).await
     }
 
-    /// Resumes a paused schedule with its next due time. Those that have passed get no jobs any more.
+    /// Resumes a schedule from its next occurrence. Occurrences during the pause are skipped.
     ///
     /// # Errors
-    /// There is no such schedule.
+    /// Fails if the schedule does not exist.
     pub async fn resume_schedule(&self, name: &str) -> Result<(), Error> {
         let resume = |schedule: &mut Schedule, now| {
             if schedule.paused_by.take().is_some() {
@@ -41,10 +43,11 @@ impl Client {
         self.change_schedule(name, resume).await
     }
 
-    /// Enqueues a schedule's job now, also if it is paused. Its next due time stays.
+    /// Enqueues a schedule's job now, even if the schedule is paused. Its next occurrence is
+    /// unchanged.
     ///
     /// # Errors
-    /// There is no such schedule; its queue is not declared any more.
+    /// Fails if the schedule does not exist or its queue is no longer declared.
     pub async fn run_schedule(&self, name: &str) -> Result<JobId, Error> {
         loop {
             let (now, seen) = self.schedule(name).await?;
@@ -57,10 +60,11 @@ impl Client {
         }
     }
 
-    /// Removes a schedule. Its jobs stay. A worker that declares it makes it anew when it starts.
+    /// Removes a schedule, but not the jobs that it has enqueued. A worker that still declares the
+    /// schedule recreates it on startup.
     ///
     /// # Errors
-    /// There is no such schedule.
+    /// Fails if the schedule does not exist.
     pub async fn remove_schedule(&self, name: &str) -> Result<(), Error> {
         let was_there = self.run_settled(RemoveSchedule { name: name.to_owned() }).await?;
         if was_there { Ok(()) } else { Err(unknown(name)) }

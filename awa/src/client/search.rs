@@ -10,7 +10,8 @@ use awa_driver::tokio_postgres::error::SqlState;
 
 use crate::client::Client;
 
-/// A page of a list that is filled in turns: see [`Client::search`]. It holds no connection and no lock between them.
+/// An incremental job search, from [`Client::search`]. It holds no connection or lock between
+/// steps.
 #[derive(Clone, Debug)]
 pub struct Search {
     client: Client,
@@ -19,13 +20,15 @@ pub struct Search {
 }
 
 impl Client {
-    /// Begins to search for the jobs that [`Client::list`] would give, in turns of about `turn` each. A list by kind, error or time
-    /// may read all jobs of its state in one statement; a search can be shown meanwhile, and given up.
+    /// Starts an incremental search for the jobs that [`Client::list`] would return. Each step
+    /// takes about `turn`.
     ///
-    /// Each job is judged when the search reaches its id. Jobs that are enqueued after this call are left out.
+    /// Listing by kind, error or time can scan every job of a state in one statement. A search lets
+    /// you show partial results or stop early. Each job is tested when the search reaches its id,
+    /// and jobs enqueued after this call are excluded.
     ///
     /// # Errors
-    /// As for [`Client::list`].
+    /// See [`Client::list`].
     pub async fn search(&self, filter: ListFilter, turn: Duration) -> Result<Search, Error> {
         self.check_list(&filter).await?;
         let last = self.run_settled(ReadLastId).await?;
@@ -35,10 +38,10 @@ impl Client {
 }
 
 impl Search {
-    /// Searches for one turn. Does nothing if the search is over.
+    /// Runs one step of the search. Does nothing if the search has finished.
     ///
     /// # Errors
-    /// PostgreSQL's. The search can go on afterwards.
+    /// Fails on a database error. The search can be continued afterwards.
     pub async fn advance(&mut self) -> Result<(), Error> {
         let mut spent = Duration::ZERO;
         while let Some((filter, limit)) = self.ranges.next(spent.into()) {
@@ -57,13 +60,13 @@ impl Search {
         Ok(())
     }
 
-    /// The jobs that were found so far, in the order of the list.
+    /// Returns the jobs found so far, in list order.
     pub fn found(&self) -> &[Result<JobRow, UnreadableJob>] {
         &self.found
     }
 
-    /// The id up to which all jobs were looked at: another search goes on from there with it as [`ListFilter::after`]. `None`: the
-    /// search is over, because its page is full or no job is left.
+    /// Returns the id that the search has reached; pass it as [`ListFilter::after`] to continue in
+    /// a new search. Returns `None` once the page is full or no jobs remain.
     #[must_use]
     pub fn reached(&self) -> Option<JobId> {
         self.ranges.reached()

@@ -19,10 +19,10 @@ impl fmt::Debug for Traces {
 }
 
 impl Client {
-    /// The same client, whose jobs belong to the trace in which they are enqueued. `current` gives its `traceparent` of W3C Trace
-    /// Context. It is called where the enqueue is, not where that is awaited. A text that can't be stored is left out.
+    /// Returns a client that attaches the current trace context to every job that it enqueues.
     ///
-    /// With `opentelemetry`:
+    /// `current` returns a W3C Trace Context `traceparent`. It is called when the enqueue method is
+    /// called, not when the result is awaited. Invalid values are ignored. With `opentelemetry`:
     ///
     /// ```ignore
     /// let client = client.with_trace_parents(|| {
@@ -32,8 +32,12 @@ impl Client {
     /// });
     /// ```
     ///
-    /// Each attempt runs in a span `attempt` with the fields `job`, `kind`, `queue`, `attempt` and `traceparent`. A
-    /// [`Worker::layer`](crate::Worker::layer) can link it to that trace.
+    /// Each attempt runs in a `tracing` span named `attempt`, with the fields `job`, `kind`,
+    /// `queue`, `attempt` and `traceparent`. That span has already started when a
+    /// [`Worker::layer`](crate::Worker::layer) runs, so its parent cannot be changed. To continue
+    /// the trace, create a new span in the layer, set its parent from
+    /// [`Attempt::trace_parent`](crate::Attempt::trace_parent) before entering it, and instrument
+    /// `next.run(attempt)` with it.
     #[must_use]
     pub fn with_trace_parents(
         self,

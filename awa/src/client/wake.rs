@@ -112,9 +112,9 @@ impl Client {
         }
     }
 
-    /// Waits until workers were notified of everything that was enqueued through this client, and has
-    /// committed: for a process that ends next. Otherwise workers find the jobs when they next poll, within two
-    /// seconds.
+    /// Waits until workers have been notified of every committed job enqueued through this client.
+    /// Call it before a short-lived process exits; otherwise workers find the jobs at their next
+    /// poll, within 2 s.
     pub async fn flush_notifications(&self) {
         self.wake_for_commits().await;
         // The sender lives as long as this client.

@@ -8,33 +8,36 @@ use awa_driver::core::{ListedWorker, WorkerId, WorkerProcess};
 
 use crate::client::Client;
 
-/// A worker process as operators see it.
+/// A worker process's status, from [`Client::workers`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkerStatus {
-    /// The number by which [`JobRow::worker`](crate::JobRow::worker) names it.
+    /// The worker's id, as in [`JobRow::worker`](crate::JobRow::worker).
     pub worker: WorkerId,
-    /// The host that it runs on.
+    /// The host name.
     pub host: String,
-    /// Its process id there.
+    /// The process id on that host.
     pub process: i64,
-    /// The version of Awa that it was built with.
+    /// The Awa version that the worker was built with.
     pub version: String,
-    /// The queues that it works.
+    /// The queues that the worker serves.
     pub queues: Vec<String>,
-    /// The kinds that it has handlers for; `*` stands for all others.
+    /// The job kinds that the worker handles; `*` means a fallback handler.
     pub kinds: Vec<String>,
-    /// How long ago its last heartbeat was, by the database's clock. Workers send one each 5 s.
+    /// The time since the last heartbeat, by the database clock. Workers send a heartbeat every 5
+    /// s.
     pub silent_for: Duration,
-    /// Whether it counts as dead: it has sent no heartbeat for 30 s, so its jobs are given to others.
+    /// Whether the worker is considered dead. After 30 s without a heartbeat, its jobs are retried
+    /// by other workers.
     pub is_silent: bool,
 }
 
 impl Client {
-    /// Lists the worker processes by host and process id. One that has died is listed for some 10 minutes more.
+    /// Lists worker processes, ordered by host and process id. A dead worker remains listed for
+    /// about 10 minutes.
     ///
     /// # Errors
-    /// PostgreSQL's.
+    /// Fails on a database error.
     pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
         let silent_after = self.heartbeats().silent_after;
         let status = |ListedWorker { process, silent_for }: ListedWorker| {

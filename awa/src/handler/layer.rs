@@ -12,7 +12,7 @@ type Layer = Arc<dyn Fn(Attempt, Next) -> Handled + Send + Sync>;
 #[derive(Clone, Default)]
 pub(crate) struct Layers(Arc<[Layer]>);
 
-/// The rest of the way to an attempt's handler, as a layer of [`Worker::layer`](crate::Worker::layer) gets it.
+/// The remaining layers and the handler, as passed to a [`Worker::layer`](crate::Worker::layer).
 pub struct Next {
     layers: Layers,
     /// How many layers have begun.
@@ -40,10 +40,11 @@ impl Layers {
 }
 
 impl Next {
-    /// Runs the handler, within the layers that were added later. A layer that doesn't call it decides how the attempt ends.
+    /// Runs the inner layers and the handler. If a layer does not call this, its own result becomes
+    /// the attempt's outcome.
     ///
     /// # Errors
-    /// The handler's.
+    /// Returns the handler's error.
     pub async fn run(self, attempt: Attempt) -> Result<(), Failure> {
         self.begin(attempt).await
     }

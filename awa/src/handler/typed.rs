@@ -10,9 +10,12 @@ use super::{Attempt, Handled};
 use crate::failure::{Failure, IntoFailure};
 use crate::job::JobArgs;
 
-/// A handler of the jobs of one type: an async function whose last argument is a [`JobArgs`]. Before it may come up to three others,
-/// in any order: the [`Attempt`], and values that were given to [`Worker::state`](crate::Worker::state), as [`State`]. It returns `Result<(), E>`,
-/// where `E` is a [`Failure`], any error, or `anyhow::Error`.
+/// An async function that handles one job type.
+///
+/// Its last argument is a [`JobArgs`] type. Up to three other arguments can precede it, in any
+/// order: the [`Attempt`], and [`State`] values registered with
+/// [`Worker::state`](crate::Worker::state). It returns `Result<(), E>`, where `E` is a [`Failure`],
+/// any standard error, or `anyhow::Error`.
 ///
 /// ```
 /// # #[derive(Clone)] struct App { name: String }
@@ -28,11 +31,11 @@ use crate::job::JobArgs;
 /// # }
 /// ```
 ///
-/// `Form` tells the implementations apart. The compiler infers it.
+/// `Form` is an inferred marker that keeps the blanket implementations from overlapping.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a handler",
     label = "not an async function that can handle jobs",
-    note = "its arguments are up to three of `Attempt` and `State<..>`, and then a type that is `JobArgs`; it returns `Result<(), E>`, where `E` is an error"
+    note = "a handler takes up to three `Attempt` or `State<..>` arguments followed by a `JobArgs` type, and returns `Result<(), E>` where `E` is an error"
 )]
 pub trait Handler<Form>: Send + Sync + 'static {
     /// The job type.
@@ -46,7 +49,8 @@ pub trait Handler<Form>: Send + Sync + 'static {
     fn handle(&self, attempt: Attempt, args: Self::Args) -> Handled;
 }
 
-/// A value that was given to [`Worker::state`](crate::Worker::state), as an argument of a [`Handler`].
+/// A [`Handler`] argument that extracts a value registered with
+/// [`Worker::state`](crate::Worker::state).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct State<S>(pub S);
 

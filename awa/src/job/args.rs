@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::Job;
 
-/// The args of jobs of one kind, with the settings that all of them have. Derive it:
+/// A type that holds the args and default settings for one kind of job. It is usually derived:
 ///
 /// ```
 /// # use std::time::Duration;
@@ -25,39 +25,42 @@ use super::Job;
 /// }
 /// ```
 ///
-/// `kind` is stored with each job: it stays when the type is renamed. All that [`Job`] can set can be set here, as an expression that is
-/// passed to the method of that name. These differ:
+/// `kind` is stored with each job, so you can rename the type safely. Any [`Job`] builder method
+/// can be used as an attribute, and its expression is passed to that method. These attributes are
+/// special:
 ///
 /// | setting | meaning |
 /// |---|---|
-/// | `alias = "charge"` | an earlier kind, whose jobs may still wait; may be repeated |
-/// | `key = "order-{order}"` | the unique key, with fields of the type in braces, as in `format!` |
-/// | `deadline = Duration::from_secs(30)` | how long a handler may take, also if it is longer than [`Worker::deadline`](crate::Worker::deadline) |
-/// | `backoff = \|failed\| Duration::from_secs(10) * failed` | the delay after a failed attempt, by how many have failed |
+/// | `alias = "charge"` | a former kind whose jobs may still be queued; repeatable |
+/// | `key = "order-{order}"` | the unique key, with fields interpolated as in `format!` |
+/// | `deadline = Duration::from_secs(30)` | the time limit per attempt, which overrides [`Worker::deadline`](crate::Worker::deadline) even if longer |
+/// | `backoff = \|failed\| Duration::from_secs(10) * failed` | the retry delay, given the number of failed attempts |
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is not the args of a job",
+    message = "`{Self}` does not implement `JobArgs`",
     note = "derive `awa::JobArgs` for it, or pass an `awa::Job`"
 )]
 pub trait JobArgs: Serialize + DeserializeOwned + Send + 'static {
-    /// The kind of these jobs.
+    /// The job kind.
     const KIND: &'static str;
-    /// Earlier kinds, whose jobs the same handler takes.
+    /// Former kinds that the same handler also accepts.
     const ALIASES: &'static [&'static str] = &[];
 
-    /// The job with these args.
+    /// Builds a [`Job`] from these args.
     fn job(&self) -> Job {
         Job::new(Self::KIND, self)
     }
 
-    /// How long a handler may take. `None`: the worker's limit holds.
+    /// The time limit per attempt. `None` uses the worker's limit.
     #[must_use]
     fn deadline() -> Option<Duration> {
         None
     }
 
-    /// The delay after an attempt that failed, from its number, which is at least 1. `None`: a second, then two, four and so on, up
-    /// to a day. A [`Failure::retry_after`](crate::Failure::retry_after) of the handler comes first, and the attempts of a worker that died
-    /// are not delayed by it.
+    /// The retry delay, given the number of failed attempts (at least 1). `None` uses the default,
+    /// which starts at one second and doubles, up to one day.
+    ///
+    /// [`Failure::retry_after`](crate::Failure::retry_after) takes precedence. This backoff does
+    /// not apply to attempts whose worker died.
     #[must_use]
     fn backoff(_failed: u32) -> Option<Duration> {
         None

@@ -9,7 +9,8 @@ use sha2::{Digest, Sha256};
 
 use super::JobParts;
 
-/// A unique key as it is stored, for [`ListFilter::key`](crate::ListFilter::key). The SQL function `enqueue_keyed` computes the same.
+/// Returns the stored form of a unique key, for [`ListFilter::key`](crate::ListFilter::key). The
+/// SQL function `enqueue_keyed` computes the same digest.
 #[must_use]
 pub fn key_digest(kind: &Kind, key: &str) -> JobKey {
     let digest = Sha256::new_with_prefix(kind.as_str()).chain_update("\n").chain_update(key);

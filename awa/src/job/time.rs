@@ -16,8 +16,9 @@ pub(crate) fn instant(at: SystemTime) -> Result<Instant, UserError> {
     }
 }
 
-/// Converts an instant that the database gave, such as the end of a [`Pause`](crate::Pause) or the times of a
-/// [`JobRow`](crate::JobRow), to print it, or to give it to [`Job::run_at`](crate::Job::run_at) and similar functions.
+/// Converts a database timestamp, such as one in a [`Pause`](crate::Pause) or
+/// [`JobRow`](crate::JobRow), to a [`SystemTime`] for display or for
+/// [`Job::run_at`](crate::Job::run_at).
 ///
 /// ```
 /// let at = awa::system_time(awa::Instant::from_unix_us(1_500_000));

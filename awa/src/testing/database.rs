@@ -16,9 +16,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Looks before a template that somebody is connected to is given up.
 const LOOKS_MAX: u32 = 200;
 
-/// A database of a test's own, with Awa in the schema `awa`. It is copied from a template, which takes about a tenth of a second, and
-/// dropped with this value. A test that is killed leaves its database, and an earlier version its template: drop those whose names begin with
-/// `awa_test_` or `awa_template_` from time to time.
+/// A temporary database for one test, with Awa installed in the schema `awa`.
+///
+/// It is cloned from a template in about 0.1 s and dropped with this value. Killed tests leave
+/// their databases behind, and old versions leave their templates, so occasionally drop databases
+/// named `awa_test_*` and `awa_template_*`.
 ///
 /// ```no_run
 /// # async fn test() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -36,19 +38,22 @@ pub struct Database {
 }
 
 impl Database {
-    /// Makes a database on the server of `url`, a URL or a string of parameters. Its role must be allowed to create databases.
+    /// Creates a database on the server at `url`, a URL or key-value connection string. The role
+    /// needs the `CREATEDB` privilege.
     ///
     /// # Errors
-    /// The server can't be reached or refuses.
+    /// Fails if the server is unreachable or rejects the request.
     pub async fn new(url: &str) -> Result<Self, Error> {
         Self::with(url, "", async |_url| Ok(())).await
     }
 
-    /// Like [`Database::new`], with tables of your own: `prepare` makes them in the template, whose URL it is given, and closes its
-    /// connections. It runs once for each `version`: change that when your tables change.
+    /// Like [`Database::new`], with your own tables in the template.
+    ///
+    /// `prepare` receives the template's URL, creates your tables, and must close its connections.
+    /// It runs once per `version`, so change the version whenever your tables change.
     ///
     /// # Errors
-    /// As for [`Database::new`], and those of `prepare`.
+    /// Same as [`Database::new`], plus any error from `prepare`.
     pub async fn with<E: From<Error>>(
         url: &str,
         version: &str,
@@ -68,16 +73,16 @@ impl Database {
         Ok(database)
     }
 
-    /// The address of the database, in the form in which that of its server was given.
+    /// The database's connection string, in the same format as the server's.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// A client of its installation.
+    /// Connects a client to the database.
     ///
     /// # Errors
-    /// As for [`Client::connect`].
+    /// See [`Client::connect`].
     pub async fn client(&self) -> Result<Client, Error> {
         Client::connect(&self.url, "awa").await
     }

@@ -133,13 +133,14 @@ async fn leave_cancelled(
 }
 
 impl Attempt {
-    /// Waits until somebody cancels the job ([`Client::cancel`](crate::Client::cancel)); otherwise for ever. The
-    /// worker hears of it at once, or within 5 s if it gets no notifications.
+    /// Resolves when the job is cancelled ([`Client::cancel`](crate::Client::cancel)), and
+    /// otherwise never. The worker learns of a cancellation immediately, or within 5 s without
+    /// notifications.
     ///
-    /// The handler then has the grace that the caller gave to return, and is stopped after that. One that left its work
-    /// undone returns [`Failure::cancelled`](crate::Failure::cancelled): `Ok` counts as a success, and the caller is told so.
-    /// After any other failure the job is cancelled and not tried again, too; a
-    /// [`Failure::permanent`](crate::Failure::permanent) one stays a failure.
+    /// The handler then has the caller's grace period to return before it is aborted. Return
+    /// [`Failure::cancelled`](crate::Failure::cancelled) if the work is unfinished: `Ok` completes
+    /// the job, and the caller sees it as completed. Any other failure also cancels the job, except
+    /// [`Failure::permanent`](crate::Failure::permanent), which fails it.
     ///
     /// ```
     /// # async fn export(_: i64) {}
@@ -156,7 +157,8 @@ impl Attempt {
         self.cancels.requested(self.claimed().receipt.id())
     }
 
-    /// Whether somebody has cancelled the job ([`Attempt::cancelled`]): for a handler that looks between two steps.
+    /// Returns whether the job has been cancelled ([`Attempt::cancelled`]), for handlers that check
+    /// between steps.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.cancels.has(self.claimed().receipt.id())

@@ -26,21 +26,23 @@ impl Default for Deadlines {
 }
 
 impl Worker {
-    /// Sets how long after its claim an attempt must be over: 15 minutes by default. Then the handler is stopped, within
-    /// half a second, and the attempt fails. The jobs of a worker that died don't wait for it. From a
-    /// millisecond to a century ([`limits::DELAY_MAX`]), else [`Worker::start`] refuses it. `None`:
-    /// no deadline.
+    /// Sets the time limit per attempt, measured from the claim. Default: 15 minutes. `None`
+    /// disables it.
+    ///
+    /// At the deadline, the handler is aborted within half a second and the attempt fails. Jobs of
+    /// a dead worker are rescued without waiting for the deadline. [`Worker::start`] rejects values
+    /// outside 1 ms to 100 years ([`limits::DELAY_MAX`]).
     #[must_use]
     pub fn deadline(mut self, deadline: Option<Duration>) -> Self {
         self.deadlines.usual = deadline;
         self
     }
 
-    /// Sets how long a handler may take for a job of this kind, instead of [`Worker::deadline`]. A job can shorten it
-    /// ([`Job::deadline`](crate::Job::deadline)).
+    /// Overrides [`Worker::deadline`] for one job kind. An individual job can shorten the limit
+    /// with [`Job::deadline`](crate::Job::deadline).
     ///
-    /// A handler that blocks its thread can't be stopped. The server ends its attempt after the longest limit that the worker was
-    /// given for any kind: use a worker of its own for jobs that take hours.
+    /// A handler that blocks its thread cannot be aborted. Its attempt is failed only after the
+    /// worker's longest deadline for any kind, so use a separate worker for jobs that take hours.
     #[must_use]
     pub fn kind_deadline(mut self, kind: &str, deadline: Option<Duration>) -> Self {
         self.deadlines.by_kind.insert(kind.to_owned(), deadline);

@@ -14,14 +14,15 @@ use crate::job::JobArgs;
 
 /// Handle jobs.
 impl Worker {
-    /// Runs `handler` for the jobs of one type, and for those of the type's earlier kinds: an async function whose last
-    /// argument is a [`JobArgs`]. See [`Handler`] for the others. A panic fails the attempt.
+    /// Registers the handler for a job type and its aliases. The handler is an async function whose
+    /// last argument is a [`JobArgs`] type; see [`Handler`] for other arguments. A panic fails the
+    /// attempt.
     ///
-    /// A job whose args don't fit is put off and loses no attempt: in a rolling deploy, another
-    /// worker's handler may take them ([`Failure::unsupported`]).
+    /// If a job's args do not deserialize, it is deferred without losing an attempt, because
+    /// another worker in a rolling deploy may accept them ([`Failure::unsupported`]).
     ///
-    /// A worker needs at least one handler, or a [`Worker::fallback`]. [`Worker::start`] refuses a kind that
-    /// has a handler already, one that no job can have, and a handler whose [`State`](crate::State) is missing.
+    /// [`Worker::start`] requires at least one handler or a [`Worker::fallback`]. It rejects
+    /// duplicate or invalid kinds, and handlers whose [`State`](crate::State) is not registered.
     #[must_use]
     pub fn handler<Form, H: Handler<Form>>(mut self, handler: H) -> Self {
         if let Some(deadline) = H::Args::deadline() {
@@ -33,8 +34,8 @@ impl Worker {
         self.noting(taken)
     }
 
-    /// Gives handlers a value that all of them share, such as a pool: as a [`State`](crate::State) argument, or by
-    /// [`Attempt::state`]. One of each type.
+    /// Registers a shared value, such as a connection pool. Handlers access it through a
+    /// [`State`](crate::State) argument or [`Attempt::state`]. There is one value per type.
     #[must_use]
     pub fn state<S: Send + Sync + 'static>(mut self, state: S) -> Self {
         let name = Some(std::any::type_name::<S>().to_owned());
@@ -43,16 +44,17 @@ impl Worker {
         self.noting(if added { Ok(()) } else { Err(twice) })
     }
 
-    /// Runs `layer` around each attempt, for what all handlers need: a span, a metric, a time limit. It calls [`Next::run`], or decides
-    /// itself how the attempt ends. The first layer is the outermost.
+    /// Adds middleware that wraps every attempt, for example to add a span, a metric or a timeout.
+    /// The layer either calls [`Next::run`] or returns its own outcome. The first layer added is
+    /// the outermost.
     ///
     /// ```
     /// # fn add(worker: awa::Worker) -> awa::Worker {
     /// worker.layer(|attempt, next| async move {
-    ///     let (kind, began) = (attempt.kind().to_owned(), std::time::Instant::now());
-    ///     let ended = next.run(attempt).await;
-    ///     println!("{kind} took {:?}", began.elapsed());
-    ///     ended
+    ///     let (kind, started) = (attempt.kind().to_owned(), std::time::Instant::now());
+    ///     let result = next.run(attempt).await;
+    ///     println!("{kind} took {:?}", started.elapsed());
+    ///     result
     /// })
     /// # }
     /// ```
@@ -66,7 +68,8 @@ impl Worker {
         self
     }
 
-    /// Like [`Worker::handler`], for jobs of `kind` that have no type of their own: their args are read as `A`.
+    /// Like [`Worker::handler`], for a kind without a [`JobArgs`] type. The args are deserialized
+    /// as `A`.
     #[must_use]
     pub fn handler_of<A, F, Fut>(mut self, kind: &str, handler: F) -> Self
     where
@@ -78,8 +81,8 @@ impl Worker {
         self.noting(taken)
     }
 
-    /// Runs `handler` for jobs of each kind without a handler of its own. A job whose kind has no
-    /// handler at all is put off like one whose args don't fit. [`Worker::start`] refuses a second
+    /// Registers a handler for every kind that has no handler of its own. Without a fallback, such
+    /// jobs are deferred as [unsupported](Failure::unsupported). [`Worker::start`] rejects a second
     /// fallback.
     #[must_use]
     pub fn fallback<F, Fut>(mut self, handler: F) -> Self

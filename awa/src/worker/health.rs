@@ -9,17 +9,18 @@ use tokio::time::Instant;
 
 use super::RunningWorker;
 
-/// The health of a worker process, as it is whenever it is asked. It costs next to nothing, and can be cloned into a web service.
+/// A live view of a worker's health. It is cheap to query, and can be cloned into a web server.
 ///
-/// Kubernetes restarts a container whose *liveness* probe fails. A worker whose database is away for some minutes is alive: it goes
-/// on by itself, and a restart would only cost attempts. So [`Health::is_live`] is false for a worker that will never run a job again, and
-/// [`Health::is_ready`] for one that can't run any now.
+/// Kubernetes restarts a container whose liveness probe fails. A worker that temporarily cannot
+/// reach its database recovers by itself, and a restart would only cost attempts.
+/// [`Health::is_live`] is therefore false only if the worker will never run another job, while
+/// [`Health::is_ready`] is false whenever it cannot run jobs now.
 ///
 /// ```no_run
 /// # struct Response(u16, String);
 /// # fn routes(worker: &awa::RunningWorker) {
 /// let health = worker.health();
-/// let response = |is_well: bool| Response(if is_well { 200 } else { 503 }, health.to_string());
+/// let response = |is_ok: bool| Response(if is_ok { 200 } else { 503 }, health.to_string());
 /// let livez = || response(health.is_live());
 /// let readyz = || response(health.is_ready());
 /// # let _ = (livez, readyz);
@@ -37,7 +38,7 @@ pub struct Health {
 }
 
 impl RunningWorker {
-    /// The worker's health, for the probes of Kubernetes and the like.
+    /// Returns a handle for liveness and readiness probes.
     #[must_use]
     pub fn health(&self) -> Health {
         Health {
@@ -50,8 +51,9 @@ impl RunningWorker {
 }
 
 impl Health {
-    /// Whether the worker runs, or shuts down as it was told. It is false after a panic of the worker itself, or once [`RunningWorker`]
-    /// was dropped: then restart the process. The database may be away.
+    /// Whether the worker is running or shutting down gracefully, even if the database is
+    /// unreachable. It is `false` after the worker itself panics or its [`RunningWorker`] is
+    /// dropped; restart the process then.
     #[must_use]
     pub fn is_live(&self) -> bool {
         let runs = self.confirmed.has_changed().is_ok()
@@ -59,19 +61,20 @@ impl Health {
         runs || self.is_stopping()
     }
 
-    /// Whether the worker claims jobs: it is live, not shutting down, and the database has confirmed a heartbeat within 20 s.
+    /// Whether the worker is claiming jobs: it is live, is not shutting down, and had a heartbeat
+    /// confirmed in the last 20 s.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.is_live() && !self.is_stopping() && self.last_heartbeat() < self.lease
     }
 
-    /// Whether the worker was told to shut down.
+    /// Whether shutdown has been requested.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.drain.borrow().is_some()
     }
 
-    /// How long ago the database confirmed a heartbeat. One is sent every 5 s.
+    /// The time since the database last confirmed a heartbeat. Heartbeats are sent every 5 s.
     #[must_use]
     pub fn last_heartbeat(&self) -> Duration {
         self.confirmed.borrow().elapsed()

@@ -24,32 +24,47 @@ const BEHIND: Span = Span::from_secs(1);
 
 /// Enqueue jobs at fixed times, with the feature `cron`.
 impl Worker {
-    /// Enqueues a job at each time that `expression` gives in the time zone `zone`, as `30 2 * * *` in `Europe/London`: each night at
-    /// 02:30. The fields are minute, hour, day, month and weekday, as for `cron`; `@daily` and the like are known, too.
+    /// Enqueues `job` on a cron schedule in the time zone `zone`. For example, `30 2 * * *` in
+    /// `Europe/London` is every night at 02:30. The fields are minute, hour, day, month and
+    /// weekday; aliases such as `@daily` also work.
     ///
-    /// [`Worker::start`] stores the schedule under its name. Each due time gets one job, however many processes declare it and
-    /// whichever of them run; while none does, nobody enqueues, and the next one to start enqueues one job for all times that were missed
-    /// ([`Worker::catch_up`]). The handler reads the due time by [`Attempt::due_at`](crate::Attempt::due_at).
+    /// [`Worker::start`] stores the schedule under `name`. Each occurrence enqueues one job,
+    /// however many workers declare the schedule, and the handler can read it with
+    /// [`Attempt::due_at`](crate::Attempt::due_at). If no worker with schedules is running,
+    /// occurrences are missed; the next one to start enqueues a job for the latest missed
+    /// occurrence ([`Worker::catch_up`]). Occurrences while a schedule is paused are skipped.
     ///
-    /// A new schedule is first due at its next time. If a deploy changes it, the worker that started last decides. One that no program
-    /// declares any more goes on while workers have other schedules: remove it by
-    /// [`Client::remove_schedule`].
+    /// A new schedule starts at its next occurrence. If workers declare different definitions, the
+    /// most recently started worker wins. A schedule that is no longer declared keeps running as
+    /// long as any worker has schedules; remove it with [`Client::remove_schedule`].
     ///
-    /// When clocks change, a local time that doesn't exist is due once, right after the gap, and one that exists twice is due once, at the
-    /// first. If the hours begin with `*`, as in `*/10 * * * *`, the schedule goes by the time that passes.
+    /// # Daylight saving time
+    /// Expressions always match local clock time. The hour field determines what happens when the
+    /// clocks change:
     ///
-    /// [`Worker::start`] refuses a name that is given twice, an expression that is wrong or never due, an unknown zone, a queue that is not
-    /// declared, and a job that has a unique key or a time of its own.
+    /// | hour field | skipped local time | repeated local time |
+    /// |---|---|---|
+    /// | explicit, as in `30 2 * * *` | runs once, right after the gap | runs once, the first time |
+    /// | starts with `*`, as in `*/10 * * * *` | does not run | runs both times |
+    ///
+    /// With a plain `*`, runs therefore stay evenly spaced. With a step such as `*/2` or `*/12`,
+    /// they do not: the interval across a clock change is longer or shorter. Use `UTC` for even
+    /// spacing.
+    ///
+    /// # Errors
+    /// [`Worker::start`] rejects a duplicate name, an expression that is invalid or never matches,
+    /// an unknown zone, an undeclared queue, and a job with a unique key or its own run time.
     #[must_use]
     pub fn cron(mut self, name: &str, expression: &str, zone: &str, job: impl Into<Job>) -> Self {
         let added = self.schedules.add(name, (expression, zone), job.into());
         self.noting(added)
     }
 
-    /// Sets how many due times of a schedule get a job each if they were missed, because no worker ran: the newest ones. 0 to 1,000; 1 by
-    /// default. A time counts as missed after a minute.
+    /// Sets how many missed occurrences of a schedule are enqueued after downtime, keeping the most
+    /// recent. Default: 1. An occurrence counts as missed once it is a minute late.
     ///
-    /// [`Worker::start`] refuses other numbers, and a name that no schedule of this worker has.
+    /// [`Worker::start`] rejects values outside 0 to 1,000, and names that this worker does not
+    /// declare.
     #[must_use]
     pub fn catch_up(mut self, name: &str, times: i64) -> Self {
         let set = self.schedules.catch_up(name, times);

@@ -28,22 +28,22 @@ pub struct Cancel {
     job: JobId,
 }
 
-/// The result of a cancel.
+/// The result of cancelling a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CancelOutcome {
-    /// It waited, and is cancelled.
+    /// The job was waiting and is now cancelled.
     Cancelled,
-    /// It was running: its worker was asked, and ended the attempt as cancelled.
+    /// The job was running, and its worker ended the attempt as cancelled.
     Stopped,
-    /// It was running, and its worker didn't end the attempt in time: it is cancelled all the same.
+    /// The job was running and was force-cancelled, because its worker did not stop it in time.
     Forced,
-    /// An attempt is under way, and was left alone.
+    /// The job is running and was not cancelled.
     Running,
-    /// It is in this terminal state.
+    /// The job had already finished in this state.
     AlreadyEnded(JobState),
-    /// No job that is retained has this id.
+    /// No stored job has this id.
     NotFound,
-    /// The job moved each time it was located, or changed its lane: nothing was done. Ask again.
+    /// The job kept changing concurrently, so nothing was done. Retry the call.
     KeptMoving,
 }
 

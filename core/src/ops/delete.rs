@@ -17,14 +17,14 @@ pub struct DeleteCompleted {
     job: JobId,
 }
 
-/// The result of a delete.
+/// The result of deleting a completed job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DeleteOutcome {
-    /// It is gone from public history.
+    /// The job no longer appears in listings or counts.
     Deleted,
-    /// It is in this state and stays.
+    /// The job is in this state and was not deleted.
     NotCompleted(JobState),
-    /// No retained job has this id; another transaction may have deleted it first.
+    /// No stored job has this id; another transaction may have deleted it first.
     NotFound,
 }
 

@@ -16,19 +16,19 @@ use crate::ids::{JobId, LaneId, Xid};
 use crate::key::{JobKey, JobsDigest, KeptToken, KeyedNewJob, ToldJob, Until};
 use crate::step::ask::{self, ReadToken, TakeKeys};
 
-/// Whether a job with a unique key was enqueued.
+/// The result of enqueuing a job with a unique key or idempotency token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EnqueueOutcome {
-    /// The job was enqueued, with this id.
+    /// The job was enqueued with this id.
     New(JobId),
-    /// No job was enqueued: the one with this id has the key.
+    /// Nothing was enqueued, because this job holds the key.
     Exists(JobId),
-    /// Nothing was enqueued: an earlier call with the same token has returned this id.
+    /// Nothing was enqueued, because an earlier call with the same token returned this id.
     Repeated(JobId),
 }
 
 impl EnqueueOutcome {
-    /// The id of the job, new or not.
+    /// Returns the job id, whether or not the job is new.
     #[must_use]
     pub const fn id(self) -> JobId {
         match self {

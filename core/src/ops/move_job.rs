@@ -15,16 +15,16 @@ pub struct MoveJob {
     to: LaneId,
 }
 
-/// The result of a move.
+/// The result of moving a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MoveOutcome {
-    /// It waits in the new lane, or was there before.
+    /// The job was moved, or was already in the target queue and priority.
     Moved,
-    /// It is in this state and doesn't wait. Nothing was done.
+    /// The job is in this state and was not moved.
     NotWaiting(JobState),
-    /// No job that is retained has this id.
+    /// No stored job has this id.
     NotFound,
-    /// It moved each time it was located. Nothing was done: ask again.
+    /// The job kept changing concurrently, so nothing was done. Retry the call.
     KeptMoving,
 }
 

@@ -14,17 +14,17 @@ use crate::time::Instant;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BeginPause(PauseQueue);
 
-/// The result of pausing a queue, with the pause that holds.
+/// The result of pausing a queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PauseOutcome {
-    /// The queue is paused as asked.
+    /// The queue is paused as requested.
     Paused(Pause),
-    /// The queue was paused already, for as long or longer, and that pause holds. This one was not stored, nor its reason.
+    /// This existing pause lasts at least as long, so the new pause and its reason were not stored.
     Longer(Pause),
 }
 
 impl PauseOutcome {
-    /// The pause that holds.
+    /// Returns the pause in effect.
     #[must_use]
     pub const fn holds(&self) -> &Pause {
         match self {

@@ -18,16 +18,16 @@ pub struct Reschedule {
     run_at: Option<Instant>,
 }
 
-/// The result of giving a job another time.
+/// The result of rescheduling a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RescheduleOutcome {
-    /// It waits for its new time; or, if it is to run now, in its lane.
+    /// The job is waiting for its new run time, or is `available` if it is due now.
     Rescheduled(LaneId),
-    /// It is in this state and doesn't wait for a time. Nothing was done.
+    /// The job is in this state, not `scheduled` or `retryable`, so nothing was done.
     NotDeferred(JobState),
-    /// No job that is retained has this id.
+    /// No stored job has this id.
     NotFound,
-    /// It began to wait for a time only meanwhile. Nothing was done: ask again.
+    /// The job changed concurrently, so nothing was done. Retry the call.
     KeptMoving,
 }
 

@@ -43,13 +43,13 @@ enum Piece {
     Left { rows: Vec<TerminalRef>, args: Option<String> },
 }
 
-/// A job that was not retried, because another one has its unique key by now.
+/// A job that was not retried because another job now holds its unique key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KeyConflict {
-    /// The job that stays as it is.
+    /// The job that was not retried.
     pub job: JobId,
-    /// The job that has the key. `None`: that isn't decided yet, because another transaction may be about to give it to a job, or
-    /// its job is to be cancelled. Try again.
+    /// The job that holds the key. `None` if that is not yet decided, because another transaction
+    /// may be taking the key or its holder is being cancelled; retry later.
     pub holder: Option<JobId>,
 }
 
@@ -313,42 +313,44 @@ impl Scan {
     }
 }
 
-/// The result of a retry (`R032-09`).
+/// The result of retrying jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct RetryFailedOutcome {
-    /// The jobs that wait in their lanes again.
+    /// The jobs that are `available` again.
     pub retried: Vec<JobId>,
-    /// The jobs that were left as they are, because others have their unique keys by now.
+    /// The jobs that were skipped because other jobs hold their unique keys.
     pub conflicts: Vec<KeyConflict>,
-    /// The jobs that the scan found, each once.
+    /// The number of distinct jobs that matched.
     pub matched: i64,
-    /// The jobs that can't be retried because their args are lost (H30). They can be discarded.
+    /// The number of jobs that cannot be retried because their args are missing. They can be
+    /// discarded.
     pub lost: i64,
-    /// Failures of the queue that left the ring past the floor, ever, and can't be retried; `None`
-    /// unless asked by queue, because the count isn't kept by kind.
+    /// The total number of the queue's failed jobs that have been pruned and can no longer be
+    /// retried. `None` unless the filter is by queue, because this is not counted per kind.
     pub pruned_failed_count: Option<i64>,
-    /// The value of that count if it is below zero, because somebody changed it. The count itself
-    /// is `None` then.
+    /// The stored pruned count, if manual edits made it negative. `pruned_failed_count` is then
+    /// `None`.
     pub pruned_failed_wrong: Option<BelowZero>,
 }
 
 impl RetryFailedOutcome {
-    /// The jobs that other sessions took first: they were retried, discarded or pruned meanwhile. All jobs that matched were retried,
-    /// have a conflict, are lost or raced.
+    /// The number of matching jobs that another session retried, discarded or pruned first.
+    /// `matched` equals retried + conflicts + lost + raced.
     #[must_use]
     pub fn raced(&self) -> i64 {
         self.matched - len(&self.retried) - len(&self.conflicts) - self.lost
     }
 }
 
-/// The result of a discard.
+/// The result of discarding jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct DiscardOutcome {
-    /// The jobs that are gone.
+    /// The jobs that were discarded.
     pub discarded: Vec<JobId>,
-    /// The jobs that the scan found, each once. Other sessions took those that are not discarded.
+    /// The number of distinct jobs that matched. Any not in `discarded` were changed by another
+    /// session first.
     pub matched: i64,
 }
 

@@ -2,27 +2,27 @@
 
 use std::fmt;
 
-/// A reason why an installation doesn't work with this program.
+/// Why an installation is incompatible with this program.
 #[allow(missing_docs, reason = "a variant's own text says what its fields are")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mismatch {
-    /// The server is older than the schema works on.
+    /// The PostgreSQL version is too old.
     ServerTooOld { version_num: i32, min: i32 },
-    /// The database can't store every text: a handler's error could not be kept in it.
+    /// The database encoding cannot store arbitrary text, such as handler errors.
     Encoding { found: String },
-    /// The schema was migrated by a newer build and does not admit this one, which refuses before it writes (H54).
+    /// A newer version of Awa migrated the schema, and this version may not use it.
     SchemaNewer { schema: String, found: u32, known: u32 },
-    /// The schema is older than this build needs: migrate first.
+    /// The schema is too old for this version of Awa. Run the migrations first.
     SchemaOlder { schema: String, found: u32, needed: u32 },
-    /// An applied migration is not the one that this build ships.
+    /// An applied migration differs from the one in this version of Awa.
     Checksum { schema: String, version: u32 },
-    /// A part that every installation has is missing (H73).
+    /// A required part of the installation is missing.
     Damaged { schema: String, damage: Damage },
 }
 
 impl Mismatch {
-    /// Whether jobs have nowhere to go: see [`Damage::NoOpenSlot`].
+    /// Whether the damage is [`Damage::NoOpenSlot`].
     #[must_use]
     pub fn has_no_open_slot(&self) -> bool {
         match self {
@@ -40,12 +40,12 @@ impl Mismatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Damage {
-    /// No slot of the queue ring is open, or the queue's lanes are not those that this program knows, as after TRUNCATE of
-    /// all tables: jobs have nowhere to go.
+    /// Jobs cannot be stored, because the job ring has no open slot or a queue's lanes have
+    /// changed, for example after truncating every table.
     NoOpenSlot,
-    /// The list of migrations is empty, as after a restore without data.
+    /// The migration history is empty, for example after a schema-only restore.
     NoMigrations,
-    /// The functions are gone or were made for another schema, as after a rename.
+    /// Awa's functions are missing or refer to another schema, for example after a rename.
     Functions,
 }
 
