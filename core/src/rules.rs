@@ -51,7 +51,7 @@ pub struct Cutoff(pub Instant);
 
 impl core::fmt::Display for Cutoff {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "cutoff {}", self.0)
+        write!(f, "cutoff {} UTC", self.0.utc())
     }
 }
 

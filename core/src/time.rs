@@ -1,6 +1,8 @@
 //! Instants of the database's clock, and spans between them. The only clock is PostgreSQL's:
 //! an instant enters through a reply, and arithmetic on it saturates.
 
+use alloc::format;
+use alloc::string::String;
 use core::fmt;
 use core::time::Duration;
 
@@ -57,6 +59,24 @@ impl Instant {
     pub const fn since(self, earlier: Self) -> Span {
         let us = self.0.saturating_sub(earlier.0);
         Span::from_us(if us < 0 { 0 } else { us as u64 })
+    }
+
+    /// Formats the date and time in UTC, to the second: `2026-11-30 08:15:00`.
+    #[must_use]
+    pub fn utc(self) -> String {
+        let seconds = self.0.div_euclid(1_000_000);
+        let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
+        // Years start in March here, which puts the leap day last, and repeat in 400-year eras.
+        let days = days + 719_468;
+        let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+        let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
+        let day = day - (365 * year + year / 4 - year / 100);
+        let month = (5 * day + 2) / 153;
+        let day = day - (153 * month + 2) / 5 + 1;
+        let (year, month) = if month < 10 { (year, month + 3) } else { (year + 1, month - 9) };
+        let year = year + era * 400;
+        let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
+        format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
     }
 }
 

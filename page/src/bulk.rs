@@ -14,7 +14,7 @@ use crate::App;
 use crate::conditions::{Conditions, Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{self, Updates};
-use crate::words::{counted, exact, thousands};
+use crate::words::{counted, thousands};
 
 /// Time before a count from which on failures are left out: some of them may not be committed yet, so that they can't be counted.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
@@ -78,7 +78,7 @@ async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let main = html! {
         p.lede {
-            "Failed jobs" (conditions.told()) ", up to " (&exact(until)[11..]) " UTC. Later failures are not affected. "
+            "Failed jobs" (conditions.told()) ", up to " (&until.utc()[11..]) " UTC. Later failures are not affected. "
             "A retried job goes to the back of its queue with its attempt count reset."
         }
         @if let Some(group) = group.filter(|group| *group != jobs) {

@@ -13,7 +13,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use crate::App;
 use crate::guard::User;
-use crate::words::{exact, shown};
+use crate::words::shown;
 
 /// The pages in the bar at the top, each with its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +117,7 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
             }
         }
         small.who { @if let Some(user) = &viewer.user { (shown(user)) ", " } (rights) }
-        small #fresh { @if let Some(now) = now { (&exact(now)[11..]) " UTC" } }
+        small #fresh { @if let Some(now) = now { (&now.utc()[11..]) " UTC" } }
         span.buttons {
             button.small #times type="button" title="Switch between relative and exact times" { "12:00" }
             button.small #theme type="button" title="Switch between light and dark themes" aria-label="Switch between light and dark themes" { "◐" }

@@ -72,23 +72,6 @@ pub(crate) fn shown(name: &str) -> String {
     text
 }
 
-/// Date and time in UTC, to the second: `2026-12-17 03:12:08`.
-pub(crate) fn exact(at: Instant) -> String {
-    let seconds = at.unix_us().div_euclid(1_000_000);
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Years are counted from March on, so that the leap day is the last of a year. 1970-01-01 is day 719,468 since March of year 0.
-    let day = days + 719_468;
-    let (era, day) = (day.div_euclid(146_097), day.rem_euclid(146_097));
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (year, month) = if month < 10 { (year, month + 3) } else { (year + 1, month - 9) };
-    let year = year + era * 400;
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
-}
-
 /// A time as a reader thinks of it, `14 min ago` or `in 3 h`, and exactly: a button at the top changes from one to the other.
 pub(crate) fn time(at: Instant, now: Instant) -> Markup {
     let (ahead, past): (Duration, Duration) = (at.since(now).into(), now.since(at).into());
@@ -99,7 +82,7 @@ pub(crate) fn time(at: Instant, now: Instant) -> Markup {
 
 /// Some words about a time, such as `14 min`, and the time exactly.
 pub(crate) fn stamped(at: Instant, about: &str) -> Markup {
-    let exact = exact(at);
+    let exact = at.utc();
     html! {
         time datetime=(format!("{}Z", exact.replace(' ', "T"))) title=(format!("{exact} UTC")) {
             span.about { (about) } span.exact { (exact) }
@@ -198,7 +181,7 @@ mod tests {
             (-1, "1969-12-31 23:59:59"),
             (4_107_542_400, "2100-03-01 00:00:00"),
         ] {
-            assert_eq!(exact(Instant::from_unix_us(s * 1_000_000)), text);
+            assert_eq!(Instant::from_unix_us(s * 1_000_000).utc(), text);
         }
     }
 

@@ -12,18 +12,7 @@ pub(super) fn counted(n: i64, thing: &str) -> String {
 
 /// A time in UTC, such as `2026-11-30 08:15:00 UTC`.
 pub(super) fn time(at: Instant) -> String {
-    let s = at.unix_us().div_euclid(1_000_000);
-    let (days, s) = (s.div_euclid(86_400), s.rem_euclid(86_400));
-    // Days of the Gregorian calendar, whose years begin in March here, in periods of 400 years.
-    let days = days + 719_468;
-    let (period, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let year = year + 400 * period + i64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02} UTC", s / 3600, s / 60 % 60, s % 60)
+    format!("{} UTC", at.utc())
 }
 
 /// A time span in its largest unit: `40 s`, `12 min`, `5 h`, `3 days`.

@@ -147,7 +147,7 @@ fn the_ring_is_measured_on_the_databases_clock() {
 turn 1, ask
   observe the queue ring
 turn 2, last, with COMMIT
-  measure the slots of the queue ring, cutoff t356400s
+  measure the slots of the queue ring, cutoff 1970-01-05 03:00:00 UTC
 ";
     assert!(text.starts_with(steps), "{text}");
     assert_eq!(outcome(machine.clone(), script.clone()), Ok((view.clone(), vec![load])));

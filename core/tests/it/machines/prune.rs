@@ -68,10 +68,10 @@ turn 3, ask
   probe for pending ready rows in slot 1
   probe for open receipts of slot 1
   probe for active leases of slot 1
-  survey the terminal rows of slot 1, cutoff t273600s
+  survey the terminal rows of slot 1, cutoff 1970-01-04 04:00:00 UTC
 turn 4, ask
-  carry failures of slot 1 to slot 3 g6, cutoff t273600s
-  fold the terminal rows of slot 1 into the rollups, cutoff t273600s
+  carry failures of slot 1 to slot 3 g6, cutoff 1970-01-04 04:00:00 UTC
+  fold the terminal rows of slot 1 into the rollups, cutoff 1970-01-04 04:00:00 UTC
 turn 5, ask
   keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
   probe for pending ready rows in slot 1
@@ -212,7 +212,7 @@ fn without_a_floor_there_is_no_cutoff_and_no_carry() {
 fn a_floor_for_ever_keeps_everything() {
     let text = plan(Prune::oldest(Ring::Queue, Floor::new(Span::FOREVER)), happy());
     assert!(
-        text.contains("carry failures of slot 1 to slot 3 g6, cutoff t-210866803200s"),
+        text.contains("carry failures of slot 1 to slot 3 g6, cutoff -4713-11-24 00:00:00 UTC"),
         "{text}"
     );
 }
