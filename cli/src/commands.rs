@@ -176,14 +176,14 @@ async fn migrate(place: &Place) -> Done {
             "Schema {schema} is at v{:03}, which is newer than this program (v{:03}) but still supports it: nothing was changed.",
             done.to, done.known
         ),
-        (Some(from), []) => format!("Schema {schema} is at v{from:03} already."),
+        (Some(from), []) => format!("Schema {schema} is already at v{from:03}."),
         (_, applied) => {
             let versions: Vec<_> = applied.iter().map(|v| format!("v{v:03}")).collect();
             format!("Applied {} to schema {schema}.", versions.join(", "))
         }
     };
     if !done.renewed.is_empty() {
-        text.push_str(&format!(" Renewed: {}.", done.renewed.join(", ")));
+        text.push_str(&format!(" Recreated or repaired: {}.", done.renewed.join(", ")));
     }
     let value = json!({
         "from": done.from,
@@ -244,7 +244,7 @@ fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
     let mut lines: Vec<_> = shown
         .map(|(name, n)| match n {
             Ok(n) => format!("  {name:<17} {n:>12}"),
-            Err(BelowZero(_)) => format!("  {name:<17} {:>12}", "wrong"),
+            Err(BelowZero(_)) => format!("  {name:<17} {:>12}", "invalid"),
         })
         .collect();
     lines.push(format!("  {counts}"));
@@ -266,7 +266,7 @@ async fn list(place: &Place, list: List) -> Done {
     let style = Style::of_stdout();
     let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, list.retention, style)).collect();
     if rows.is_empty() {
-        text.push(format!("No {} job matches.", list.state));
+        text.push(format!("No {} jobs match.", list.state));
     }
     let views: Vec<_> = rows.iter().map(|row| ListedView::of(row, list.retention)).collect();
     place.say(&text.join("\n"), &views)?;
@@ -297,17 +297,17 @@ async fn reschedule(place: &Place, job: JobId, at: Option<awa::Instant>) -> Done
     let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
     client.flush_notifications().await;
     let (text, code) = match (outcome, at) {
-        (RescheduleOutcome::Rescheduled(_), None) => (format!("Job {job} runs now."), 0),
+        (RescheduleOutcome::Rescheduled(_), None) => (format!("Job {job} is now available."), 0),
         (RescheduleOutcome::Rescheduled(_), Some(at)) => {
-            (format!("Job {job} runs at {}.", instant(at)), 0)
+            (format!("Job {job} will run at {}.", instant(at)), 0)
         }
         (RescheduleOutcome::NotFound, _) => return not_found(place, job),
         (RescheduleOutcome::NotDeferred(state), _) => (
-            format!("Job {job} is {state}: only scheduled and retryable jobs have a time."),
+            format!("Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."),
             NOT_ALLOWED,
         ),
         (RescheduleOutcome::KeptMoving, _) => {
-            (format!("Job {job} changed its state meanwhile; try again."), NOT_ALLOWED)
+            (format!("Job {job} changed state concurrently; try again."), NOT_ALLOWED)
         }
     };
     place.say(&text, &json!({ "job": job.0, "rescheduled": code == 0 }))?;
@@ -326,7 +326,7 @@ async fn rotate(place: &Place, ring: Ring) -> Done {
             0,
         ),
         RotateOutcome::AlreadyRotated { current } => (
-            format!("{current} is open already."),
+            format!("{current} is already open."),
             json!({ "current_slot": current.slot.0 }),
             NOT_ALLOWED,
         ),

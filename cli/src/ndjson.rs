@@ -44,37 +44,37 @@ pub(crate) const LINE_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
 /// The keys of a line, for a person.
 pub(crate) const HELP: &str = "\
 Each line is a JSON object that describes one job. Blank lines are skipped. If any line
-has an error, nothing is enqueued; the message has the line, the column and the path.
+has an error, nothing is enqueued; the message gives its line, column and path.
 
-  kind          text, 1 to 200 bytes; every line needs it
+  kind          text, 1 to 200 bytes; required
   args          any JSON, at most 16 MiB (16777216 bytes), at most 256 levels deep;
                 default {}. Stored as jsonb: numbers keep all digits; if an object has
                 a key twice, the last value is kept
-  queue         text, 1 to 200 bytes: a declared queue; default: that of --queue
-  priority      whole number, 1 (the most urgent) to 4; default 2
-  shard         whole number, 0 to 63 and less than the queue has; default 0
-  max_attempts  whole number, 1 to 32767; default 25
+  queue         text, 1 to 200 bytes: a declared queue; default: --queue
+  priority      integer, 1 (highest) to 4; default 2
+  shard         integer, 0 to 63 and below the queue's shard count; default 0
+  max_attempts  integer, 1 to 32767; default 25
   run_at        text: the earliest start, in RFC 3339, for example
-                \"2026-11-30T08:15:00+01:00\", until the end of 9999 in UTC;
+                \"2026-11-30T08:15:00+01:00\", up to the end of 9999 UTC;
                 default: now
-  in_s          number: the earliest start, in seconds from now, 0 to 3155760000 (a
-                century), at most six decimals; not together with run_at; default 0
-  key           text, 1 to 1000 bytes: while this job holds it, no other job of the kind
-                is enqueued with it; default: none
-  until         text: how long the job holds its key. \"done\": until it has ended;
-                \"started\": while it waits; \"in_turn\": the same, and jobs of a key run
-                one at a time; \"replaced\": only the newest that waits runs; \"period\":
-                until the current period is over; \"forever\"; default \"done\"
+  in_s          number: the earliest start, in seconds from now, 0 to 3155760000 (100
+                years), at most six decimals; conflicts with run_at; default 0
+  key           text, 1 to 1000 bytes: a unique key; while it is held, no other job of
+                this kind is enqueued with it; default: none
+  until         text: how long the job holds its key. \"done\": until it finishes;
+                \"started\": while it waits; \"in_turn\": the same, and jobs with one key
+                never overlap; \"replaced\": only the newest waiting job runs; \"period\":
+                until the current period ends; \"forever\"; default \"done\"
   period_s      number: with \"until\": \"period\", the period's length in seconds, 1 to
                 3155760000; 86400 is a calendar day in UTC; no default
   deadline_s    number: time limit for each attempt in seconds, 0.001 to 3155760000.
-                The worker's own limit holds, too; default: only that
-  tags          array of texts of 1 to 200 bytes each; default: none
+                The worker's limit also applies; default: the worker's limit
+  tags          array of strings, 1 to 200 bytes each; default: none
   metadata      object, at most 255 levels deep, otherwise limited and stored like args;
                 default: none
 
-For a default, a key may also be null, except args, where null is a value, and kind.
-Other keys are refused, and so are repeated ones. A line has at most 17825792 bytes.";
+null selects a field's default, except for kind, and for args, where null is a value.
+Unknown or repeated fields are rejected. A line can be at most 17825792 bytes.";
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 

@@ -1,6 +1,10 @@
 //! Options of the command line.
 
+#[cfg(test)]
+mod documented;
 mod jobs;
+#[cfg(test)]
+mod reference;
 pub(crate) mod serve;
 
 use std::path::PathBuf;
@@ -16,23 +20,22 @@ use crate::commands::doctor::Doctor;
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0   done
-  1   failed, for example because of the server or a file
-  2   wrong usage
-  3   not possible in the present state of the job, slot or ring; nothing was changed
-  4   no such job
-  65  the input is malformed, or names a queue or schema that doesn't exist; nothing was
-      written
+  0   success
+  1   failure, such as a database or file error
+  2   invalid usage
+  3   not allowed in the current state of the job, slot or ring; nothing was changed
+  4   job not found
+  65  invalid input, or an unknown queue or schema; nothing was written
 
-Without --database-url and $DATABASE_URL the command connects as psql does without
-arguments: by $PGHOST, $PGUSER, $PGPASSWORD, $PGSERVICE and so on, ~/.pgpass and
-~/.postgresql, or to the server on this machine.
+Without --database-url or $DATABASE_URL, awa connects like psql: it uses $PGHOST, $PGUSER,
+$PGPASSWORD, $PGSERVICE and related variables, ~/.pgpass and ~/.postgresql, and defaults
+to the local server.
 
-Errors go to standard error, also with --json. For more messages there, set AWA_LOG to
-info, debug or trace.";
-const COMMON: &str = "Options of every command";
+Errors go to standard error, even with --json. For more logging, set AWA_LOG to info,
+debug or trace.";
+const COMMON: &str = "Global options";
 
-/// A job queue that lives inside the PostgreSQL a service already runs.
+/// Run and operate Awa, a job queue on PostgreSQL.
 #[derive(Debug, Parser)]
 #[command(
     name = "awa",
@@ -40,21 +43,20 @@ const COMMON: &str = "Options of every command";
     after_help = EXIT_CODES
 )]
 pub(crate) struct Options {
-    /// The database, as for psql: `postgresql://..`, `key=value ..` or a name. Default:
-    /// $DATABASE_URL, or else $PGHOST, $PGPASSWORD and so on.
+    /// Connection URL, `key=value` string or database name, as for psql. Default: `$DATABASE_URL`,
+    /// then the `PG*` variables.
     #[arg(long, global = true, value_name = "URL", help_heading = COMMON)]
     pub(crate) database_url: Option<String>,
-    /// The schema that holds the installation.
+    /// Schema that contains the installation.
     #[arg(long, global = true, default_value = "awa", help_heading = COMMON)]
     pub(crate) schema: String,
-    /// The connection goes through a transaction pooler, such as PgBouncer. It is also detected without this
-    /// option.
+    /// Assume a transaction pooler such as PgBouncer, instead of detecting it.
     #[arg(long, global = true, help_heading = COMMON)]
     pub(crate) behind_pooler: bool,
-    /// Answer in JSON, one value on standard output.
+    /// Print the result as one JSON value on standard output.
     #[arg(long, global = true, help_heading = COMMON)]
     pub(crate) json: bool,
-    /// Show no progress on standard error.
+    /// Hide progress output on standard error.
     #[arg(long, short, global = true, help_heading = COMMON)]
     pub(crate) quiet: bool,
     /// The command to run.
@@ -64,75 +66,81 @@ pub(crate) struct Options {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a few thousand sample jobs on a real server and check the results.
+    /// Run a few thousand sample jobs on a real server and verify the results.
     Demo(Demo),
-    /// Install Awa in the schema, or update it to this version.
+    /// Create or upgrade Awa's schema.
     Migrate {
-        /// Print the SQL for an empty database, and run nothing.
+        /// Print the SQL for an empty database instead of running it.
         #[arg(long)]
         sql: bool,
     },
-    /// Print the SQL that grants a role its rights. The schema's owner runs it, again after each migration.
+    /// Print the SQL that grants privileges to a role.
+    ///
+    /// Run the SQL as the schema's owner, and again after each migration.
     Grants {
-        /// The rights of the role.
+        /// Access level to grant.
         #[arg(value_enum)]
         access: AccessName,
-        /// The role.
+        /// Role that receives the privileges.
         #[arg(long, value_name = "ROLE")]
         to: String,
     },
-    /// Declare a queue, or add the shards that it lacks.
+    /// Create a queue, or add shards to an existing queue.
     DeclareQueue {
-        /// Its name.
+        /// Queue name.
         queue: String,
-        /// Parallel lanes for each priority, 1 to 64; 1 keeps strict order.
+        /// Lanes per priority, 1 to 64. Jobs are claimed in order only within a shard.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i64).range(1..=SHARDS_MAX))]
         shards: i64,
     },
-    /// Enqueue jobs from NDJSON, all or none.
+    /// Enqueue jobs from NDJSON, atomically.
     #[command(after_help = crate::ndjson::HELP)]
     Enqueue {
-        /// The file, or `-` for standard input.
+        /// Input file, or `-` for standard input.
         #[arg(default_value = "-")]
         file: PathBuf,
-        /// The queue for lines that name none. Declare queues first.
+        /// Queue for lines that do not specify one. It must be declared.
         #[arg(long, default_value = "default")]
         queue: String,
     },
-    /// Run a command for each job of some queues.
+    /// Start a worker that runs a shell command for each job.
     Work(Work),
-    /// Serve a page for browsers: what needs a hand, queues, jobs and the ring, live.
+    /// Start the web dashboard.
     #[command(after_help = serve::HELP)]
     Serve(serve::Serve),
-    /// Show a queue's exact counts.
+    /// Show exact job counts.
     Counts {
-        /// The queues. Without any, it is the same as `awa queues`.
+        /// Queue names. With none, this is the same as `awa queues`.
         queues: Vec<String>,
     },
-    /// List all queues with their counts, for how long the oldest waiting job has been due, pauses and number of workers. And how long
-    /// jobs of the last five minutes ran, and waited from when they were due to their claim: half of them (p50), and 99 of 100 (p99), no longer than this.
+    /// List queues with their counts, latency, pauses and workers.
+    ///
+    /// `oldest` is how long the oldest available job has been due. `run` and `wait` are the p50 and
+    /// p99 over the last five minutes; `wait` is the time from when a job is due until it is
+    /// claimed.
     Queues {
-        /// Go on each second until interrupted. Counts of queues with many waiting jobs may be some seconds old, and say so.
+        /// Refresh every second until interrupted. Counts for large queues may be a few seconds
+        /// old, and are then marked with their age.
         #[arg(long)]
         watch: bool,
     },
-    /// Look for what is wrong with the queues, the installation and its server, and print the commands that mend it. Changes nothing.
+    /// Check for problems and suggest commands that fix them (read-only).
     Doctor(Doctor),
-    /// List jobs with their last errors, newest first, without their args.
+    /// List jobs with their last errors, newest first.
     List(List),
-    /// Show one job with its args.
+    /// Show one job, including its args.
     Show {
-        /// Its id.
+        /// Job id.
         job: i64,
     },
-    /// Cancel jobs, also those that run.
+    /// Cancel waiting or running jobs.
     #[command(after_help = CANCEL_HELP)]
     Cancel(Cancel),
     /// Run a scheduled or retryable job now, or at another time.
     Reschedule {
-        /// Its id.
+        /// Job id.
         job: i64,
-        /// When it runs, as in 2026-11-30T08:15:00+01:00. Default: now.
+        /// New run time, such as 2026-11-30T08:15:00+01:00. Default: now.
         #[arg(long, value_name = "TIME", value_parser = instant)]
         at: Option<Instant>,
     },
@@ -141,45 +149,53 @@ pub(crate) enum Command {
     /// Retry failed or cancelled jobs.
     #[command(alias = "retry-failed")]
     Retry(Retry),
-    /// Delete failed or cancelled jobs from history. They stay counted.
+    /// Discard failed or cancelled jobs.
+    ///
+    /// Discarded jobs cannot be listed or retried, and are removed from the counts. Their args
+    /// remain on disk until their slot is pruned.
     #[command(alias = "discard-failed")]
     Discard(Discard),
-    /// Store failed jobs of a queue apart, and for longer. They are counted, listed, retried and discarded as others.
+    /// Store a queue's failed jobs as dead letters, with longer retention.
+    ///
+    /// Dead letters are counted, listed, retried and discarded like other failed jobs.
     KeepDeadLetters {
-        /// The queue.
+        /// Queue name.
         queue: String,
-        /// Also keep its completed jobs as long, for audits. Others go after about a day.
+        /// Also retain completed jobs for the dead-letter retention period, instead of about a day.
         #[arg(long)]
         completed: bool,
-        /// Store failed jobs with others again, from now on; with --completed, only stop keeping completed jobs.
+        /// Stop storing new failures as dead letters. With --completed, only stop retaining
+        /// completed jobs.
         #[arg(long)]
         off: bool,
     },
-    /// Pause a queue: its jobs wait until it is resumed. Jobs that run go on.
+    /// Pause a queue. Running jobs continue.
     Pause(PauseQueue),
     /// Resume a paused queue.
     Resume(Paused),
-    /// Let a copied database run the jobs that it was copied with. Workers of a copy claim nothing before.
+    /// Allow a copied or restored database to run its jobs.
+    ///
+    /// Workers do not claim jobs from a copy until it is accepted.
     AcceptCopy {
-        /// Run it on the original, before it moves: copies that are used within a day run their jobs at once.
+        /// Run on the original before a move, to pre-approve copies first used within a day.
         #[arg(long)]
         in_advance: bool,
     },
-    /// List schedules: jobs that are enqueued at fixed times. Workers declare them.
+    /// List the cron schedules that workers have declared.
     Schedules,
     /// Pause, resume, run or remove a schedule.
     Schedule(ChangeSchedule),
-    /// Open the next slot of a ring.
+    /// Seal a ring's open slot and open the next free slot.
     Rotate {
-        /// The ring.
+        /// Ring to rotate.
         #[arg(long, value_enum, default_value_t = RingName::Queue)]
         ring: RingName,
     },
     /// Prune the oldest sealed slot of a ring.
     Prune(Prune),
-    /// Recount finished jobs, after counters or rows were changed by hand.
+    /// Recount finished jobs after manual changes to counters or rows.
     RebuildCounts,
-    /// Print the steps of an operation, and change nothing.
+    /// Print the steps of an operation without running it.
     Explain {
         /// The operation.
         #[command(subcommand)]
@@ -189,25 +205,25 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct ChangeSchedule {
-    /// The change.
+    /// Action to take.
     #[arg(value_enum)]
     pub(crate) action: ScheduleAction,
-    /// The schedule's name.
+    /// Schedule name.
     pub(crate) name: String,
-    /// Name of the person or program that pauses it. Default: $USER.
+    /// Who is pausing the schedule. Default: `$USER`.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ScheduleAction {
-    /// Its due times get no jobs until it is resumed.
+    /// Skip occurrences until resumed.
     Pause,
-    /// Go on with the next due time.
+    /// Continue from the next occurrence.
     Resume,
-    /// Enqueue its job now. The next due time stays.
+    /// Enqueue the job now, without changing the next occurrence.
     Run,
-    /// Remove it. A worker that declares it makes it anew when it starts.
+    /// Remove it. A worker that still declares it recreates it on startup.
     Remove,
 }
 
@@ -215,11 +231,12 @@ pub(crate) enum ScheduleAction {
 pub(crate) enum AccessName {
     /// List, show and count jobs.
     Reader,
-    /// Enqueue jobs, without the right to read them.
+    /// Enqueue jobs, without being able to read them.
     Producer,
-    /// Claim jobs and end their attempts; declare and pause queues; cancel, move, retry, discard; no maintenance.
+    /// Run, cancel, move, retry and discard jobs, and declare and pause queues, but not run
+    /// maintenance.
     Worker,
-    /// The rights of a worker, and maintenance, which workers do by default.
+    /// Worker privileges plus maintenance, which workers run by default.
     Maintainer,
 }
 
@@ -236,7 +253,7 @@ impl From<AccessName> for Access {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Explain {
-    /// The steps of a prune, with the present answers of the server.
+    /// Print the steps that a prune would take now.
     Prune(Prune),
 }
 
@@ -250,20 +267,21 @@ pub(crate) struct Demo {
 #[derive(Debug, Args)]
 #[command(after_help = WORK_HELP)]
 pub(crate) struct Work {
-    /// The queues.
+    /// Queues to serve.
     #[arg(required = true)]
     pub(crate) queues: Vec<String>,
-    /// The command, run by `sh -c` for each job. It gets the job's args on standard input, and AWA_JOB_ID, AWA_KIND
-    /// and AWA_ATTEMPT in its environment. DATABASE_URL, PGPASSWORD, PGPASSFILE and PGSERVICEFILE of the worker are not
-    /// passed on: to give a command the database, use another variable, as in `DATABASE_URL=$OWN_NAME ./handler`. For
-    /// exit codes see below. If the worker is killed by SIGKILL, commands that run go on, and may do so beside the next attempts of
-    /// their jobs.
+    /// Command to run with `sh -c` for each job.
+    ///
+    /// It receives the job's args on standard input, and `AWA_JOB_ID`, `AWA_KIND` and `AWA_ATTEMPT`
+    /// in its environment. `DATABASE_URL`, `PGPASSWORD`, `PGPASSFILE` and `PGSERVICEFILE` are not
+    /// inherited; to give the command database access, use another variable, as in
+    /// `DATABASE_URL=$APP_DATABASE_URL ./handler`.
     #[arg(long, value_name = "CMD", value_parser = command)]
     pub(crate) exec: String,
-    /// Let each command take many jobs, one after another, as suits programs that start slowly: see below.
+    /// Send many jobs to each command process in turn, for programs that start slowly.
     #[arg(long)]
     pub(crate) reuse: bool,
-    /// Number of jobs of each queue that run at a time, 1 to 10000.
+    /// Concurrent jobs per queue, 1 to 10000.
     #[arg(
         long,
         value_name = "JOBS",
@@ -271,10 +289,10 @@ pub(crate) struct Work {
         value_parser = clap::value_parser!(u32).range(1..=10_000)
     )]
     pub(crate) concurrency: u32,
-    /// Exit when no job of the queues is available or running. Scheduled and retryable jobs are not waited for.
+    /// Exit once no jobs are available or running, without waiting for scheduled or retryable jobs.
     #[arg(long)]
     pub(crate) drain: bool,
-    /// Time limit for each attempt in seconds, 1 to 31536000. After that the command is killed and the
+    /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the
     /// attempt fails.
     #[arg(
         long,
@@ -283,9 +301,10 @@ pub(crate) struct Work {
         value_parser = clap::value_parser!(u64).range(1..=365 * 86_400)
     )]
     pub(crate) deadline_s: u64,
-    /// Time limit for a shutdown after SIGTERM in seconds, 0 to 31536000. Set it to less than the supervisor waits before
-    /// it kills: Docker 10 s, Kubernetes 30 s, systemd 90 s. With less than 8, commands get less time, but the shutdown may
-    /// still take 8 s, to store results.
+    /// Grace period for shutdown, 0 to 31536000.
+    ///
+    /// Set it below your supervisor's kill timeout (Docker 10 s, Kubernetes 30 s, systemd 90 s).
+    /// Below 8, commands get less time, but storing results can still take 8 s.
     #[arg(
         long,
         value_name = "SECONDS",
@@ -293,11 +312,13 @@ pub(crate) struct Work {
         value_parser = clap::value_parser!(u64).range(0..=365 * 86_400)
     )]
     pub(crate) grace_s: u64,
-    /// Answer the probes of Kubernetes over HTTP at this address, such as 0.0.0.0:8080. `/livez` fails if the process must be
-    /// restarted, and `/readyz` also while the database is away.
+    /// Serve HTTP health probes at this address, such as 0.0.0.0:8080.
+    ///
+    /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is
+    /// unreachable.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) health: Option<std::net::SocketAddr>,
-    /// Copy the output of commands to standard error, line by line.
+    /// Copy the commands' output to standard error, line by line.
     #[arg(long)]
     pub(crate) pass_output: bool,
     #[command(flatten)]
@@ -312,16 +333,16 @@ const WORK_HELP: &str = include_str!("work_help.txt");
 #[command(group = clap::ArgGroup::new("jobs").required(true))]
 #[command(group = clap::ArgGroup::new("goal").required(true).multiple(true))]
 pub(crate) struct Move {
-    /// The job.
+    /// Job id.
     #[arg(group = "jobs")]
     pub(crate) job: Option<i64>,
-    /// All jobs that wait in this queue.
+    /// Move all waiting jobs in this queue.
     #[arg(long, value_name = "QUEUE", group = "jobs")]
     pub(crate) all_of: Option<String>,
-    /// The other queue. Default: the same one.
+    /// Target queue. Default: unchanged.
     #[arg(long, value_name = "QUEUE", group = "goal")]
     pub(crate) to: Option<String>,
-    /// The other priority, 1 to 4. Default: the same one.
+    /// Target priority, 1 to 4. Default: unchanged.
     #[arg(long, group = "goal")]
     pub(crate) priority: Option<i64>,
 }
@@ -329,9 +350,9 @@ pub(crate) struct Move {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Paused {
-    /// The queue.
+    /// Queue name.
     pub(crate) queue: Option<String>,
-    /// All queues. This pause and those of single queues don't affect one another.
+    /// All queues. This pause is independent of pauses on individual queues.
     #[arg(long)]
     pub(crate) all: bool,
 }
@@ -340,23 +361,23 @@ pub(crate) struct Paused {
 pub(crate) struct PauseQueue {
     #[command(flatten)]
     pub(crate) paused: Paused,
-    /// Reason for the pause. awa counts shows it.
+    /// Reason for the pause, shown by `awa counts`.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,
-    /// When the queue is resumed by itself, as in 2026-11-30T08:15:00+01:00. Default: never.
+    /// When to resume automatically, such as 2026-11-30T08:15:00+01:00. Default: never.
     #[arg(long, value_name = "TIME", value_parser = instant)]
     pub(crate) until: Option<Instant>,
-    /// Name of the person or program that pauses it. Default: $USER.
+    /// Who is pausing the queue. Default: `$USER`.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Prune {
-    /// The ring.
+    /// Ring to prune.
     #[arg(long, value_enum, default_value_t = RingName::Queue)]
     pub(crate) ring: RingName,
-    /// The slot to prune. Default: the oldest sealed one.
+    /// Slot to prune. Default: the oldest sealed slot.
     #[arg(long)]
     pub(crate) slot: Option<i32>,
     #[command(flatten)]
@@ -365,10 +386,11 @@ pub(crate) struct Prune {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Retention {
-    /// Time for which failed jobs are kept at least, so that they can be retried, in seconds; 0 keeps none.
+    /// Minimum retention of failed jobs; 0 disables it. Use the same value for all workers and
+    /// commands.
     #[arg(long, default_value_t = 72 * 3600, value_name = "SECONDS")]
     pub(crate) failed_retention_s: u64,
-    /// The same for queues that keep dead letters, and for completed jobs that they keep.
+    /// Minimum retention of dead letters and retained completed jobs.
     #[arg(long, default_value_t = 14 * 24 * 3600, value_name = "SECONDS")]
     pub(crate) dead_letter_retention_s: u64,
 }
@@ -392,11 +414,11 @@ impl Retention {
 pub(crate) enum RingName {
     /// Jobs and their history.
     Queue,
-    /// Materialised leases.
+    /// Attempt leases.
     Lease,
     /// Claims.
     Claim,
-    /// Failed jobs of queues that keep dead letters.
+    /// Dead letters and retained completed jobs.
     DeadLetter,
 }
 
@@ -413,13 +435,13 @@ impl From<RingName> for Ring {
 
 fn command(text: &str) -> Result<String, String> {
     if text.trim().is_empty() {
-        return Err("an empty command would complete every job; give the command to run".to_owned());
+        return Err("the command is empty, so it would complete every job".to_owned());
     }
     Ok(text.to_owned())
 }
 
 fn instant(text: &str) -> Result<Instant, String> {
-    let wrong = "not a date and time with an offset, as in 2026-11-30T08:15:00+01:00";
+    let wrong = "expected a date and time with an offset, such as 2026-11-30T08:15:00+01:00";
     crate::ndjson::rfc3339_read(text).ok_or_else(|| wrong.to_owned())
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn say(as_json: bool, text: &str, value: &impl Serialize) -> Result<(
     } else {
         write_line(text.trim_end())
     };
-    said.map_err(|error| Failed::other("write the answer", error))
+    said.map_err(|error| Failed::other("write the output", error))
 }
 
 /// Writes a line to standard output. A reader that closed the pipe early is no error.
@@ -196,7 +196,7 @@ impl<'a> JobView<'a> {
         let raw = |text: &'a Option<String>| text.as_deref().map(serde_json::from_str).transpose();
         let bodies =
             raw(&row.args).and_then(|args| Ok(Bodies { args, payload: raw(&row.payload)? }));
-        let bodies = bodies.map_err(|e| Failed::other("read what is stored", e))?;
+        let bodies = bodies.map_err(|e| Failed::other("read the stored job", e))?;
         Ok(Self { bodies: Some(bodies), ..Self::head(row) })
     }
 }

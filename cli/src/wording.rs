@@ -81,7 +81,7 @@ impl<'a> RetryFailed<'a> {
         let Self { retried, matched, state, .. } = *self;
         let failed_jobs = |n: i64| counted(n, &format!("{state} job"));
         let mut text = match self.raced() {
-            0 if matched == 0 => format!("No {state} job matched; nothing was retried."),
+            0 if matched == 0 => format!("No {state} jobs matched; nothing was retried."),
             0 if matched == retried => format!("Retried {}.", failed_jobs(retried)),
             0 => format!(
                 "Retried {} of the {} that matched.",
@@ -90,7 +90,7 @@ impl<'a> RetryFailed<'a> {
             ),
             raced @ 1.. => format!(
                 "Retried {} of the {} that matched; {} raced: retried, discarded or pruned by \
-                 someone else in between.",
+                 another session.",
                 thousands(retried),
                 failed_jobs(matched),
                 thousands(raced),
@@ -109,7 +109,7 @@ impl<'a> RetryFailed<'a> {
         if let lost @ 1.. = self.lost {
             let jobs = counted(lost, "job");
             text.push_str(&format!(
-                " The args of {jobs} are lost: all that is left is `awa discard`."
+                " Could not retry {jobs} with missing args; use `awa discard`."
             ));
         }
         if let Some(pruned @ 1..) = self.pruned_failed_count {
@@ -134,7 +134,7 @@ impl<'a> RetryFailed<'a> {
             ([], _) => String::new(),
             ([conflict], _) => Self::left_one(conflict),
             (all, more) => format!(
-                "Left {}, because others have their unique keys by now: {}{}.",
+                "Skipped {} whose unique keys are held by other jobs: {}{}.",
                 counted(all.len() as i64, "job"),
                 named.join(", "),
                 if more > 0 {
@@ -149,9 +149,9 @@ impl<'a> RetryFailed<'a> {
     /// The same for one job.
     pub(crate) fn left_one(KeyConflict { job, holder }: &KeyConflict) -> String {
         match holder {
-            Some(holder) => format!("Left job {job}: job {holder} has its unique key by now."),
+            Some(holder) => format!("Skipped job {job}: job {holder} now holds its unique key."),
             None => format!(
-                "Left job {job}: it is not decided yet whether another job has its unique key. Try again."
+                "Skipped job {job}: another transaction may be taking its unique key. Try again."
             ),
         }
     }
@@ -197,10 +197,10 @@ mod tests {
     /// `R032-10`: the matched/raced split is shown only if the two differ.
     #[test]
     fn matched_and_raced_are_split_where_they_differ() {
-        assert_eq!(told(0, 0, None), "No failed job matched; nothing was retried.");
+        assert_eq!(told(0, 0, None), "No failed jobs matched; nothing was retried.");
         assert_eq!(told(1, 1, None), "Retried 1 failed job.");
         assert_eq!(told(1_200, 1_200, Some(0)), "Retried 1,200 failed jobs.");
-        let raced = " raced: retried, discarded or pruned by someone else in between.";
+        let raced = " raced: retried, discarded or pruned by another session.";
         assert_eq!(
             told(10, 12, None),
             format!("Retried 10 of the 12 failed jobs that matched; 2{raced}")
@@ -224,17 +224,17 @@ mod tests {
         };
         assert_eq!(
             told(2, 3, &[left(5, Some(JobId(9)))]),
-            "Retried 2 of the 3 failed jobs that matched. Left job 5: job 9 has its unique key by now."
+            "Retried 2 of the 3 failed jobs that matched. Skipped job 5: job 9 now holds its unique key."
         );
         assert_eq!(
             told(0, 1, &[left(5, None)]),
             "Retried 0 of the 1 failed job that matched. \
-             Left job 5: it is not decided yet whether another job has its unique key. Try again."
+             Skipped job 5: another transaction may be taking its unique key. Try again."
         );
         let many: Vec<_> = (1..=12).map(|job| left(job, None)).collect();
         assert_eq!(
             told(0, 12, &many),
-            "Retried 0 of the 12 failed jobs that matched. Left 12 jobs, because others have their unique keys by now: \
+            "Retried 0 of the 12 failed jobs that matched. Skipped 12 jobs whose unique keys are held by other jobs: \
              1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and 2 more."
         );
     }
@@ -249,7 +249,7 @@ mod tests {
         );
         assert_eq!(
             told(0, 0, Some(1_042)),
-            "No failed job matched; nothing was retried. \
+            "No failed jobs matched; nothing was retried. \
              1,042 failed rows were pruned past retention and are no longer retryable."
         );
         for none in [None, Some(0)] {

@@ -19,7 +19,7 @@ const MAY_RUN: u8 = 1;
 pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
     let Cancel { which, state, key, grace_s, free_key } = cancel;
     if *free_key && key.is_none() {
-        return Err(Failed::input("--free-key frees the key that --key names: give both"));
+        return Err(Failed::input("--free-key requires --key"));
     }
     let (mut jobs, kind) = (which.named(), &which.conditions.kind);
     if jobs.is_empty() && key.is_none() {
@@ -41,7 +41,7 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
     let outcomes = client.cancel(&jobs, Duration::from_secs(*grace_s)).await?;
     let told = outcomes.iter().map(|(job, outcome)| match (freed, outcome) {
         (Some(_), CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound) => (
-            format!("Freed the key of job {job}, which has ended."),
+            format!("Released the key of job {job}, which had already finished."),
             0,
             json!({ "job": job.0, "cancelled": false, "freed": true }),
         ),
@@ -68,7 +68,7 @@ async fn cancel_all(
     let jobs = selected(which, &client).await?;
     let cancel = || client.cancel_all(state, jobs.clone(), grace);
     if which.dry_run {
-        let state = state.map_or("open", JobState::as_str);
+        let state = state.map_or("unfinished", JobState::as_str);
         let cancel = limited(which, cancel());
         return would(place, "cancel", state, cancel, &jobs, "are enqueued later").await;
     }
@@ -111,7 +111,7 @@ impl Sum {
     fn sentences(&self) -> String {
         let (matched, done) = (self.matched(), self.cancelled + self.forced);
         let mut text = match matched {
-            0 => return "No job matched; nothing was cancelled.".to_owned(),
+            0 => return "No jobs matched; nothing was cancelled.".to_owned(),
             _ if done == matched => format!("Cancelled {}.", counted(done, "job")),
             _ => format!(
                 "Cancelled {} of the {} that matched.",
@@ -120,13 +120,13 @@ impl Sum {
             ),
         };
         for (jobs, what) in [
-            (self.forced, "by force, because the worker did not stop the handler in time"),
-            (self.ended, "ended before the cancel"),
-            (self.may_run, "may still run: they had begun, or other sessions held their locks"),
-            (self.gone, "not stored any more"),
+            (self.forced, "force-cancelled because the worker did not stop the handler in time"),
+            (self.ended, "had already finished"),
+            (self.may_run, "may still run (already started, or locked by another session)"),
+            (self.gone, "no longer stored"),
         ] {
             if jobs > 0 {
-                text += &format!(" {}: {what}.", thousands(jobs as i64));
+                text += &format!(" {} {what}.", thousands(jobs as i64));
             }
         }
         text
@@ -173,10 +173,10 @@ fn told(job: JobId, outcome: CancelOutcome) -> (String, u8, Value) {
             left(format!("Job {job} {why}. Try again."), MAY_RUN)
         }
         CancelOutcome::AlreadyEnded(state) => {
-            left(format!("Job {job} is {state} already."), NOT_ALLOWED)
+            left(format!("Job {job} is already {state}."), NOT_ALLOWED)
         }
         CancelOutcome::KeptMoving => {
-            left(format!("Job {job} changed its state meanwhile; try again."), MAY_RUN)
+            left(format!("Job {job} changed state concurrently; try again."), MAY_RUN)
         }
         CancelOutcome::NotFound => {
             (no_such(job), NOT_FOUND, json!({ "job": job.0, "found": false }))
@@ -193,7 +193,7 @@ mod tests {
     fn a_cancel_of_many_jobs_adds_up() {
         let ended = CancelOutcome::AlreadyEnded(JobState::Completed);
         let sum = |of: &[CancelOutcome]| Sum::of(of.iter().copied());
-        assert_eq!(sum(&[]).sentences(), "No job matched; nothing was cancelled.");
+        assert_eq!(sum(&[]).sentences(), "No jobs matched; nothing was cancelled.");
         assert_eq!(sum(&[CancelOutcome::Cancelled]).sentences(), "Cancelled 1 job.");
         let all = [
             CancelOutcome::Cancelled,
@@ -204,8 +204,8 @@ mod tests {
         ];
         assert_eq!(
             sum(&all).sentences(),
-            "Cancelled 2 of the 5 jobs that matched. 1: ended before the cancel. \
-             1: may still run: they had begun, or other sessions held their locks. 1: not stored any more."
+            "Cancelled 2 of the 5 jobs that matched. 1 had already finished. \
+             1 may still run (already started, or locked by another session). 1 no longer stored."
         );
         let json = sum(&[CancelOutcome::Forced, CancelOutcome::Cancelled, ended]).to_json();
         assert_eq!(

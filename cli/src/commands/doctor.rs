@@ -14,9 +14,9 @@ use crate::output::instant;
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0  all is well, or there are only notes
-  1  there is something to mend
-  2  something is urgent: jobs don't run, or soon won't; or the server could not be asked";
+  0  no problems, or only notes
+  1  at least one warning
+  2  an urgent problem (jobs are not running, or soon won't), or the checks could not run";
 
 /// The code where the server could not be asked: all may be wrong then.
 const NOT_ASKED: u8 = Severity::Urgent as u8;
@@ -24,10 +24,10 @@ const NOT_ASKED: u8 = Severity::Urgent as u8;
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Doctor {
-    /// Report queues whose oldest job has waited for longer, in seconds.
+    /// Report queues whose oldest available job has waited longer than this.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     waiting_s: u64,
-    /// Report transactions that have been open for longer, in seconds.
+    /// Report transactions that have been open longer than this.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     open_s: u64,
     /// The retention of your workers: failed jobs that go within the hour are reported.
@@ -49,7 +49,7 @@ pub(super) async fn doctor(place: &Place, options: Doctor) -> Done {
     let found = awa::diagnose(place.url(), schema.as_str(), connections, limits).await;
     let found = found.map_err(|error| crate::output::Failed::from(error).with_code(NOT_ASKED))?;
     let text: Vec<_> = found.iter().map(told).collect();
-    let text = if text.is_empty() { "All is well.".to_owned() } else { text.join("\n") };
+    let text = if text.is_empty() { "No problems found.".to_owned() } else { text.join("\n") };
     place.say(&text, &found.iter().map(fields).collect::<Vec<_>>())?;
     let worst = found.iter().map(|found| found.severity).max();
     Ok(ExitCode::from(worst.map_or(0, |severity| severity as u8)))

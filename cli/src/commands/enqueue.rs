@@ -50,7 +50,7 @@ pub(super) async fn enqueue(place: &Place, file: &Path, queue: &str) -> Done {
     let existed = done.len() - new;
     let mut text = format!("Enqueued {}.", counted(new as i64, "job"));
     if existed > 0 {
-        text += &format!(" {} existed already (same unique key).", thousands(existed as i64));
+        text += &format!(" {} already existed (same unique key).", thousands(existed as i64));
     }
     let ids: Vec<_> = done.into_iter().map(|job| job.id().0).collect();
     place.say(&text, &json!({ "enqueued": new, "existed": existed, "jobs": ids }))?;
@@ -85,7 +85,7 @@ fn read(file: &Path, progress: Progress) -> Result<Vec<JobLine>, Unread> {
     if is_standard_input(file) {
         if stdin().is_terminal() && progress.is_told() {
             eprintln!(
-                "awa: reading jobs from the terminal, one JSON object a line; end with Ctrl-D"
+                "awa: reading jobs from the terminal, one JSON object per line; end with Ctrl-D"
             );
         }
         return watched(None, &mut stdin().lock());

@@ -26,7 +26,7 @@ pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
                     NOT_ALLOWED,
                 ),
                 MoveOutcome::KeptMoving => {
-                    (format!("Job {job} changed its state meanwhile; try again."), 0, NOT_ALLOWED)
+                    (format!("Job {job} changed state concurrently; try again."), 0, NOT_ALLOWED)
                 }
             }
         }
@@ -35,7 +35,7 @@ pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
             (format!("Moved {}.", counted(moved, "job")), moved, 0)
         }
         // clap asks for one of them.
-        (None, None) => return Err(Failed::input("name a job, or a queue by --all-of")),
+        (None, None) => return Err(Failed::input("specify a job id or --all-of QUEUE")),
     };
     client.flush_notifications().await;
     place.say(&text, &json!({ "moved": moved }))?;

@@ -18,7 +18,7 @@ fn subject(queue: Option<&str>) -> String {
 /// The name of the person or program that pauses something.
 pub(super) fn user(by: Option<String>) -> Result<String, Failed> {
     let user = || ["USER", "LOGNAME"].into_iter().find_map(|name| env::var(name).ok());
-    by.or_else(user).ok_or_else(|| Failed::input("$USER is not set: give your name by --by NAME"))
+    by.or_else(user).ok_or_else(|| Failed::input("$USER is not set: pass --by NAME"))
 }
 
 pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
@@ -30,7 +30,9 @@ pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
     let (pause, is_stored) = (outcome.holds(), matches!(outcome, PauseOutcome::Paused(_)));
     let mut text = pause_text(pause);
     if !is_stored {
-        text = format!("Paused already, for as long or longer: this pause was not stored.\n{text}");
+        text = format!(
+            "An existing pause lasts at least as long, so this pause was not stored.\n{text}"
+        );
     }
     let mut value = pause_json(pause);
     value["stored"] = json!(is_stored);
@@ -46,7 +48,7 @@ pub(super) async fn resume(place: &Place, paused: &Paused) -> Done {
     let still = pauses.iter().find(|pause| queue.is_none_or(|queue| pause.covers(queue)));
     let (mut text, code) = match ended {
         Some(_) => (format!("{}: resumed.", subject(queue)), 0),
-        None => (format!("{}: there is no such pause to end.", subject(queue)), NOT_ALLOWED),
+        None => (format!("{}: no such pause.", subject(queue)), NOT_ALLOWED),
     };
     if let Some(pause) = still {
         text += &format!("\nStill paused. {}", pause_text(pause));

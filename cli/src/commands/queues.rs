@@ -60,7 +60,7 @@ fn told(
     let (mut text, mut all) = (vec![line("queue", heads.collect())], Map::new());
     for status in queues {
         let mut fields = fields(status);
-        let cell = |name: &str| fields[name].as_i64().map_or("wrong".to_owned(), thousands);
+        let cell = |name: &str| fields[name].as_i64().map_or("invalid".to_owned(), thousands);
         let mut cells: Vec<_> = COLUMNS.into_iter().map(cell).collect();
         cells.push(status.oldest_waiting.map_or("-".to_owned(), brief));
         cells.push(thousands(status.workers));
@@ -69,14 +69,14 @@ fn told(
         text.push(line(&shown(status.queue.as_str()), cells));
         text.extend(status.counts.as_ref().err().map(|wrong| format!("  {wrong}")));
         if !status.counts_age.is_zero() {
-            text.push(format!("  counted {} ago: many jobs wait", brief(status.counts_age)));
+            text.push(format!("  counted {} ago (large backlog)", brief(status.counts_age)));
         }
         text.extend(status.pauses.iter().map(|held| format!("  {}", pause::pause_text(held))));
         let kinds =
             || unsupported.into_iter().flatten().filter(|of| of.queue == status.queue.as_str());
         text.extend(kinds().map(|of| {
             let (jobs, kind) = (counted(of.jobs, "job"), shown(&of.kind));
-            format!("  no worker could run {jobs} of kind {kind}: {}", shown(&of.why))
+            format!("  workers could not run {jobs} of kind {kind}: {}", shown(&of.why))
         }));
         let listed = kinds().map(|of| json!({ "kind": of.kind, "jobs": of.jobs, "why": of.why }));
         fields["unsupported"] = unsupported.map_or(Value::Null, |_| listed.collect());

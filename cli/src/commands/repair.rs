@@ -25,9 +25,9 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
     let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
     match (&jobs[..], args) {
         // The parser lets --args pass where there are filters.
-        ([], Some(_)) | ([_, _, ..], Some(_)) => Err(Failed::input(
-            "--args is for one job, because it replaces its args: name it by its id",
-        )),
+        ([], Some(_)) | ([_, _, ..], Some(_)) => {
+            Err(Failed::input("--args requires exactly one job id"))
+        }
         ([], None) => {
             let jobs = selected(which, &client).await?;
             let again = client.retry_failed(in_state(*state, jobs.clone()));
@@ -44,7 +44,7 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
         ([job], None) => retried(place, &client, *job, client.retry(*job).await?).await,
         ([job], Some(args)) => {
             let args = RawValue::from_string(args.clone())
-                .map_err(|why| Failed::input(format!("--args is no JSON: {why}")))?;
+                .map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
             retried(place, &client, *job, client.retry_with(*job, &args).await?).await
         }
         (jobs, None) => {
@@ -76,10 +76,10 @@ pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
         followed(place, "Discarding", which, count, discard).await?;
     let discarded = discarded.len() as i64;
     let text = match matched - discarded {
-        _ if matched == 0 => format!("No {state} job matched; nothing was discarded."),
+        _ if matched == 0 => format!("No {state} jobs matched; nothing was discarded."),
         0 => format!("Discarded {}.", counted(discarded, &format!("{state} job"))),
         raced => format!(
-            "Discarded {} of the {} that matched; {} raced: retried, discarded or pruned by someone else in between.",
+            "Discarded {} of the {} that matched; {} raced: retried, discarded or pruned by another session.",
             thousands(discarded),
             counted(matched, &format!("{state} job")),
             thousands(raced)
@@ -121,7 +121,7 @@ fn in_state(state: JobState, jobs: JobFilter) -> TerminalFilter {
 }
 
 /// Jobs that a later retry or discard with the same --until doesn't take.
-const LATER: &str = "come to match later";
+const LATER: &str = "match later";
 
 /// The change, with the limit of the options.
 pub(super) fn limited<'a, Out: 'a>(which: &Which, change: Bulk<'a, Out>) -> Bulk<'a, Out> {
@@ -144,7 +144,7 @@ pub(super) async fn would<Out>(
     let until = jobs.until.map(instant);
     let mut text = format!("Would {verb} {}.", counted(matched, &format!("{state} job")));
     if let (Some(until), 1..) = (&until, matched) {
-        text += &format!(" With --until {until} the command takes no jobs that {later}.");
+        text += &format!(" Pass --until {until} to exclude jobs that {later}.");
     }
     place.say(&text, &json!({ "matched": matched, "until": until, "dry_run": true }))?;
     Ok(ExitCode::SUCCESS)
@@ -171,7 +171,7 @@ return error.into();
 }
         let reached = counted(reached, "job");
         Failed::from(error).with(&format!(
-            "Before that it had gone through {reached}, which stay changed: run it again for the rest"
+            "Already processed: {reached}. Those changes are committed; run the command again for the rest"
         ))
     })
 }
@@ -241,7 +241,7 @@ async fn left_alone(client: &Client, job: JobId, done: &str) -> Result<(String, 
             let why = match row.state {
                 // It was not a moment ago, or has failed again since.
                 JobState::Failed | JobState::Cancelled => {
-                    format!("Job {job} changed at the same moment: look at it, and try again.")
+                    format!("Job {job} changed state concurrently; check it and try again.")
                 }
                 state @ (JobState::Available
                 | JobState::Scheduled

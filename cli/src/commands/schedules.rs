@@ -13,8 +13,7 @@ use crate::output::instant;
 pub(super) async fn list(place: &Place) -> Done {
     let schedules = place.client().await?.schedules().await?;
     let lines: Vec<_> = schedules.iter().map(line).collect();
-    let text =
-        if lines.is_empty() { "There are no schedules.".to_owned() } else { lines.join("\n") };
+    let text = if lines.is_empty() { "No schedules.".to_owned() } else { lines.join("\n") };
     place.say(&text, &schedules.iter().map(as_json).collect::<Value>())?;
     Ok(ExitCode::SUCCESS)
 }
@@ -34,11 +33,11 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         ScheduleAction::Run => {
             let job = client.run_schedule(&name).await?;
             client.flush_notifications().await;
-            (format!("has enqueued job {job}"), json!({ "job": job.0 }))
+            (format!("enqueued job {job}"), json!({ "job": job.0 }))
         }
         ScheduleAction::Remove => {
             client.remove_schedule(&name).await?;
-            ("is removed".to_owned(), json!({ "removed": true }))
+            ("was removed".to_owned(), json!({ "removed": true }))
         }
     };
     value["schedule"] = name.as_str().into();

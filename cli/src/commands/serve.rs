@@ -33,7 +33,7 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
     let client = place.client().await?;
     let listener = TcpListener::bind(options.listen).await;
     let listener =
-        listener.map_err(|error| Failed::other(&format!("listen at {}", options.listen), error))?;
+        listener.map_err(|error| Failed::other(&format!("listen on {}", options.listen), error))?;
     let address = listener.local_addr().map_err(|error| Failed::other("listen", error))?;
     let settings = Settings {
         place: name(&place.url(), &place.schema),
@@ -44,14 +44,14 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         failed_retention: Duration::from_secs(options.retention.failed_retention_s),
         dead_letter_retention: Duration::from_secs(options.retention.dead_letter_retention_s),
     };
-    let rights = if options.write { "jobs can be changed" } else { "read-only" };
+    let rights = if options.write { "read-write" } else { "read-only" };
     let hidden = match settings.hidden_kinds.as_slice() {
         [] => String::new(),
         kinds => format!("; args and errors of {kinds:?} are hidden"),
     };
     let url = format!("http://{address}/");
     place.say(
-        &format!("The page is at {url} ({rights}{hidden})."),
+        &format!("Dashboard listening at {url} ({rights}{hidden})."),
         &json!({ "url": url, "write": options.write }),
     )?;
     let served = axum::serve(listener, awa_page::router(client, settings));
@@ -59,7 +59,7 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         .map_err(|error| Failed::other("listen for signals", error))?;
     // Pages that are open would keep the server from ending by itself.
     tokio::select! {
-        ended = async { served.await } => ended.map_err(|error| Failed::other("serve the page", error))?,
+        ended = async { served.await } => ended.map_err(|error| Failed::other("serve the dashboard", error))?,
         _ = sigterm.recv() => {}
         _ = tokio::signal::ctrl_c() => {}
     }
@@ -74,18 +74,18 @@ fn login(options: &Serve, token: Option<String>) -> Result<Login, Failed> {
     let is_local = options.listen.ip().is_loopback();
     match (token, options.user_header.clone()) {
         (Some(token), _) if token.len() < TOKEN_LEN_MIN => Err(Failed::input(format!(
-            "${TOKEN} is too short: give it {TOKEN_LEN_MIN} characters or more"
+            "${TOKEN} is too short: use at least {TOKEN_LEN_MIN} characters"
         ))),
         (Some(token), Some(name)) => Ok(Login::Header { name, token: Some(token) }),
         (Some(token), None) => Ok(Login::Token(token)),
         (None, Some(name)) if is_local => Ok(Login::Header { name, token: None }),
         (None, Some(name)) => Err(Failed::input(format!(
-            "all who reach {} could send the header {name}: set a token in ${TOKEN}, too, and have the proxy send it as Authorization: Bearer TOKEN",
+            "anyone who can reach {} could send the header {name}: also set a token in ${TOKEN}, and have the proxy send it as Authorization: Bearer TOKEN",
             options.listen
         ))),
         (None, None) if is_local => Ok(Login::Anyone),
         (None, None) => Err(Failed::input(format!(
-            "others can reach {}, so the page needs a login: set a token in ${TOKEN}, and name the header of a proxy with --user-header if one stands before it",
+            "{} is not a loopback address, so the dashboard needs a login: set a token in ${TOKEN}, and add --user-header if an authenticating proxy is in front of it",
             options.listen
         ))),
     }

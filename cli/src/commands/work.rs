@@ -106,7 +106,7 @@ impl Started {
                 pool.stopping.send_replace(true);
                 if told {
                     pool.say(&format!(
-                        "stopping: running commands have {} to finish; a second signal kills them and hands their jobs back",
+                        "stopping: running commands have {} to finish; a second signal kills them and releases their jobs",
                         ShutdownLimits::new(grace.into()).handlers
                     ));
                 }
@@ -191,13 +191,11 @@ async fn drained(
             Ok(_) => said = false,
             Err(error) if is_passing(&error) => {
                 if !said {
-                    pool.say(&format!(
-                        "could not count the jobs that are left, and tries again: {error:#}"
-                    ));
+                    pool.say(&format!("could not count the remaining jobs, retrying: {error:#}"));
                 }
                 said = true;
             }
-            Err(error) => return Err(Failed::other("count the jobs that are left", error)),
+            Err(error) => return Err(Failed::other("count the remaining jobs", error)),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -220,14 +218,14 @@ async fn shut_down(
             stats = &mut shutdown => return stats.map_err(|e| Failed::other("shut down", e)),
             () = signals.next() => {
                 if hurried {
-                    let left = "running jobs are tried again within a minute";
+                    let left = "running jobs will be retried within a minute";
                     return Err(Failed::other("stopped at the third signal", left));
                 }
                 hurried = true;
                 if told {
                     pool.say(
-                        "stopping at once: running commands are killed and their jobs handed back; \
-                         a third signal doesn't wait for that",
+                        "stopping now: killing running commands and releasing their jobs; \
+                         a third signal exits immediately",
                     );
                 }
                 pool.hurry.send_replace(true);

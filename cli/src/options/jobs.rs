@@ -11,20 +11,20 @@ use crate::output::Failed;
 /// Conditions that commands on jobs share.
 #[derive(Debug, Args)]
 pub(crate) struct Conditions {
-    /// Only jobs of this queue.
+    /// Only jobs in this queue.
     #[arg(long)]
     pub(crate) queue: Option<String>,
     /// Only jobs of this kind.
     #[arg(long)]
     pub(crate) kind: Option<String>,
-    /// Only jobs whose last error contains this text. Case matters.
+    /// Only jobs whose last error contains this text (case-sensitive).
     #[arg(long, value_name = "TEXT")]
     pub(crate) error: Option<String>,
-    /// Only jobs of this time or later: when they ended, or were enqueued if they have not ended. As 2026-11-30T08:15:00+01:00, or how long ago, as
-    /// in 90s, 30m, 2h or 7d.
+    /// Only jobs that finished (or, if unfinished, were enqueued) at or after this time: a
+    /// timestamp such as 2026-11-30T08:15:00+01:00, or an age such as 90s, 30m, 2h or 7d.
     #[arg(long, value_name = "TIME", value_parser = when)]
     pub(crate) since: Option<When>,
-    /// Only jobs of this time or earlier.
+    /// Like --since, but at or before this time.
     #[arg(long, value_name = "TIME", value_parser = when)]
     pub(crate) until: Option<When>,
 }
@@ -64,16 +64,16 @@ pub(crate) struct List {
     pub(crate) state: JobState,
     #[command(flatten)]
     pub(crate) conditions: Conditions,
-    /// Only jobs that were enqueued with this unique key, and the kind of --kind.
+    /// Only jobs enqueued with this unique key. Requires --kind.
     #[arg(long, requires = "kind")]
     pub(crate) key: Option<String>,
-    /// List the oldest jobs first, by their ids.
+    /// List the oldest jobs (lowest ids) first.
     #[arg(long)]
     pub(crate) oldest: bool,
-    /// Go on after this job: for the next page, give the last id of this one.
+    /// Continue after this job id, the last one on the previous page.
     #[arg(long, value_name = "JOB", alias = "before")]
     pub(crate) after: Option<i64>,
-    /// Number of jobs to list, 1 to 10000.
+    /// Maximum number of jobs to list, 1 to 10000.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(crate) limit: u16,
     /// The retention of your workers, by which failed jobs say until when they can be retried.
@@ -85,18 +85,19 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "error", "all"]))]
 pub(crate) struct Which {
-    /// Ids of the jobs.
+    /// Job ids.
     #[arg(conflicts_with_all = ["queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) jobs: Vec<i64>,
     #[command(flatten)]
     pub(crate) conditions: Conditions,
-    /// All jobs, whatever their queue, kind and error: without any of these the command asks for it.
+    /// Select all jobs. Required if no ids, --queue, --kind or --error are given.
     #[arg(long)]
     pub(crate) all: bool,
-    /// Only say how many jobs match now, and change nothing.
+    /// Count the matching jobs without changing them.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Change so many jobs at most, those with the smallest ids first. A cancel takes those that wait before those that run.
+    /// Change at most this many jobs, lowest ids first. Cancellation takes waiting jobs before
+    /// running jobs.
     #[arg(long, value_name = "JOBS", value_parser = clap::value_parser!(u64).range(1..=i64::MAX as u64))]
     pub(crate) limit: Option<u64>,
 }
@@ -129,7 +130,7 @@ pub(crate) struct Retry {
     /// Retry jobs in this state: failed or cancelled.
     #[arg(long, default_value = "failed", value_parser = ended)]
     pub(crate) state: JobState,
-    /// Args that replace the job's, as JSON. Default: the job's own.
+    /// Replace the job's args with this JSON. Requires exactly one job id.
     #[arg(long, value_name = "JSON", requires = "jobs")]
     pub(crate) args: Option<String>,
 }
@@ -146,31 +147,37 @@ pub(crate) struct Discard {
 }
 
 pub(super) const CANCEL_HELP: &str = "\
-Workers go on claiming meanwhile, the oldest jobs first. If no more of them may begin: awa pause QUEUE.
+Workers keep claiming jobs, oldest first, while this runs. To stop matching jobs from
+starting, run `awa pause QUEUE` first.
 
 Exit codes:
-  0  at least one job was cancelled, or none matched; the others had ended before
-  3  all had ended before, so nothing was changed
-  4  one of them doesn't exist; the others were cancelled, or had ended
-  1  one of them may still run, because another session held its locks: try again
+  0  at least one job was cancelled, or none matched; any others had already finished
+  1  a job may still run because another session held its locks; try again
+  3  every job had already finished, so nothing was changed
+  4  a job was not found; the others were cancelled or had already finished
 
-With 0, 3 and 4 none of the named jobs waits or runs any more. With filters it is 0, or 1 if a job may still run.";
+After 0, 3 or 4, none of the named jobs is waiting or running. With filters, the exit code
+is 0, or 1 if a job may still run.";
 
 #[derive(Debug, Args)]
 pub(crate) struct Cancel {
     #[command(flatten)]
     pub(crate) which: Which,
-    /// Cancel only jobs in this state: available, scheduled, retryable, running or waiting_external. Default: all of these.
+    /// Only jobs in this state: available, scheduled, retryable, running or waiting_external.
+    /// Default: all of these.
     #[arg(long, value_parser = open)]
     pub(crate) state: Option<JobState>,
-    /// Cancel the job that has this unique key, and the kind of --kind.
+    /// Cancel the job that holds this unique key. Requires --kind.
     #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) key: Option<String>,
-    /// Free the key, too, if it is held for a period or for ever: another job can have it then.
+    /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]
     pub(crate) free_key: bool,
-    /// Seconds that the handler of a running job has to end once its worker has heard of the cancel; a command of
-    /// `awa work --exec` gets SIGTERM then. After that the worker stops it. If it has not done so 10 s later, and 21 s after the cancel, force is used.
+    /// Grace period for a running handler to stop before its worker aborts it.
+    ///
+    /// It starts when the worker learns of the cancellation; a command run by `awa work --exec`
+    /// receives SIGTERM then. If the attempt has not ended 10 s after the grace period (and at
+    /// least 21 s in total), the job is force-cancelled.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     pub(crate) grace_s: u64,
 }
@@ -190,7 +197,7 @@ fn when(text: &str) -> Result<When, String> {
     };
     match ago() {
         Some(ago) => Ok(When::Ago(ago)),
-        None => instant(text).map(When::At).map_err(|why| format!("{why}, nor an age, as in 30m")),
+        None => instant(text).map(When::At).map_err(|why| format!("{why}, or an age such as 30m")),
     }
 }
 
@@ -222,7 +229,7 @@ mod tests {
         assert_eq!(when("7d"), Ok(When::Ago(Duration::from_secs(7 * 86_400))));
         assert_eq!(when("1970-01-01T00:00:01Z"), Ok(When::At(Instant::from_unix_us(1_000_000))));
         for wrong in ["", "h", "-1h", "1w", "é", "99999999999999999999s", "yesterday"] {
-            assert!(when(wrong).unwrap_err().ends_with("nor an age, as in 30m"), "{wrong:?}");
+            assert!(when(wrong).unwrap_err().ends_with("or an age such as 30m"), "{wrong:?}");
         }
     }
 }

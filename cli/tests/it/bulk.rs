@@ -40,7 +40,7 @@ fn a_list_shows_errors_and_takes_filters() {
     bench
         .run(&["list", "--state", "failed", "--error", ""])
         .fails(65, &["error must not be empty"]);
-    run(&["list", "--state", "failed", "--since", "1w"]).fails(2, &["--since", "as in 30m"]);
+    run(&["list", "--state", "failed", "--since", "1w"]).fails(2, &["--since", "such as 30m"]);
 }
 
 /// A dry run says how many jobs match, and when it looked: with that time, the command takes no later ones.
@@ -59,11 +59,11 @@ fn a_dry_run_changes_nothing() {
     let cancelled = bench.run(&["cancel", "--all", "--limit", "1", "--json"]).done().json();
     assert_eq!((&cancelled["matched"], &cancelled["cancelled"]), (&json!(1), &json!(1)));
     let open = bench.run(&["cancel", "--queue", "q", "--dry-run"]).done().out;
-    assert!(open.starts_with("Would cancel 1 open job."), "{open}");
+    assert!(open.starts_with("Would cancel 1 unfinished job."), "{open}");
     assert_eq!(bench.run(&["cancel", "--all"]).done().out, "Cancelled 1 job.\n");
     assert_eq!(
         bench.run(&["cancel", "--all"]).done().out,
-        "No job matched; nothing was cancelled.\n"
+        "No jobs matched; nothing was cancelled.\n"
     );
     let again = ["retry", "--state", "cancelled", "--error", "address 0"];
     assert_eq!(bench.run(&again).done().out, "Retried 1 cancelled job.\n");
@@ -136,6 +136,6 @@ fn queues_name_kinds_that_no_worker_could_run() {
     bench.enqueue(r#"{"kind": "a", "args": 1}"#);
     bench.run(&["work", "q", "--drain", "--exec", "exit 127"]);
     let text = bench.run(&["counts"]).done().out;
-    assert!(text.contains("no worker could run 1 job of kind a: "), "{text}");
+    assert!(text.contains("workers could not run 1 job of kind a: "), "{text}");
     assert_eq!(bench.run(&["queues", "--json"]).done().json()["q"]["unsupported"][0]["jobs"], 1);
 }

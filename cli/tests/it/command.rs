@@ -74,7 +74,7 @@ fn a_list_leaves_out_what_it_does_not_load() {
     assert_eq!((&shown["args"], &shown["payload"]), (&json!([1]), &json!(null)));
     assert!(shown.as_object().unwrap().contains_key("payload"));
     let none = bench.run(&["list", "--state", "failed"]).done();
-    assert_eq!(none.out, "No failed job matches.\n");
+    assert_eq!(none.out, "No failed jobs match.\n");
 }
 
 /// A paused queue's counts say who paused it and why. A drain doesn't wait for its jobs.
@@ -112,7 +112,7 @@ fn dead_letters_are_failed_jobs() {
     bench.run(&fail).done();
     let listed = bench.run(&["list", "--state", "failed", "--queue", "q", "--json"]).done().json();
     assert_eq!((listed.as_array().unwrap().len(), bench.count("failed")), (2, 2));
-    bench.run(&["retry", &ids[0], "--args", "{"]).fails(65, &["--args is no JSON"]);
+    bench.run(&["retry", &ids[0], "--args", "{"]).fails(65, &["--args is not valid JSON"]);
     bench.run(&["retry", &ids[0], "--args", r#"{"n":2}"#]).done();
     let shown = bench.run(&["show", &ids[0], "--json"]).done().json();
     assert_eq!((&shown["state"], &shown["args"]), (&json!("available"), &json!({"n": 2})));
@@ -248,7 +248,7 @@ fn a_large_file_is_enqueued_whole_and_in_order() {
 #[test]
 fn the_help_of_enqueue_describes_the_keys() {
     let help = run(&["enqueue", "--help"]).done().out;
-    for part in ["max_attempts  whole number, 1 to 32767; default 25", "17825792 bytes"] {
+    for part in ["max_attempts  integer, 1 to 32767; default 25", "17825792 bytes"] {
         assert!(help.contains(part), "{help}");
     }
 }
@@ -260,8 +260,8 @@ fn options_out_of_range_are_refused() {
     for (option, value, range) in [
         ("--concurrency", "0", "1..=10000"),
         ("--deadline-s", "0", "1..=31536000"),
-        ("--exec", "", "give the command to run"),
-        ("--exec", " \n", "give the command to run"),
+        ("--exec", "", "the command is empty"),
+        ("--exec", " \n", "the command is empty"),
     ] {
         let mut args = vec!["work", "q", option, value];
         if option != "--exec" {
@@ -344,7 +344,7 @@ fn one_job_is_operated_on_by_its_id() {
     ends(&["retry", &job], 3, &is("available", "retried"));
     ends(&["discard", &job], 3, &is("available", "discarded"));
     ends(&["cancel", &job], 0, &format!("Cancelled job {job}.\n"));
-    ends(&["cancel", &job], 3, &format!("Job {job} is cancelled already.\n"));
+    ends(&["cancel", &job], 3, &format!("Job {job} is already cancelled.\n"));
     ends(&["retry", &job], 0, &format!("Retried job {job}.\n"));
     ends(&["cancel", &job], 0, &format!("Cancelled job {job}.\n"));
     ends(&["discard", &job], 0, &format!("Discarded job {job}.\n"));
@@ -355,7 +355,7 @@ fn one_job_is_operated_on_by_its_id() {
             &format!("Job {job} was not found: it never existed, or was pruned or discarded.\n"),
         );
     }
-    let nothing = "No failed job matched; nothing was discarded.\n";
+    let nothing = "No failed jobs matched; nothing was discarded.\n";
     ends(&["discard", "--queue", "q"], 0, nothing);
 }
 
@@ -394,8 +394,8 @@ async fn a_job_is_cancelled_by_its_key() {
     let job: i64 = sql.query_one(&enqueue, &[]).await.unwrap().get(0);
     for (flag, code, said) in [
         ("--grace-s=1", 0, format!("Cancelled job {job}.\n")),
-        ("--grace-s=1", 3, format!("Job {job} is cancelled already.\n")),
-        ("--free-key", 0, format!("Freed the key of job {job}, which has ended.\n")),
+        ("--grace-s=1", 3, format!("Job {job} is already cancelled.\n")),
+        ("--free-key", 0, format!("Released the key of job {job}, which had already finished.\n")),
         ("--free-key", 4, "No job of kind \"k\" has the key \"a\".\n".to_owned()),
     ] {
         let ended = bench.run(&["cancel", "--kind", "k", "--key", "a", flag]);
@@ -418,7 +418,7 @@ fn a_file_gives_jobs_their_keys() {
     let shown = bench.run(&["show", &id, "--json"]).done().json();
     assert_eq!(shown["payload"]["deadline_us"], json!(30_000_000));
     assert_eq!(shown["payload"]["turn"]["replaced"], json!(false));
-    assert_eq!(feed(lines, &[]).out, "Enqueued 1 job. 1 existed already (same unique key).\n");
+    assert_eq!(feed(lines, &[]).out, "Enqueued 1 job. 1 already existed (same unique key).\n");
     let many = feed(&lines.repeat(2_501), &["--json"]).json();
     assert_eq!((&many["enqueued"], &many["existed"]), (&json!(2_501), &json!(2_501)));
     assert_eq!(many["jobs"][5_000].to_string(), id);
@@ -432,7 +432,7 @@ fn queues_are_listed() {
     bench.run(&["pause", "q", "--by", "ada", "--reason", "repairs"]).done();
     let late = ["pause", "q", "--by", "eve", "--reason", "a test"];
     let late = bench.run(&[&late[..], &["--until", "2126-11-30T08:15:00Z"]].concat()).done();
-    assert!(late.out.starts_with("Paused already, for as long or longer"), "{late:?}");
+    assert!(late.out.starts_with("An existing pause lasts at least as long"), "{late:?}");
     assert!(late.out.contains("paused by ada"), "{late:?}");
     let listed = bench.run(&["queues"]).done().out;
     let rows: Vec<Vec<_>> = listed.lines().map(|line| line.split_whitespace().collect()).collect();
@@ -464,14 +464,14 @@ fn a_cancel_of_several_jobs_has_one_exit_code() {
     assert_eq!(code(&[&ids[0], &ids[2], "999999"]), Some(4));
     assert_eq!(bench.count("cancelled"), 3);
     let help = run(&["cancel", "--help"]).done().out;
-    assert!(help.contains("none of the named jobs waits or runs any more"), "{help}");
+    assert!(help.contains("none of the named jobs is waiting or running"), "{help}");
 }
 
 /// A schedule is listed, paused, run and removed.
 #[tokio::test(flavor = "multi_thread")]
 async fn schedules_are_listed_and_changed() {
     let bench = Bench::new();
-    assert_eq!(bench.run(&["schedules"]).done().out, "There are no schedules.\n");
+    assert_eq!(bench.run(&["schedules"]).done().out, "No schedules.\n");
     let worker =
         awa::Worker::new(awa::Client::connect(bench.url.as_str(), &bench.schema).await.unwrap())
             .queue("q", 1)

@@ -26,7 +26,7 @@ async fn what_was_changed_by_hand_is_named_with_its_remedy() {
 
     let told = bench.run(&["counts", "q"]);
     assert_eq!(told.code, Some(1), "{told:?}");
-    for part in ["available                    1", "wrong", "run `awa rebuild-counts`"] {
+    for part in ["available                    1", "invalid", "run `awa rebuild-counts`"] {
         assert!(told.out.contains(part), "{part:?} is not in {told:?}");
     }
     let counts = &bench.run(&["counts", "q", "--json"]).json()["q"];
@@ -74,7 +74,7 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
     let in_advance = bench.run(&["accept-copy", "--in-advance"]).done();
-    assert!(in_advance.out.contains("run their jobs at once if they are used before 2"));
+    assert!(in_advance.out.contains("run their jobs if first used before 2"));
     let sql = awa::connect(bench.url.as_str()).await.unwrap();
     sql.batch_execute(&format!("truncate {}.schema_home", bench.schema)).await.unwrap();
 

@@ -35,7 +35,7 @@ fn the_page_answers_until_it_is_told_to_end() {
 #[test]
 fn others_reach_it_only_with_a_login() {
     let anywhere = ["serve", "--listen", "0.0.0.0:0"];
-    run(&anywhere).fails(65, &["the page needs a login", "$AWA_PAGE_TOKEN", "--user-header"]);
+    run(&anywhere).fails(65, &["the dashboard needs a login", "$AWA_PAGE_TOKEN", "--user-header"]);
     let header = ["--user-header", "X-User"];
     run(&[&anywhere[..], &header].concat()).fails(65, &["could send the header X-User"]);
     for header in [&[][..], &header] {

@@ -55,7 +55,7 @@ fn a_signal_to_all_processes_costs_no_attempt() {
     signal(&worker, "TERM");
     let done = ended(worker).done();
     assert!(
-        done.out.ends_with("0 failed for good, 0 will be retried, 0 cancelled, 2 handed back.\n"),
+        done.out.ends_with("0 failed, 0 will be retried, 0 cancelled, 2 released.\n"),
         "{done:?}"
     );
     assert_eq!((bench.count("available"), bench.count("total")), (2, 2));
@@ -77,7 +77,7 @@ fn a_command_that_ignores_its_end_is_killed_and_its_job_handed_back() {
     send("TERM", &marks.lines()[0]);
     signal(&worker, "TERM");
     let done = ended(worker).done();
-    assert!(done.out.ends_with(" 1 handed back.\n"), "{done:?}");
+    assert!(done.out.ends_with(" 1 released.\n"), "{done:?}");
     assert_eq!((bench.count("available"), bench.count("total")), (1, 1));
     assert!(!lives(&marks.lines()[0]));
 }
@@ -187,7 +187,7 @@ async fn a_drain_looks_again_when_the_counts_take_too_long() {
     let mut worker = command.env("PGOPTIONS", "-c statement_timeout=500").spawn().unwrap();
     let mut said = String::new();
     let mut stderr = BufReader::new(worker.stderr.take().unwrap());
-    while !said.contains("awa: could not count the jobs that are left, and tries again: ") {
+    while !said.contains("awa: could not count the remaining jobs, retrying: ") {
         assert!(stderr.read_line(&mut said).unwrap() > 0, "it ended: {said}");
     }
     holding.rollback().await.unwrap();

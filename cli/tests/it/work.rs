@@ -36,10 +36,7 @@ fn ends_are_told_apart() {
     let said = bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(
         (said.out.as_str(), said.err.as_str()),
-        (
-            "Claimed 1 job: 1 completed, 0 failed for good, 0 will be retried, 0 cancelled, 0 handed back.\n",
-            ""
-        )
+        ("Claimed 1 job: 1 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released.\n", "")
     );
 }
 
@@ -52,7 +49,7 @@ fn a_command_that_cannot_be_run_is_said_and_fails_no_job() {
     let ran = bench.run(&["work", "q", "--drain", "--exec", "/no/such/handler"]).done();
     assert_eq!(ran.err.matches("could not be run (exit status: 127)").count(), 1, "{ran:?}");
     assert!(ran.err.contains("/no/such/handler"), "{ran:?}");
-    assert!(ran.out.contains("0 completed, 0 failed for good, "), "{ran:?}");
+    assert!(ran.out.contains("0 completed, 0 failed, "), "{ran:?}");
     assert!(ran.out.contains("The command could not be run in "), "{ran:?}");
     assert_eq!((bench.count("failed"), bench.count("completed"), bench.count("total")), (0, 0, 3));
     let shown = bench.run(&["show", &ids[0].to_string(), "--json"]).done().json();
@@ -84,11 +81,11 @@ fn a_host_that_can_start_no_more_commands_costs_no_attempt() {
     let mut stderr = BufReader::new(limited.stderr.take().unwrap());
     let mut said = String::new();
     stderr.read_line(&mut said).unwrap();
-    assert!(said.contains("this host can't start it"), "{said}");
+    assert!(said.contains("this host cannot start"), "{said}");
     drop(file);
     stderr.read_to_string(&mut said).unwrap();
     let done = Ended::from(limited.wait_with_output().unwrap()).done();
-    assert_eq!(said.matches("this host can't start it").count(), 1, "{said}");
+    assert_eq!(said.matches("this host cannot start").count(), 1, "{said}");
     let json = done.json();
     let ends =
         ["claimed", "completed", "retried", "failed", "not_run"].map(|key| json[key].as_i64());
@@ -129,13 +126,13 @@ fn a_second_signal_hands_jobs_back_at_once() {
     let done = ended(worker).done();
     assert_eq!(
         done.out,
-        "Claimed 2 jobs: 0 completed, 0 failed for good, 0 will be retried, 0 cancelled, 2 handed back.\n"
+        "Claimed 2 jobs: 0 completed, 0 failed, 0 will be retried, 0 cancelled, 2 released.\n"
     );
     // Nothing went wrong, so there are no warnings.
     assert_eq!(
         done.err,
-        "awa: stopping at once: running commands are killed and their jobs handed back; \
-         a third signal doesn't wait for that\n"
+        "awa: stopping now: killing running commands and releasing their jobs; \
+         a third signal exits immediately\n"
     );
     assert_eq!((bench.count("available"), bench.count("total")), (2, 2));
     for pid in marks.lines() {
@@ -160,7 +157,7 @@ fn one_signal_lets_commands_finish() {
     let done = ended(worker).done();
     assert_eq!(
         done.out,
-        "Claimed 1 job: 1 completed, 0 failed for good, 0 will be retried, 0 cancelled, 0 handed back.\n"
+        "Claimed 1 job: 1 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released.\n"
     );
     assert_eq!((bench.count("completed"), bench.count("available")), (1, 2));
 }
@@ -186,7 +183,7 @@ fn a_running_command_is_cancelled() {
     assert_eq!((again.code, again.json()["cancelled"].as_bool()), (Some(3), Some(false)));
     signal(&worker, "TERM");
     let told = ended(worker).done().out;
-    assert!(told.ends_with(" 0 will be retried, 1 cancelled, 0 handed back.\n"), "{told}");
+    assert!(told.ends_with(" 0 will be retried, 1 cancelled, 0 released.\n"), "{told}");
     assert_eq!((bench.count("cancelled"), bench.count("total")), (1, 1));
 }
 

@@ -113,7 +113,7 @@ impl ExecPool {
             // result is refused as stale.
             Ok(_) => Err(Failure::retry(why)),
             Err(error) => {
-                self.say(&format!("job {} could not be handed back yet: {error:#}", attempt.job()));
+                self.say(&format!("job {} could not be released yet: {error:#}", attempt.job()));
                 // The worker hands the job back at the shutdown's limit for handlers.
                 std::future::pending().await
             }
@@ -122,9 +122,7 @@ impl ExecPool {
 
     fn say_short(&self, error: &std::io::Error) {
         if !self.said_short.swap(true, Ordering::Relaxed) {
-            self.say(&format!(
-                "a command must wait, because this host can't start it now: {error}"
-            ));
+            self.say(&format!("delaying a command that this host cannot start now: {error}"));
             self.say("a lower --concurrency avoids this; this message is not repeated");
         }
     }
@@ -169,7 +167,7 @@ impl Summary {
     pub(super) fn sentences(self) -> String {
         let Self { stats, not_run } = self;
         let mut text = format!(
-            "Claimed {}: {} completed, {} failed for good, {} will be retried, {} cancelled, {} handed back.",
+            "Claimed {}: {} completed, {} failed, {} will be retried, {} cancelled, {} released.",
             counted(stats.claimed, "job"),
             stats.completed,
             stats.failed_for_good,
@@ -185,13 +183,13 @@ impl Summary {
         }
         if stats.stale > 0 {
             text.push_str(&format!(
-                " {} changed nothing: it was stored before, or the job had been rescued or cancelled by force.",
+                " {} had no effect (already stored, or the job was rescued or force-cancelled).",
                 counted(stats.stale, "result")
             ));
         }
         if stats.rejected > 0 {
             text.push_str(&format!(
-                " The server refused to store {}: the job is tried again after its deadline.",
+                " The server refused to store {}: affected jobs are retried after their deadline.",
                 counted(stats.rejected, "result")
             ));
         }
@@ -227,8 +225,8 @@ mod tests {
         let summary = Summary { stats, not_run: 0 };
         assert_eq!(
             summary.sentences(),
-            "Claimed 17 jobs: 5 completed, 1 failed for good, 4 will be retried, 2 cancelled, 4 handed back. \
-             1 result changed nothing: it was stored before, or the job had been rescued or cancelled by force."
+            "Claimed 17 jobs: 5 completed, 1 failed, 4 will be retried, 2 cancelled, 4 released. \
+             1 result had no effect (already stored, or the job was rescued or force-cancelled)."
         );
         assert_eq!(
             summary.to_json().to_string(),
@@ -246,9 +244,9 @@ mod tests {
         (stats.claimed, stats.rejected) = (1, 1);
         assert_eq!(
             Summary { stats, not_run: 1 }.sentences(),
-            "Claimed 1 job: 0 completed, 0 failed for good, 0 will be retried, 0 cancelled, 0 handed back. \
+            "Claimed 1 job: 0 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released. \
              The command could not be run in 1 attempt. \
-             The server refused to store 1 result: the job is tried again after its deadline."
+             The server refused to store 1 result: affected jobs are retried after their deadline."
         );
     }
 }

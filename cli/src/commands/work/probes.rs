@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Listens at the address.
 pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
     let listener = TcpListener::bind(address).await;
-    listener.map_err(|error| Failed::other(&format!("listen at {address} for --health"), error))
+    listener.map_err(|error| Failed::other(&format!("listen on {address} for --health"), error))
 }
 
 /// Answers probes for as long as it is awaited.
@@ -59,7 +59,7 @@ fn respond(request: &Request<Incoming>, health: &Health) -> Response<String> {
         "/livez" => health.is_live(),
         "/readyz" => health.is_ready(),
         _ => {
-            let mut unknown = Response::new("there are /livez and /readyz\n".to_owned());
+            let mut unknown = Response::new("not found: use /livez or /readyz\n".to_owned());
             *unknown.status_mut() = StatusCode::NOT_FOUND;
             return unknown;
         }

@@ -1,0 +1,102 @@
+//! Generates `docs/reference/cli.md` from the clap definitions, and checks that it is current.
+
+use std::path::Path;
+
+use clap::{Arg, Command, CommandFactory as _};
+
+use super::Options;
+
+/// Set this variable to rewrite the page instead of comparing it.
+const UPDATE: &str = "AWA_UPDATE_DOCS";
+
+fn page() -> String {
+    let mut root = Options::command();
+    root.build();
+    let mut text = format!(
+        "# Command line\n\n\
+         This page is generated from the definitions in `cli/src/options.rs`. To update it, run\n\
+         `{UPDATE}=1 cargo test -p awa-cli --bin awa reference`.\n\n\
+         | Command | Description |\n|---|---|\n"
+    );
+    for command in subcommands(&root) {
+        let (name, about) = (command.get_name(), command.get_about().unwrap());
+        text += &format!("| [`{name}`](#awa-{name}) | {} |\n", cell(&about.to_string()));
+    }
+    text += "\n## Global options and exit codes\n";
+    text += &table(root.get_arguments());
+    text += &notes(&root);
+    text.extend(subcommands(&root).map(section));
+    text
+}
+
+fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help")
+}
+
+fn section(command: &Command) -> String {
+    let name = command.get_bin_name().unwrap();
+    let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
+    let usage = command.clone().render_usage();
+    let mut text = format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n", sentence(&about));
+    for alias in command.get_all_aliases() {
+        text += &format!("\nAlias: `{alias}`.\n");
+    }
+    let own = |arg: &&Arg| !arg.is_global_set() && arg.get_id() != "help";
+    text += &table(command.get_arguments().filter(own));
+    text += &notes(command);
+    text.extend(subcommands(command).map(section));
+    text
+}
+
+fn table<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
+    let rows: String = args.filter(|arg| !arg.is_hide_set()).map(row).collect();
+    if rows.is_empty() { rows } else { format!("\n| Argument | Description |\n|---|---|\n{rows}") }
+}
+
+fn row(arg: &Arg) -> String {
+    let short = arg.get_short().map(|short| format!("`-{short}`, ")).unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help());
+    let mut help = sentence(&help.unwrap_or_else(|| panic!("{arg} has no help")).to_string());
+    if arg.get_action().takes_values() {
+        for default in arg.get_default_values() {
+            help += &format!(" Default: `{}`.", default.display());
+        }
+        for value in arg.get_possible_values() {
+            let meaning = value.get_help().map(|help| format!(": {help}")).unwrap_or_default();
+            help += &format!("<br>`{}`{meaning}", value.get_name());
+        }
+    }
+    for alias in arg.get_all_aliases().unwrap_or_default() {
+        help += &format!(" Alias: `--{alias}`.");
+    }
+    format!("| {short}`{arg}` | {} |\n", cell(&help))
+}
+
+fn notes(command: &Command) -> String {
+    let notes = command.get_after_help().map(ToString::to_string);
+    notes.map(|notes| format!("\n```text\n{}\n```\n", notes.trim_end())).unwrap_or_default()
+}
+
+/// Restores the final full stop, which clap removes from one-paragraph help.
+fn sentence(text: &str) -> String {
+    format!("{}.", text.trim_end_matches('.'))
+}
+
+fn cell(text: &str) -> String {
+    text.replace("\n\n", " ").replace('|', "\\|")
+}
+
+#[test]
+fn the_reference_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/cli.md");
+    let page = page();
+    if std::env::var_os(UPDATE).is_some() {
+        std::fs::write(&path, &page).unwrap();
+    }
+    let stored = std::fs::read_to_string(&path).unwrap();
+    let difference = stored.lines().zip(page.lines()).find(|(stored, new)| stored != new);
+    assert!(
+        stored == page,
+        "docs/reference/cli.md is out of date; rerun with {UPDATE}=1. First change: {difference:#?}"
+    );
+}
