@@ -22,6 +22,41 @@ impl fmt::Display for JobKey {
 
 /// How long a job holds its unique key. While the key is held, enqueuing another job of the same
 /// kind and key stores nothing.
+///
+/// | The job | `Started` | `InTurn` | `Replaced` | `Done` | `For`, `Forever` |
+/// |---|---|---|---|---|---|
+/// | is `scheduled` or `available` | held | held | free | held | held |
+/// | is claimed | free | held until it starts | free | held | held |
+/// | is `running` | free | free | free | held | held |
+/// | is `retryable`, snoozed or released | held again | held again | free | held | held |
+/// | is `completed`, `failed`, `cancelled` or deleted | free | free | free | free | held |
+/// | failed and is retried manually | held again | held again | free | held again | held |
+/// | is pruned | free | free | free | free | held |
+///
+/// Moving a job, or dumping and restoring the database, does not affect its key.
+///
+/// A job that takes the key while it is free keeps it. The earlier job still runs if it is retried
+/// automatically or released: concurrently with `Started`, and without overlap with `InTurn`. A
+/// manual retry instead reports a conflict until the key's holder has finished, except with `For`
+/// and `Forever`.
+///
+/// In SQL, the `until` argument of `awa.enqueue_keyed` and `awa.enqueue_job` selects the same modes
+/// for the same keys: `started`, `in_turn`, `replaced`, `done`, `forever`, or `period` with its
+/// length in another argument.
+///
+/// # `InTurn` and `Replaced`
+///
+/// - A job claimed while another job with its key is running is deferred without counting the
+///   attempt: for a second, doubling up to 30 s.
+/// - If the running job fails, is released or loses its worker, the next job may run before it is
+///   retried.
+/// - If a handler commits its job's completion itself, the next job may start at that commit, even
+///   if the handler has not returned.
+/// - A replaced job is listed and counted as waiting until a worker claims and cancels it. If it is
+///   then retried manually, it takes its turn with the others.
+/// - If replacements arrive faster than jobs start, the key can wait indefinitely.
+/// - Jobs that use another mode for the same key do not wait for their turn, and neither do workers
+///   of release `3714838`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Until {
     /// Held while the job is `scheduled`, `available` or `retryable`, but not while it is
