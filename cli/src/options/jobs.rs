@@ -115,7 +115,7 @@ impl Which {
 /// How release `3714838` named one job.
 #[derive(Debug, Args)]
 pub(crate) struct JobFlag {
-    /// Deprecated: give the id as an argument.
+    /// Deprecated: pass the job id as an argument.
     #[arg(long, hide = true, group = "selected")]
     #[arg(conflicts_with_all = ["jobs", "queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) job: Option<i64>,

@@ -243,8 +243,8 @@ async fn the_dashboard_shows_metrics_that_exist() {
             check_query(text("expr"), text("legendFormat"), &known);
         }
     }
-    let rows =
-        include_str!("../../../src/lib.rs").lines().filter_map(|l| l.strip_prefix("//! | `awa_"));
+    let reference = include_str!("../../../../docs/reference/metrics.md");
+    let rows = reference.lines().filter_map(|l| l.strip_prefix("| `awa_"));
     let told: BTreeSet<_> =
         rows.map(|row| format!("awa_{}", row.split_once('`').unwrap().0)).collect();
     let reported = kept.0.lock().unwrap();
