@@ -179,7 +179,13 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
         done.applied.push(migration.version);
     }
     done.to = migrations::LATEST;
-    if found.lacks_functions() {
+    if found.lacks_functions() && !found.owns_functions && done.applied.is_empty() {
+        // Programs run on older functions of the same schema version, so this must not stop a service from starting.
+        tracing::warn!(
+            schema = name,
+            "the functions belong to another role and were not updated: run `awa migrate` once as that role"
+        );
+    } else if found.lacks_functions() {
         run(&migrations::functions(name)).await?;
         if found.is_installed {
             done.renewed.push("functions and views".to_owned());

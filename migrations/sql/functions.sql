@@ -3,12 +3,17 @@
 --
 -- To change something: edit it here, raise `FUNCTIONS` in src/lib.rs, and add the new checksum to functions.sha256.
 -- Arguments, results and columns stay as they are, and new columns come last: so grants and users' own views survive.
+--
+-- Clients may be executing a function while it is replaced. A statement binds the function's language, privileges,
+-- strictness and settings once (`fmgr_info`), but PL/pgSQL checks for a new body on every call (`plpgsql_compile`). So the
+-- rest of that statement runs the new body with the old properties. They are recorded in functions.frozen and must not
+-- change: to get other ones, add a function and call it from the old one.
 
 -- Its source says the version, and for which schema the functions were made.
 create or replace function {schema}.functions_version() returns int
 language sql immutable
 as {quote}{functions_source}{quote};
-comment on function {schema}.functions_version is 'The version of the functions and views in this schema.';
+comment on function {schema}.functions_version() is 'The version of the functions and views in this schema.';
 
 -- Puts arrays one behind another.
 create or replace aggregate {schema}.concat(anycompatiblearray) (
@@ -679,7 +684,7 @@ begin
   end if;
 end
 {quote};
-comment on function {schema}.counts is
+comment on function {schema}.counts(text) is
   'The exact numbers of a queue''s jobs, by state. Needs a read committed transaction, and the rights of a reader.';
 
 -- Finds a job by the library's statement LocateJob, word for word: a test compares them. As in `counts`, the locks of its tables are given
@@ -833,7 +838,7 @@ begin
   return located.state;
 end
 {quote};
-comment on function {schema}.job_state is
+comment on function {schema}.job_state(bigint) is
   'The state of a job: available, scheduled, retryable, running, waiting_external, completed, failed or cancelled; null if it never existed, or is no longer stored.';
 
 -- Enqueues one job, for the functions below. `held` is its unique key, and `until` says how long it holds it, in the words of
@@ -990,7 +995,9 @@ begin
   return job;
 end
 {quote};
--- In SQL and without settings of its own, so that PostgreSQL puts the call into the caller's statement.
+
+-- PL/pgSQL, as v026 created it. Versions of this file up to 8 defined it in SQL. Replacing that definition is safe, because the
+-- planner inlines it: no running statement calls it. It needs no search path, and setting one would cost time on every call.
 create or replace function {schema}.enqueue(
   queue        text,
   kind         text,
@@ -1002,12 +1009,14 @@ create or replace function {schema}.enqueue(
   metadata     jsonb default null,
   tags         text[] default null
 ) returns bigint
-language sql volatile
+language plpgsql volatile
 as {quote}
-  select {schema}.insert_job(enqueue.queue, enqueue.kind, enqueue.args, enqueue.priority, enqueue.run_at, enqueue.max_attempts,
-                            enqueue.shard, enqueue.metadata, enqueue.tags)
+begin
+  return {schema}.insert_job(enqueue.queue, enqueue.kind, enqueue.args, enqueue.priority, enqueue.run_at, enqueue.max_attempts,
+                             enqueue.shard, enqueue.metadata, enqueue.tags);
+end
 {quote};
-comment on function {schema}.enqueue is
+comment on function {schema}.enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[]) is
   'Enqueues one job in the caller''s transaction and returns its id. Producers never wait for one another.';
 
 -- A JSON document as text, with the members of each object by name. For the digest of jobs, the library makes the same of the
@@ -1132,7 +1141,9 @@ begin
   end if;
 end
 {quote};
-comment on function {schema}.enqueue_job is
+comment on function {schema}.enqueue_job(
+  text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text
+) is
   'Enqueues a job with all that a job can have, and tells whether it is new, or exists because of its unique key or the token. Give arguments by name.';
 
 create or replace function {schema}.enqueue_once(
@@ -1167,7 +1178,9 @@ begin
       enqueue_once.metadata, enqueue_once.tags, enqueue_once.token) as j;
 end
 {quote};
-comment on function {schema}.enqueue_once is
+comment on function {schema}.enqueue_once(
+  text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[]
+) is
   'Enqueues a job unless the same call was made with this token in the last 24 hours: then the outcome is repeated, and the job is that of the first call.';
 
 create or replace function {schema}.enqueue_keyed(
@@ -1200,7 +1213,7 @@ begin
       enqueue_keyed.metadata, enqueue_keyed.tags) as j;
 end
 {quote};
-comment on function {schema}.enqueue_keyed is
+comment on function {schema}.enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[]) is
   'Enqueues a job unless another one of its kind has the unique key, and tells which job has it. Waits for others that enqueue the same key. Several calls in one transaction should be in the order of their keys.';
 
 create or replace function {schema}.notify_workers(queue text) returns void
@@ -1222,7 +1235,7 @@ begin
   end if;
 end
 {quote};
-comment on function {schema}.notify_workers is
+comment on function {schema}.notify_workers(text) is
   'Wakes the workers of a queue. Call it after the COMMIT of jobs: inside, it makes commits wait for one another.';
 
 -- Requests to cancel and retry jobs: stored in the caller's transaction, and run by a worker after its COMMIT. They take no
@@ -1249,7 +1262,7 @@ begin
   return request;
 end
 {quote};
-comment on function {schema}.cancel is
+comment on function {schema}.cancel(bigint, interval) is
   'Requests in the caller''s transaction that a job is cancelled, and returns the request''s number. Once the transaction has committed, a job that waits does not begin; one that runs has the grace to end.';
 
 create or replace function {schema}.retry(job bigint) returns bigint
@@ -1266,7 +1279,7 @@ begin
   return request;
 end
 {quote};
-comment on function {schema}.retry is
+comment on function {schema}.retry(bigint) is
   'Requests in the caller''s transaction that a failed or cancelled job is tried again, and returns the request''s number.';
 
 -- For a job that ran, the stored outcome is `stopping` and the job's number: what became of it is looked up.
@@ -1296,110 +1309,88 @@ begin
   return case when is_asked and state in ('running', 'waiting_external') then 'stopping' else state end;
 end
 {quote};
-comment on function {schema}.request_outcome is
+comment on function {schema}.request_outcome(bigint) is
   'The outcome of a request: null while it waits; retried; stopping, while a job that ran is being cancelled; the state in which the job was left otherwise, such as cancelled, completed or failed; key_taken, for a retry while another job has the unique key; not_found; refused, if PostgreSQL refuses the change because of the job''s data; unknown after a day.';
 
--- Only roles that may cancel and retry jobs in other ways may request it, unless the owner grants more; those that may read jobs may
--- ask what became of a request, and for the state of a job.
+-- Owners and privileges of the functions. They are selected by signature: the schema may hold the application's overloads.
 do {quote}
 declare
-  entry record;
-begin
-  for entry in
-    select p.oid::pg_catalog.regprocedure as function, c.relowner::pg_catalog.regrole as owner, p.proowner <> c.relowner as is_other
-      from pg_catalog.pg_proc p
-      join pg_catalog.pg_class c on c.relnamespace = p.pronamespace and c.relname = 'requests'
-     where p.pronamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
-       and p.proname in ('cancel', 'retry', 'request_outcome', 'job_state')
-  loop
-    if entry.is_other then
-      execute pg_catalog.format('alter function %s owner to %s', entry.function, entry.owner);
-    end if;
-    execute pg_catalog.format('revoke execute on function %s from public', entry.function);
-  end loop;
-  for entry in
-    select distinct p.oid::pg_catalog.regprocedure as function,
-           case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
-      from pg_catalog.pg_class c
-     cross join lateral pg_catalog.aclexplode(c.relacl) as a
-      join pg_catalog.pg_proc p on p.pronamespace = c.relnamespace
-                               and p.proname in ('cancel', 'retry', 'request_outcome', 'job_state')
-     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})) and c.relname = 'requests'
-       and (a.privilege_type = 'INSERT' or a.privilege_type = 'SELECT' and p.proname in ('request_outcome', 'job_state'))
-  loop
-    execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
-  end loop;
-end
-{quote};
-
--- Only those who may enqueue can take unique keys, and only those who may read jobs, too, can ask for their holders. Functions
--- that run with the rights of their owner belong to the installation's, also if a superuser migrates.
-do {quote}
-declare
+  signatures constant text[] := array[
+    'can_be_read(jsonb, timestamptz)', 'cancel(bigint, interval)', 'claim_error(smallint, bigint, jsonb, jsonb)',
+    'concat(anycompatiblearray)', 'counts(text)', 'digest_text(jsonb)', 'end_of_period(bigint)',
+    'enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[])',
+    'enqueue_job(text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text)',
+    'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
+    'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
+    'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
+    'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
+    'is_open(int, bigint)', 'job_state(bigint)', 'keep_token(bytea, bytea, bigint, bigint[])',
+    'key_holders(bytea[], text)', 'notify_workers(text)', 'read_token(bytea)', 'request_outcome(bigint)',
+    'retake_keys(bytea[])', 'retry(bigint)', 'take_keys(bytea[], bigint)',
+    'take_turn(bytea, bigint, int, bigint, boolean, bigint)', 'tell_rotation()'];
+  own   constant oid[] := array(select pg_catalog.format('%I.%s', {schema_name}, s.signature)::pg_catalog.regprocedure
+                                  from pg_catalog.unnest(signatures) as s (signature));
   keyed constant text[] := array['key_holders', 'take_keys', 'hold_keys', 'keep_token', 'read_token'];
+  asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state'];
   entry record;
 begin
+  -- They belong to the installation's owner, also if a superuser migrates: some run with the privileges of their owner, and only
+  -- an owner can replace them later.
   for entry in
-    select p.oid::pg_catalog.regprocedure as function, c.relowner::pg_catalog.regrole as owner, p.proowner <> c.relowner as is_other
+    select p.oid::pg_catalog.regprocedure as function, c.relowner::pg_catalog.regrole as owner
       from pg_catalog.pg_proc p
-      join pg_catalog.pg_class c on c.relnamespace = p.pronamespace and c.relname = 'job_keys'
-     where p.pronamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})) and p.proname = any (keyed)
+      join pg_catalog.pg_class c on c.relnamespace = p.pronamespace and c.relname = 'ready_entries'
+     where p.oid = any (own) and p.proowner <> c.relowner
   loop
-    if entry.is_other then
-      execute pg_catalog.format('alter function %s owner to %s', entry.function, entry.owner);
-    end if;
+    execute pg_catalog.format('alter routine %s owner to %s', entry.function, entry.owner);
+  end loop;
+
+  for entry in
+    select p.oid::pg_catalog.regprocedure as function
+      from pg_catalog.pg_proc p
+     where p.oid = any (own) and p.proname = any (keyed || asked)
+  loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
+
   for entry in
+    with granted as (
+      select c.relname, a.privilege_type, a.grantee
+        from pg_catalog.pg_class c
+        left join pg_catalog.pg_attribute t on t.attrelid = c.oid and c.relname = 'ready_entries' and t.attname = 'args'
+       cross join lateral (select * from pg_catalog.aclexplode(c.relacl)
+                            union all
+                           select * from pg_catalog.aclexplode(t.attacl)) as a
+       where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
+    )
     select distinct p.oid::pg_catalog.regprocedure as function,
-           case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
-      from pg_catalog.pg_class c
-      join pg_catalog.pg_attribute t on t.attrelid = c.oid and t.attname = 'args'
-     cross join lateral (select * from pg_catalog.aclexplode(c.relacl)
-                          union all
-                         select * from pg_catalog.aclexplode(t.attacl)) as a
-      join pg_catalog.pg_proc p on p.pronamespace = c.relnamespace and p.proname = any (keyed)
-     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})) and c.relname = 'ready_entries'
-       and (a.privilege_type = 'INSERT' or a.privilege_type = 'SELECT' and p.proname = 'key_holders')
+           case when g.grantee = 0 then 'public' else g.grantee::pg_catalog.regrole::text end as grantee
+      from (values
+        -- Only roles that may cancel and retry jobs in other ways may request it, unless the owner grants more. Those that may read
+        -- jobs may ask what became of a request, and for the state of a job.
+        ('requests', 'INSERT', asked),
+        ('requests', 'SELECT', array['request_outcome', 'job_state']),
+        -- Only producers can take unique keys, and only readers can ask for their holders, too. Every insert of a job calls
+        -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
+        ('ready_entries', 'INSERT', keyed || array['can_be_read']),
+        ('ready_entries', 'SELECT', array['key_holders']),
+        -- Workers.
+        ('lease_claim_batches', 'INSERT', array['take_turn', 'is_open', 'retake_keys'])
+      ) as r (relname, privilege_type, functions)
+      join granted g on g.relname = r.relname and g.privilege_type = r.privilege_type
+      join pg_catalog.pg_proc p on p.oid = any (own) and p.proname = any (r.functions)
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
   end loop;
-end
-{quote};
 
--- Those who may run a function may run the ones that it calls, also if new functions are nobody's by the database's default.
-do {quote}
-declare
-  entry record;
-begin
+  -- Those who may run a function may run the ones that it calls, also if new functions are nobody's by the database's default.
   for entry in
     select distinct called.oid::pg_catalog.regprocedure as function,
            case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
       from pg_catalog.pg_proc p
      cross join lateral pg_catalog.aclexplode(coalesce(p.proacl, pg_catalog.acldefault('f', p.proowner))) as a
-      join pg_catalog.pg_proc called on called.pronamespace = p.pronamespace
-                                    and called.proname in ('insert_job', 'enqueue_job', 'digest_text')
-     where p.pronamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
-       and p.proname in ('enqueue', 'enqueue_keyed', 'enqueue_once') and a.grantee <> called.proowner
-  loop
-    execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
-  end loop;
-end
-{quote};
-
--- So may those who work jobs.
-do {quote}
-declare
-  entry record;
-begin
-  for entry in
-    select distinct p.oid::pg_catalog.regprocedure as function,
-           case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
-      from pg_catalog.pg_class c
-     cross join lateral pg_catalog.aclexplode(c.relacl) as a
-      join pg_catalog.pg_proc p on p.pronamespace = c.relnamespace and p.proname in ('take_turn', 'is_open', 'retake_keys')
-     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})) and c.relname = 'lease_claim_batches'
-       and a.privilege_type = 'INSERT'
+      join pg_catalog.pg_proc called on called.oid = any (own) and called.proname in ('insert_job', 'enqueue_job', 'digest_text')
+     where p.oid = any (own) and p.proname in ('enqueue', 'enqueue_keyed', 'enqueue_once') and a.grantee <> called.proowner
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
   end loop;

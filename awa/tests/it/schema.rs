@@ -2,6 +2,7 @@
 
 mod copies;
 mod damage;
+mod functions;
 mod migrate;
 mod sequences;
 mod versions;
