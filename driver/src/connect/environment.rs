@@ -1,7 +1,6 @@
 //! Reads environment variables and files with connection settings: `.pgpass` and service files.
 
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use super::text::{Unusable, unusable};
@@ -13,6 +12,8 @@ pub(super) trait Environment {
     fn user(&self) -> Option<String>;
     fn home(&self) -> Option<PathBuf>;
     fn file(&self, path: &Path) -> io::Result<File>;
+    /// Whether libpq's conventions for Windows apply.
+    fn is_windows(&self) -> bool;
 }
 
 /// A file's content, permissions and owner.
@@ -48,9 +49,36 @@ impl Environment for Process {
     }
 
     fn file(&self, path: &Path) -> io::Result<File> {
-        let (content, metadata) = (std::fs::read(path)?, std::fs::metadata(path)?);
-        let (mode, is_owned_by_root) = (metadata.mode() & 0o777, metadata.uid() == 0);
+        let content = std::fs::read(path)?;
+        #[cfg(unix)]
+        let (mode, is_owned_by_root) = {
+            use std::os::unix::fs::MetadataExt as _;
+            let metadata = std::fs::metadata(path)?;
+            (metadata.mode() & 0o777, metadata.uid() == 0)
+        };
+        // Like libpq on Windows, assume that the file's directory is private.
+        #[cfg(not(unix))]
+        let (mode, is_owned_by_root) = (0o600, false);
         Ok(File { content, mode, is_owned_by_root })
+    }
+
+    fn is_windows(&self) -> bool {
+        cfg!(windows)
+    }
+}
+
+/// The default location of a per-user file: `unix` in the home directory, or `windows` in
+/// `%APPDATA%\postgresql`.
+pub(super) fn user_file(
+    environment: &dyn Environment,
+    unix: &str,
+    windows: &str,
+) -> Option<PathBuf> {
+    if environment.is_windows() {
+        let app_data = environment.variable("APPDATA").filter(|path| !path.is_empty())?;
+        Some(Path::new(&app_data).join("postgresql").join(windows))
+    } else {
+        Some(environment.home()?.join(unix))
     }
 }
 
@@ -85,11 +113,11 @@ pub(super) struct Login<'a> {
 }
 
 impl Passwords {
-    /// Reads the password file at `path`, or else `~/.pgpass`. As in libpq, a file that others may
+    /// Reads the password file at `path`, or else the user's. As in libpq, a file that others may
     /// read is ignored with a warning, and a missing one without.
     pub(super) fn read(environment: &dyn Environment, path: Option<&str>) -> Self {
         let none = Self(String::new());
-        let default = || environment.home().map(|home| home.join(".pgpass"));
+        let default = || user_file(environment, ".pgpass", "pgpass.conf");
         let Some(path) = path.map(PathBuf::from).or_else(default) else { return none };
         match environment.file(&path) {
             Ok(file) if file.is_open_to_others() => {
@@ -146,21 +174,22 @@ fn fields(line: &str) -> Vec<String> {
     fields
 }
 
-/// Reads the parameters of a service: from the file at `$PGSERVICEFILE` or `~/.pg_service.conf`, or
-/// else from `pg_service.conf` in `$PGSYSCONFDIR` or in Debian's directory.
+/// Reads the parameters of a service: from the file at `$PGSERVICEFILE` or the user's, or
+/// else from `pg_service.conf` in `$PGSYSCONFDIR` or, except on Windows, in Debian's directory.
 pub(super) fn service(
     environment: &dyn Environment,
     name: &str,
     file: Option<&str>,
 ) -> Result<Vec<(String, String)>, Unusable> {
-    let own = environment.home().map(|home| home.join(".pg_service.conf"));
+    let own = user_file(environment, ".pg_service.conf", ".pg_service.conf");
     let own = optional(environment, file, own)?;
     if let (Some(file), None) = (file, &own) {
         return unusable(format!("the service file {file} is not there"));
     }
-    let system = environment.variable("PGSYSCONFDIR");
-    let system = PathBuf::from(system.as_deref().unwrap_or("/etc/postgresql-common"));
-    let system = optional(environment, None, Some(system.join("pg_service.conf")))?;
+    let debian = (!environment.is_windows()).then(|| "/etc/postgresql-common".to_owned());
+    let system = environment.variable("PGSYSCONFDIR").or(debian);
+    let system = system.map(|directory| Path::new(&directory).join("pg_service.conf"));
+    let system = optional(environment, None, system)?;
     for (path, found) in own.into_iter().chain(system) {
         if let Some(pairs) = section(&String::from_utf8_lossy(&found.content), name, &path)? {
             return Ok(pairs);

@@ -51,7 +51,7 @@ where
             // The name that a certificate is checked for.
             let name = match config.get_hosts().first() {
                 Some(Host::Tcp(name)) => name.as_str(),
-                Some(Host::Unix(_)) | None => "",
+                _ => "",
             };
             let session = tls.make_tls_connect(name).map_err(|e| Reason::Tls(e.into()))?;
             let connected = config.connect_raw(stream, session).await;
@@ -118,8 +118,9 @@ impl Plan {
                 (Some(Host::Tcp(name)), _) => {
                     Place::Tcp { name: name.clone(), address: address.or(name.parse().ok()) }
                 }
+                #[cfg(unix)]
                 (Some(Host::Unix(directory)), None) => Place::Socket(directory.clone()),
-                (Some(Host::Unix(_)) | None, Some(address)) => {
+                (_, Some(address)) => {
                     Place::Tcp { name: address.to_string(), address: Some(address) }
                 }
                 (None, None) => Place::Default,
@@ -211,7 +212,9 @@ impl Plan {
     }
 
     /// PostgreSQL has no TLS on Unix sockets.
+    #[cfg_attr(not(unix), expect(unused_mut, reason = "sockets are rejected with the settings"))]
     fn socket(&self, mut config: Config, directory: &Path, port: u16) -> Target {
+        #[cfg(unix)]
         config.host_path(directory);
         let name = socket_path(directory, port).display().to_string();
         Target { name, config, modes: vec![SslMode::Disable] }

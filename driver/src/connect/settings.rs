@@ -98,7 +98,7 @@ impl Settings {
             values.add(Parameters { pairs, is_url: false })?;
         }
         values.add_variables(variable)?;
-        let mut servers = servers(&values)?;
+        let mut servers = servers(&values, environment)?;
         let common = common(&values, environment)?;
         if common.get_password().is_none() {
             find_passwords(&mut servers, &common, &values, environment);
@@ -203,7 +203,7 @@ fn common(values: &Values, environment: &dyn Environment) -> Result<Config, Unus
     Ok(config)
 }
 
-fn servers(values: &Values) -> Result<Vec<Server>, Unusable> {
+fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>, Unusable> {
     let list = |name| values.get(name).map_or(Vec::new(), |text| text.split(',').collect());
     let (hosts, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
     let count = hosts.len().max(addresses.len()).max(1);
@@ -222,7 +222,15 @@ fn servers(values: &Values) -> Result<Vec<Server>, Unusable> {
         let host = hosts.get(at).copied().unwrap_or("");
         let place = match addresses.get(at).copied().unwrap_or("") {
             "" if host.is_empty() => Place::Default,
-            "" if host.starts_with('/') => Place::Socket(host.into()),
+            "" if Path::new(host).has_root() => {
+                if environment.is_windows() {
+                    return unusable(
+                        "a `host` is the directory of a Unix socket, which Awa does not support on \
+                         Windows: use a host name or an IP address",
+                    );
+                }
+                Place::Socket(host.into())
+            }
             "" => Place::Tcp { name: host.to_owned(), address: host.parse().ok() },
             given => match given.parse() {
                 Ok(address) => {
@@ -264,7 +272,8 @@ fn find_passwords(
 }
 
 /// Directories in which packages put a server's socket.
-pub(super) const SOCKET_DIRECTORIES: [&str; 3] = ["/var/run/postgresql", "/run/postgresql", "/tmp"];
+pub(super) const SOCKET_DIRECTORIES: &[&str] =
+    if cfg!(unix) { &["/var/run/postgresql", "/run/postgresql", "/tmp"] } else { &[] };
 
 /// With several servers, one that takes writes is wanted by default: a queue writes.
 fn wanted(values: &Values, servers: usize) -> Result<Wanted, Unusable> {

@@ -9,10 +9,13 @@ use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
+#[cfg(unix)]
+use tokio::net::UnixStream;
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
+#[cfg(unix)]
 use super::plan::socket_path;
 use super::settings::DEFAULT_PORT;
 
@@ -26,7 +29,18 @@ pub struct Stream {
 #[derive(Debug)]
 enum Socket {
     Tcp(TcpStream),
+    #[cfg(unix)]
     Unix(UnixStream),
+}
+
+impl Socket {
+    fn as_tcp(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Tcp(stream) => Some(stream),
+            #[cfg(unix)]
+            Self::Unix(_) => None,
+        }
+    }
 }
 
 /// Counts the bytes that passed over a socket, and says how the socket is to be closed.
@@ -64,6 +78,7 @@ impl Stream {
             (None, Some(Host::Tcp(name))) => {
                 Socket::Tcp(tcp(TcpStream::connect((name.as_str(), port)).await?, config)?)
             }
+            #[cfg(unix)]
             (None, Some(Host::Unix(directory))) => {
                 Socket::Unix(UnixStream::connect(socket_path(directory, port)).await?)
             }
@@ -100,7 +115,7 @@ fn tcp(stream: TcpStream, config: &Config) -> io::Result<TcpStream> {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        if let Socket::Tcp(stream) = &self.socket
+        if let Some(stream) = self.socket.as_tcp()
             && self.traffic.reset.load(Ordering::Relaxed)
             && let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO))
         {
@@ -119,6 +134,7 @@ impl AsyncRead for Stream {
         let before = buffer.filled().len();
         let read = match &mut this.socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
+            #[cfg(unix)]
             Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
         };
         this.traffic.count(buffer.filled().len() - before);
@@ -135,6 +151,7 @@ impl AsyncWrite for Stream {
         let this = self.get_mut();
         let written = match &mut this.socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
+            #[cfg(unix)]
             Socket::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
         };
         if let Poll::Ready(Ok(count)) = &written {
@@ -146,6 +163,7 @@ impl AsyncWrite for Stream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.get_mut().socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_flush(cx),
+            #[cfg(unix)]
             Socket::Unix(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
@@ -153,6 +171,7 @@ impl AsyncWrite for Stream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.get_mut().socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
+            #[cfg(unix)]
             Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::environment::{Environment, File, optional};
+use super::environment::{Environment, File, optional, user_file};
 use super::settings::{Encryption, SslMode};
 use super::text::{Unusable, unusable};
 use verify::{Trust, Verifier};
@@ -46,9 +46,12 @@ pub(super) fn connector(
     Ok(MakeRustlsConnect::new(config))
 }
 
-/// A file that libpq looks for in `~/.postgresql`.
+/// libpq's directory for certificates and keys, as error messages name it.
+const DIRECTORY: &str = if cfg!(windows) { r"%APPDATA%\postgresql\" } else { "~/.postgresql/" };
+
+/// A file that libpq looks for in [`DIRECTORY`].
 fn default(environment: &dyn Environment, name: &str) -> Option<PathBuf> {
-    environment.home().map(|home| home.join(".postgresql").join(name))
+    user_file(environment, &format!(".postgresql/{name}"), name)
 }
 
 fn certificates(file: &File, path: &Path) -> Result<Vec<CertificateDer<'static>>, Unusable> {
@@ -80,7 +83,7 @@ fn trust(
                 return unusable(format!(
                     "the root certificates {} are not there: name a file with `sslrootcert`, or say \
                      `sslrootcert=system`",
-                    named.unwrap_or("~/.postgresql/root.crt")
+                    named.unwrap_or(&format!("{DIRECTORY}root.crt"))
                 ));
             }
             None => return Ok(None),
@@ -107,7 +110,7 @@ fn identity(
     let named = encryption.key.as_deref();
     let key = optional(environment, named, default(environment, "postgresql.key"))?;
     let Some((path, key)) = key else {
-        let path = named.unwrap_or("~/.postgresql/postgresql.key");
+        let path = named.map_or_else(|| format!("{DIRECTORY}postgresql.key"), str::to_owned);
         return unusable(format!("the client certificate has no key: {path} is not there"));
     };
     // A key that root owns may be readable for a group.

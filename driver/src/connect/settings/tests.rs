@@ -10,6 +10,7 @@ use super::*;
 struct Made {
     variables: BTreeMap<&'static str, &'static str>,
     files: BTreeMap<&'static str, (u32, &'static str)>,
+    is_windows: bool,
 }
 
 impl Environment for Made {
@@ -32,6 +33,10 @@ impl Environment for Made {
             }
             None => Err(io::ErrorKind::NotFound.into()),
         }
+    }
+
+    fn is_windows(&self) -> bool {
+        self.is_windows
     }
 }
 
@@ -225,4 +230,32 @@ fn the_session_is_named_and_its_limits_are_kept() {
     assert_eq!(config.get_connect_timeout(), Some(&Duration::from_secs(3)));
     assert_eq!(config.get_keepalives_idle(), Duration::from_secs(9));
     assert_eq!(config.get_tcp_user_timeout(), Some(&Duration::ZERO));
+}
+
+#[test]
+fn windows_reads_the_password_and_service_files_from_app_data() {
+    let mut made = files([
+        ("/home/ada/.pgpass", (0o600, "*:*:*:*:unix")),
+        ("/home/ada/.pg_service.conf", (0o600, "[app]\nhost=unix")),
+        ("/etc/postgresql-common/pg_service.conf", (0o600, "[debian]\nhost=unix")),
+        ("/roaming/postgresql/pgpass.conf", (0o600, "*:*:*:*:windows\r\n")),
+        ("/roaming/postgresql/.pg_service.conf", (0o600, "[app]\r\nhost=db\r\n")),
+    ]);
+    made.variables.insert("APPDATA", "/roaming");
+    assert_eq!(summary("service=app", &made), "ada@unix:5432:unix/ada");
+    assert_eq!(summary("service=debian", &made), "ada@unix:5432:unix/ada");
+    made.is_windows = true;
+    assert_eq!(summary("service=app", &made), "ada@db:5432:windows/ada");
+    assert!(summary("service=debian", &made).starts_with("error: no service file"));
+    made.variables.clear();
+    assert_eq!(summary("host=db", &made), "ada@db:5432/ada");
+}
+
+#[test]
+fn windows_rejects_unix_sockets() {
+    let windows = Made { is_windows: true, ..Made::default() };
+    for text in ["host=/run/postgresql", "host=db,/tmp"] {
+        let error = summary(text, &windows);
+        assert!(error.starts_with("error: ") && error.contains("Unix socket"), "{error}");
+    }
 }
