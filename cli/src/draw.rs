@@ -88,6 +88,16 @@ pub(crate) fn moment(elapsed: Duration, sentence: &str, style: Style) -> String 
     format!("{} {joined}", style.paint(Paint::Dim, &stamp)).trim_end().to_owned()
 }
 
+/// A title above a paragraph.
+pub(crate) fn heading(title: &str, text: &str, style: Style) -> String {
+    format!("{}\n{}", style.paint(Paint::Bold, title), paragraph(text))
+}
+
+/// `text` wrapped to the width of a terminal.
+pub(crate) fn paragraph(text: &str) -> String {
+    wrapped(text, COLUMNS).join("\n")
+}
+
 /// `text` in lines of at most `columns` characters, broken between words.
 fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();

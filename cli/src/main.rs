@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     {
         return code;
     }
-    output::start_log();
+    output::start_log(matches!(options.command, options::Command::Demo(_)));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {

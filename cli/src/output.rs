@@ -8,10 +8,11 @@ use awa::{Instant, JobRow, JobState, UnreadableJob};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tracing_subscriber::Layer as _;
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::filter::{FilterExt as _, LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use crate::demo::HideIntentionalFailures;
 use crate::draw::{self, Style};
 use crate::options::Retention;
 
@@ -299,24 +300,30 @@ pub(crate) fn instant(at: Instant) -> String {
 }
 
 /// Logs warnings to standard error. `AWA_LOG=debug` logs more, but no job's args: tokio-postgres
-/// would log each parameter.
-pub(crate) fn start_log() {
-    let mut level = LevelFilter::WARN;
+/// would log each parameter. The demo's intentional failures are logged only if `AWA_LOG` is set.
+pub(crate) fn start_log(is_demo: bool) {
+    let mut requested = None;
     if let Ok(word) = std::env::var("AWA_LOG") {
         match word.parse() {
-            Ok(wanted) => level = wanted,
+            Ok(level) => requested = Some(level),
             Err(_) => eprintln!(
                 "awa: AWA_LOG is {word:?} and not one of off, error, warn, info, debug and trace"
             ),
         }
     }
+    let level = requested.unwrap_or(LevelFilter::WARN);
     let style = Style::of_stderr();
     let levels = Targets::new()
         .with_default(level)
         .with_target("tokio_postgres", level.min(LevelFilter::INFO));
     let lines = tracing_subscriber::fmt::layer().with_ansi(style.colour);
     let lines = lines.with_writer(move || LogWriter { has_colour: style.colour });
-    tracing_subscriber::registry().with(lines.with_filter(levels)).init();
+    let lines = if is_demo && requested.is_none() {
+        lines.with_filter(levels.and(HideIntentionalFailures)).boxed()
+    } else {
+        lines.with_filter(levels).boxed()
+    };
+    tracing_subscriber::registry().with(lines).init();
 }
 
 /// Writes log lines to standard error, safe to print. With colours, the subscriber itself escapes

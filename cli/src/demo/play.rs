@@ -1,417 +1,300 @@
-//! Runs the demo: jobs succeed and fail, the ring turns over, the floor keeps some failures and
-//! drops others, and failed jobs are retried. Every claim is checked against numbers that ship with
-//! the jobs.
+//! The demo's story: jobs complete and fail, their space is reclaimed, old failures expire, and
+//! recent failures are retried. Each step is checked against results that ship with the jobs.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ops::{PruneOutcome, RotateOutcome};
-use awa::{
-    Attempt, Client, Failure, Instant, Job, JobFilter, JobState, ListFilter, QueueCounts,
-    QueueName, Worker, WorkerStats,
-};
+use awa::{Client, Instant, Job, JobId, JobRow, JobState, ListFilter, QueueCounts};
 use serde_json::json;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
-use super::handlers::{self, Digest, Parse, Render};
+use super::audit::Auditor;
+use super::ring::{Turned, turn_over, turn_over_by};
 use super::scene::{QUEUES, Scene};
 use super::shipped::{Expected, JOBS};
+use super::work::{Version, run_jobs};
 use crate::draw::thousands;
 use crate::ndjson::read_jobs;
 use crate::output::{self, Failed};
-use crate::wording::{RetryFailed, counted};
+use crate::wording::counted;
 
-/// Number of jobs in the first of two shifts, so that failures have two ages.
-const FIRST_SHIFT: usize = 1_500;
-/// A floor that keeps every failure of the demo.
+/// Size of the first of two batches, so that there are old and recent failures.
+const FIRST_BATCH: usize = 1_500;
+/// Pause between the batches on the database's clock: longer than [`turn_over_by`] reaches back.
+const PAUSE_US: i64 = 2_500_000;
+/// A retention floor that keeps every failure of the demo.
 const LONG_FLOOR: Duration = Duration::from_secs(3600);
-/// How often the ring turns over before the floor drops anything.
-const QUIET_WRAPS: usize = 3;
-/// Pause between the shifts by the database's clock, because a floor has whole seconds.
-const BREAK_US: i64 = 2_500_000;
-/// Number of failures whose bodies are compared before and after.
-const SAMPLE: u16 = 5;
-/// Pause between two readings of the auditor.
-const AUDIT_PAUSE: Duration = Duration::from_millis(5);
-/// Longest wait for a shift. It takes a second or two, but the machine may be busy.
-const SHIFT_PATIENCE: Duration = Duration::from_secs(120);
+/// Passes over the ring before any failure expires.
+const PASSES: usize = 3;
+/// Number of failed jobs whose args are compared before and after these passes.
+const SAMPLE: usize = 5;
+/// The queue whose failed jobs are retried.
+const RETRIED_QUEUE: &str = "mail";
 
 pub(crate) async fn play(
     keep: bool,
     as_json: bool,
     url: Option<String>,
 ) -> Result<ExitCode, Failed> {
+    let script = Script::read()?;
     let mut scene = Scene::set(as_json, url, keep).await?;
-    let played = acts(&mut scene).await;
-    let held = scene.held;
-    let failed = scene.failed_expectations().to_vec();
-    if let Ok(story) = &played {
-        if as_json {
-            let story = json!({ "held": held, "failed": failed, "story": story });
-            output::write_line(&story.to_string())
-                .map_err(|error| Failed::other("write the answer", error))?;
-        } else if failed.is_empty() {
-            scene.tell(&format!("All {held} checks passed: every job is accounted for."));
-        }
+    let played = steps(&mut scene, &script).await;
+    let (held, failed) = (scene.held, scene.failed_expectations().to_vec());
+    if let (Ok(story), true) = (&played, as_json) {
+        let story = json!({ "held": held, "failed": failed, "story": story });
+        output::write_line(&story.to_string())
+            .map_err(|error| Failed::other("write the result", error))?;
     }
     scene.strike(keep).await?;
     played?;
     Ok(if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The data that ships with the demo, and its expected results.
+/// The jobs that ship with the demo, and their expected results.
 struct Script {
     expected: Expected,
-    jobs: Vec<Job>,
-    old_failures: i64,
-    young_failures: i64,
+    /// Each job, and whether it is meant to fail.
+    jobs: Vec<(Job, bool)>,
 }
 
 impl Script {
     fn read() -> Result<Self, Failed> {
         let expected = Expected::shipped().map_err(|e| Failed::other("read EXPECTED.json", e))?;
         let lines = read_jobs(JOBS.as_bytes()).map_err(|e| Failed::other("read jobs.ndjson", e))?;
-        let fails = |line: &&usize| **line <= FIRST_SHIFT;
-        let old_failures = expected.failing_lines.values().flatten().filter(fails).count() as i64;
-        let young_failures = expected.fail as i64 - old_failures;
-        let jobs = lines.into_iter().map(|line| line.into_job(Job::DEFAULT_QUEUE));
-        Ok(Self { jobs: jobs.collect::<Result<_, _>>()?, expected, old_failures, young_failures })
+        let failing: BTreeSet<_> = expected.failing_lines.values().flatten().copied().collect();
+        let mut jobs = Vec::with_capacity(lines.len());
+        for line in lines {
+            let fails = failing.contains(&line.line);
+            jobs.push((line.into_job(Job::DEFAULT_QUEUE)?, fails));
+        }
+        Ok(Self { expected, jobs })
     }
 }
 
-async fn acts(scene: &mut Scene) -> Result<serde_json::Value, Failed> {
-    let script = Script::read()?;
+/// The ids of the jobs that are meant to fail.
+struct Planned {
+    old: BTreeSet<JobId>,
+    recent: BTreeSet<JobId>,
+    /// A time after every old failure and before every recent one.
+    recent_since: Instant,
+}
+
+impl Planned {
+    fn all(&self) -> BTreeSet<JobId> {
+        &self.old | &self.recent
+    }
+}
+
+async fn steps(scene: &mut Scene, script: &Script) -> Result<serde_json::Value, Failed> {
     for queue in QUEUES {
         scene.client.declare_queue(queue, 1).await?;
     }
     let auditor = Auditor::start(&scene.client);
-    let second_begun = work(scene, &script).await?;
-    let worked = scene.counts().await?;
-    let mut carried = turn_quietly(scene, &script).await?;
-    let shortened = shorten_the_floor(scene, &script, second_begun, &worked).await?;
-    carried += shortened.carried;
-    scene.tell(&format!(
-        "{} copied to keep {}: {:.2} for each failure, one in each turn of the ring.",
-        counted(carried, "row"),
-        counted(script.expected.fail, "failure"),
-        carried as f64 / script.expected.fail as f64
-    ));
-    let before = scene.counts().await?;
+    let planned = work(scene, script).await?;
+    let carried = reclaim(scene, &planned).await?;
+    let expired = expire(scene, &planned).await?;
     let retried = retry(scene).await?;
-    let end = scene.counts().await?;
-    scene.show_counts(&before, &end);
-    let (total, accounted) = (script.jobs.len() as i64, end.iter().map(QueueCounts::total).sum());
-    scene.expect("jobs accounted for (H36)", total, accounted);
     let audit = auditor.stop().await?;
-    scene.expect("readings of the counts that were not exact", 0, audit.wrong);
-    scene.tell(&format!(
-        "The counts were read {} meanwhile, and were right each time.",
-        counted(audit.readings, "time")
-    ));
+
+    scene.heading("Summary", "Queue counts include the jobs whose rows have been removed.");
+    let counts = scene.counts().await?;
+    scene.show_counts(&counts);
+    let total = script.jobs.len() as i64;
+    // H36: every job is in exactly one count.
+    scene.expect("jobs accounted for", total, counts.iter().map(QueueCounts::total).sum());
+    scene.expect("readings in which a queue's total decreased", 0, audit.wrong);
+    let (passed, failed) = (scene.held, scene.failed_expectations().len());
+    scene.conclude(&if failed == 0 {
+        format!(
+            "All {passed} checks passed: every one of the {} jobs is accounted for. A background \
+             task read the counts {} during the run, and no total ever decreased.",
+            thousands(total),
+            counted(audit.readings, "time")
+        )
+    } else {
+        format!("{failed} of {} checks FAILED: see above.", passed + failed)
+    });
     Ok(json!({
         "jobs": total,
         "failed": script.expected.fail,
-        "carried_rows": carried,
-        "dropped_past_floor": shortened.dropped,
+        "carried_rows": carried + expired.carried,
+        "dropped_past_floor": expired.dropped,
         "retried": retried,
         "count_readings": audit.readings,
     }))
 }
 
-/// Act one: two shifts of work with a break between. Returns the start of the second.
-async fn work(scene: &mut Scene, script: &Script) -> Result<Instant, Failed> {
-    let (first, second) = script.jobs.split_at(FIRST_SHIFT);
-    let first_ended = work_shift(scene, first).await?;
-    await_clock(&scene.client, first_ended, BREAK_US).await?;
-    let second_begun = scene.client.database_time().await?;
-    work_shift(scene, second).await?;
-    let worked = scene.counts().await?;
-    scene.show_counts(&vec![QueueCounts::default(); QUEUES.len()], &worked);
-    for (queue, counts) in QUEUES.iter().zip(&worked) {
+/// Runs the jobs in two batches with a pause between them.
+async fn work(scene: &mut Scene, script: &Script) -> Result<Planned, Failed> {
+    let introduction = format!(
+        "{} jobs in {} queues hash texts, parse documents and render templates. {} of them have \
+         bad input and are meant to fail (AWA_LOG=warn logs each failure).",
+        thousands(script.expected.jobs),
+        QUEUES.len(),
+        thousands(script.expected.fail)
+    );
+    scene.heading("Step 1 of 4: Run jobs", &introduction);
+    let (first, second) = script.jobs.split_at(FIRST_BATCH);
+    let old = work_batch(scene, first).await?;
+    scene.tell("Pausing, so that these failures are older than the next batch's.");
+    pause(&scene.client).await?;
+    let recent_since = scene.client.database_time().await?;
+    let recent = work_batch(scene, second).await?;
+    let planned = Planned { old, recent, recent_since };
+
+    for (queue, counts) in QUEUES.iter().zip(scene.counts().await?) {
         let share = script.expected.queues.get(*queue).copied().unwrap_or_default();
-        scene.expect(&format!("jobs of {queue}"), share.jobs as i64, counts.total());
-        scene.expect(&format!("failures of {queue}"), share.fail as i64, counts.failed);
-        scene.expect(&format!("open jobs of {queue}"), 0, counts.available + counts.running);
+        let (jobs, failed) = (share.jobs as i64, share.fail as i64);
+        scene.expect(&format!("jobs in {queue}"), jobs, counts.total());
+        scene.expect(&format!("failed jobs in {queue}"), failed, counts.failed);
+        scene.expect(&format!("completed jobs in {queue}"), jobs - failed, counts.completed);
     }
-    Ok(second_begun)
+    let failed = expect_failed(scene, &planned.all()).await?;
+    if let Some(JobRow { job, last_error: Some(error), .. }) = failed.iter().min_by_key(|r| r.job) {
+        scene.tell(&format!("Each failed job keeps its args and its error. Job {job}:\n{error}"));
+    }
+    Ok(planned)
 }
 
-/// Act two: the ring turns over, and the floor keeps every failure whole. Returns the number of
-/// rows carried.
-async fn turn_quietly(scene: &mut Scene, script: &Script) -> Result<i64, Failed> {
-    let sample = failures(&scene.client, "mail").await?;
-    scene.expect("failures looked at", SAMPLE as usize, sample.len());
+/// Enqueues and runs a batch. Returns the ids of its jobs that are meant to fail.
+async fn work_batch(scene: &Scene, jobs: &[(Job, bool)]) -> Result<BTreeSet<JobId>, Failed> {
+    let mut planned = BTreeSet::new();
+    for chunk in jobs.chunks(500) {
+        let ids = scene.client.enqueue_many(chunk.iter().map(|(job, _)| job.clone())).await?;
+        planned.extend(ids.into_iter().zip(chunk).filter_map(|(id, job)| job.1.then_some(id)));
+    }
+    scene.tell(&format!("Enqueued {}.", counted(jobs.len() as i64, "job")));
+    let version = Version::Strict { planned: Arc::new(planned.clone()) };
+    let stats = run_jobs(scene, &version, jobs.len()).await?;
+    scene.tell(&format!(
+        "A worker ran them: {} completed, {} failed.",
+        thousands(stats.completed),
+        thousands(stats.failed)
+    ));
+    Ok(planned)
+}
+
+/// Waits until the database's clock has advanced by [`PAUSE_US`].
+async fn pause(client: &Client) -> Result<(), Failed> {
+    let start = client.database_time().await?;
+    loop {
+        let left = PAUSE_US - client.database_time().await?.since(start).us();
+        if left <= 0 {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_micros(left.unsigned_abs())).await;
+    }
+}
+
+/// Reuses the whole ring several times, which must leave every failed job intact. Returns the
+/// number of rows carried.
+async fn reclaim(scene: &mut Scene, planned: &Planned) -> Result<i64, Failed> {
+    scene.heading(
+        "Step 2 of 4: Reclaim space",
+        "Awa appends jobs to a ring of table partitions, called slots, and empties old slots with \
+         TRUNCATE, which leaves nothing to vacuum. Failed jobs are first copied to the open slot, \
+         so they can still be retried however often the ring is reused.",
+    );
+    let failures = planned.all();
+    let mut sample = Vec::new();
+    for &job in failures.iter().take(SAMPLE) {
+        sample.push((job, scene.client.load(job).await?.and_then(|row| row.args)));
+    }
+    scene.expect("sampled jobs with args", SAMPLE, sample.iter().filter(|s| s.1.is_some()).count());
     let mut carried = 0;
-    for wrap in 1..=QUIET_WRAPS {
+    for pass in 1..=PASSES {
         let turned = turn_over(&scene.client, LONG_FLOOR).await?;
         carried += turned.carried;
-        scene.expect("failures carried in a wrap", script.expected.fail as i64, turned.carried);
-        scene.expect("failures dropped in a wrap", 0, turned.dropped);
         scene.tell(&format!(
-            "Turn {wrap} of the ring: {} pruned, {} dropped from history, {} kept in the open slot.",
+            "Pass {pass}: emptied {}, removed {}, kept {}.",
             counted(turned.pruned as i64, "slot"),
-            counted(turned.other, "completed job"),
-            counted(turned.carried, "failure")
+            counted(turned.other, "job"),
+            counted(turned.carried, "failed job")
         ));
+        scene.expect("failed jobs kept in a pass", failures.len() as i64, turned.carried);
+        scene.expect("failed jobs removed in a pass", 0, turned.dropped);
     }
     scene.show_ring(LONG_FLOOR).await?;
+    expect_failed(scene, &failures).await?;
     for (job, args) in sample {
-        let row = scene.client.load(job).await?;
-        let found = row.map(|r| (r.state, r.args.unwrap_or_default()));
-        scene.expect(&format!("job {job} after the wraps"), Some((JobState::Failed, args)), found);
+        let found = scene.client.load(job).await?.map(|row| (row.state, row.args));
+        scene.expect(
+            &format!("state and args of job {job}"),
+            Some((JobState::Failed, args)),
+            found,
+        );
     }
     Ok(carried)
 }
 
-/// Act three: a shorter floor. Failures from before the break are past it, and their loss is
-/// reported.
-async fn shorten_the_floor(
-    scene: &mut Scene,
-    script: &Script,
-    kept: Instant,
-    worked: &[QueueCounts],
-) -> Result<Turned, Failed> {
-    let turned = turn_over_by(&scene.client, kept).await?;
-    let last = scene.counts().await?;
-    let age = scene.client.database_time().await?.since(kept).whole_secs() + 1;
+/// Prunes with a floor that only the recent failures are within.
+async fn expire(scene: &mut Scene, planned: &Planned) -> Result<Turned, Failed> {
+    scene.heading(
+        "Step 3 of 4: Expire old failures",
+        "Failed jobs are kept for a retention period. The demo shortens it to a few seconds, so \
+         the first batch's failures expire. They are removed, but stay counted.",
+    );
+    let turned = turn_over_by(&scene.client, planned.recent_since).await?;
     scene.tell(&format!(
-        "Turn {} of the ring: failures are kept for about {age} s now; {} kept and {} dropped.",
-        QUIET_WRAPS + 1,
-        counted(turned.carried, "failure"),
-        counted(turned.dropped, "failure")
+        "Pass {}: removed {}, kept {}.",
+        PASSES + 1,
+        counted(turned.dropped, "expired failure"),
+        counted(turned.carried, "recent failure")
     ));
-    scene.expect("young failures kept", script.young_failures, turned.carried);
-    scene.expect("old failures dropped", script.old_failures, turned.dropped);
-    let said: i64 = last.iter().map(|c| c.pruned_failed).sum();
-    scene.expect("failures counted as dropped", script.old_failures, said);
-    scene.show_counts(worked, &last);
+    let (old, recent) = (planned.old.len() as i64, planned.recent.len() as i64);
+    scene.expect("recent failures kept", recent, turned.carried);
+    scene.expect("old failures removed", old, turned.dropped);
+    let expired: i64 = scene.counts().await?.iter().map(|counts| counts.pruned_failed).sum();
+    scene.expect("failures counted as expired", old, expired);
+    expect_failed(scene, &planned.recent).await?;
     Ok(turned)
 }
 
-/// Act four: the fix is deployed, and an operator retries a queue. Returns the number of retried
-/// jobs.
+/// Retries one queue's failed jobs with fixed handlers. Returns the number of retried jobs.
 async fn retry(scene: &mut Scene) -> Result<i64, Failed> {
-    let before = scene.client.counts("mail").await?;
-    let done = scene.client.retry_failed_by_queue("mail").await?;
+    let introduction = format!(
+        "The handlers now accept the bad input. The demo retries one queue's failed jobs, as \
+         `awa retry --queue {RETRIED_QUEUE}` would."
+    );
+    scene.heading("Step 4 of 4: Retry after a fix", &introduction);
+    let before = scene.client.counts(RETRIED_QUEUE).await?;
+    let done = scene.client.retry_failed_by_queue(RETRIED_QUEUE).await?;
     let retried = done.retried.len() as i64;
-    let said = RetryFailed::of(&done);
-    let said = said.map_err(|fault| Failed::other("retry", fault))?;
-    scene.tell(&format!("awa retry-failed --queue mail\n{}", said.sentences()));
-    scene.expect("retried", before.failed, retried);
+    scene.tell(&format!(
+        "Retried {} in {RETRIED_QUEUE}; {} had already expired.",
+        counted(retried, "failed job"),
+        thousands(before.pruned_failed)
+    ));
+    scene.expect("jobs retried", before.failed, retried);
     scene.expect(
-        "failures reported as dropped",
+        "failures reported as expired",
         Some(before.pruned_failed),
         done.pruned_failed_count,
     );
-    let fixed = worker(&scene.client, Fix::Deployed)?.start().await?;
-    settle(&fixed.watch(), done.retried.len() as u64).await?;
-    fixed.shutdown(Duration::from_secs(10)).await.map_err(|e| Failed::other("shut down", e))?;
-    let after = scene.client.counts("mail").await?;
-    scene.expect("failures left in mail", 0, after.failed);
-    scene.expect("completed since", before.completed + before.failed, after.completed);
-    Ok(retried)
-}
-
-/// Enqueues a shift in batches, runs it with the real worker, and returns the database's clock
-/// after it.
-async fn work_shift(scene: &Scene, jobs: &[Job]) -> Result<Instant, Failed> {
-    for batch in jobs.chunks(500) {
-        scene.client.enqueue_many(batch.to_vec()).await?;
-    }
-    scene.tell(&format!("Enqueued {} of three kinds.", counted(jobs.len() as i64, "job")));
-    let working = worker(&scene.client, Fix::NotYet)?.start().await?;
-    settle(&working.watch(), jobs.len() as u64).await?;
-    let stats = working.shutdown(Duration::from_secs(10)).await;
-    let stats = stats.map_err(|e| Failed::other("shut down", e))?;
+    let stats = run_jobs(scene, &Version::Fixed, done.retried.len()).await?;
     scene.tell(&format!(
-        "Worked them: {} completed, {} failed for good.",
+        "A worker ran them: {} completed, {} failed.",
         thousands(stats.completed),
         thousands(stats.failed)
     ));
-    Ok(scene.client.database_time().await?)
+    let after = scene.client.counts(RETRIED_QUEUE).await?;
+    scene.expect("failed jobs after the retry", 0, after.failed);
+    scene.expect("completed jobs after the retry", before.completed + retried, after.completed);
+    Ok(retried)
 }
 
-/// Waits until `jobs` attempts have ended.
-async fn settle(stats: &watch::Receiver<WorkerStats>, jobs: u64) -> Result<(), Failed> {
-    let mut stats = stats.clone();
-    let done = stats.wait_for(|s| s.completed + s.failed + s.stale >= jobs);
-    match tokio::time::timeout(SHIFT_PATIENCE, done).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) => Err(Failed::other("work", "the worker ended early")),
-        Err(_) => Err(Failed::other("work", "the jobs were not done in time")),
-    }
-}
-
-/// Waits until the database's clock is `us` past `since`.
-async fn await_clock(client: &Client, since: Instant, us: i64) -> Result<(), Failed> {
-    loop {
-        let passed = client.database_time().await?.since(since).us();
-        if passed >= us {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_micros((us - passed).unsigned_abs())).await;
-    }
-}
-
-/// Whether the bug that made jobs fail is fixed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Fix {
-    NotYet,
-    Deployed,
-}
-
-fn worker(client: &Client, fix: Fix) -> Result<Worker, Failed> {
-    let judge = move |done: Result<(), String>| match (done, fix) {
-        (Err(error), Fix::NotYet) => Err(Failure::permanent(error)),
-        // The fixed handlers accept the args on which the old ones failed.
-        (Ok(()) | Err(_), _) => Ok(()),
-    };
-    let mut worker = Worker::new(client.clone())
-        .maintenance(None)
-        .handler_of("digest", move |_: Attempt, args: Digest| async move {
-            judge(handlers::digest(&args))
-        })
-        .handler_of(
-            "parse",
-            move |_: Attempt, args: Parse| async move { judge(handlers::parse(&args)) },
-        )
-        .handler_of("render", move |_: Attempt, args: Render| async move {
-            judge(handlers::render(&args))
-        });
-    for queue in QUEUES {
-        worker = worker.queue(queue, 64);
-    }
-    Ok(worker)
-}
-
-/// Some failures with their args, to be compared later.
-async fn failures(client: &Client, queue: &str) -> Result<Vec<(awa::JobId, String)>, Failed> {
-    let filter = ListFilter {
-        jobs: JobFilter { queue: Some(QueueName::new(queue)?), ..JobFilter::default() },
-        ..ListFilter::newest(JobState::Failed, SAMPLE)
-    };
-    let mut found = Vec::new();
-    for row in client.list(filter).await? {
-        let row = row.map_err(|unreadable| Failed::other("list failures", unreadable))?;
-        let whole = client.load(row.job).await?;
-        found.extend(whole.map(|w| (w.job, w.args.unwrap_or_default())));
-    }
-    Ok(found)
-}
-
-/// The result of a turn of the ring.
-#[derive(Default)]
-struct Turned {
-    pruned: usize,
-    carried: i64,
-    dropped: i64,
-    other: i64,
-}
-
-/// Fills the ring by rotation until no slot is ready, then prunes all sealed slots, oldest first:
-/// an actual wrap.
-async fn turn_over(client: &Client, floor: Duration) -> Result<Turned, Failed> {
-    fill(client).await?;
-    let mut turned = Turned::default();
-    while prune_one(client, floor, &mut turned).await? {}
-    turn_claims(client).await?;
-    Ok(turned)
-}
-
-/// Like [`turn_over`], with a floor that reaches back to just before `kept`. A floor has whole
-/// seconds, so it is computed anew for each prune.
-async fn turn_over_by(client: &Client, kept: Instant) -> Result<Turned, Failed> {
-    fill(client).await?;
-    let mut turned = Turned::default();
-    loop {
-        let age = client.database_time().await?.since(kept).whole_secs().unsigned_abs();
-        if !prune_one(client, Duration::from_secs(age + 1), &mut turned).await? {
-            return Ok(turned);
-        }
-    }
-}
-
-async fn fill(client: &Client) -> Result<(), Failed> {
-    loop {
-        match client.rotate(Ring::Queue).await? {
-            RotateOutcome::Rotated { .. } => {}
-            RotateOutcome::RingFull { .. } => return Ok(()),
-            RotateOutcome::AlreadyRotated { current } => {
-                return Err(Failed::other("rotate", format!("{current} is open already")));
-            }
-        }
-    }
-}
-
-async fn prune_one(client: &Client, floor: Duration, turned: &mut Turned) -> Result<bool, Failed> {
-    match client.prune_oldest(floor).await? {
-        PruneOutcome::Pruned { carried_failed_rows, folded_failed, folded_other, .. } => {
-            turned.pruned += 1;
-            turned.carried += carried_failed_rows;
-            turned.dropped += folded_failed;
-            turned.other += folded_other;
-            Ok(true)
-        }
-        PruneOutcome::Noop => Ok(false),
-        // A reading of the counts may block the prune for a moment.
-        PruneOutcome::Blocked { .. } => Ok(true),
-        outcome @ (PruneOutcome::NotSealed { .. }
-        | PruneOutcome::SkippedActive { .. }
-        | PruneOutcome::Retained { .. }
-        | PruneOutcome::Faulty { .. }) => Err(Failed::other("prune", outcome)),
-    }
-}
-
-/// Turns the claim ring as well: its receipts are all closed.
-async fn turn_claims(client: &Client) -> Result<(), Failed> {
-    client.rotate(Ring::Claim).await?;
-    client.prune(Ring::Claim, None, Duration::ZERO).await?;
-    Ok(())
-}
-
-/// Reads the counts over and over during the demo, and checks whether they add up.
-struct Auditor {
-    stop: watch::Sender<bool>,
-    task: JoinHandle<Result<Audit, awa::Error>>,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Audit {
-    readings: u64,
-    wrong: u64,
-}
-
-impl Auditor {
-    fn start(client: &Client) -> Self {
-        let (stop, stopped) = watch::channel(false);
-        Self { stop, task: tokio::spawn(audit(client.clone(), stopped)) }
-    }
-
-    async fn stop(self) -> Result<Audit, Failed> {
-        self.stop.send_replace(true);
-        let audit = self.task.await.map_err(|e| Failed::other("audit the counts", e))?;
-        Ok(audit?)
-    }
-}
-
-/// Checks that totals never shrink, because jobs are only added. A negative count is a fault of
-/// Awa's own and ends the audit.
-async fn audit(client: Client, stopped: watch::Receiver<bool>) -> Result<Audit, awa::Error> {
-    let mut audit = Audit::default();
-    let mut before = [0; QUEUES.len()];
-    let queues: Arc<[&str]> = QUEUES.into();
-    while !*stopped.borrow() {
-        for (queue, least) in queues.iter().zip(&mut before) {
-            let total = client.counts(queue).await?.total();
-            audit.readings += 1;
-            audit.wrong += u64::from(total < *least);
-            *least = total;
-        }
-        // Often enough to meet every prune, and not so often that it dominates the demo.
-        tokio::time::sleep(AUDIT_PAUSE).await;
-    }
-    Ok(audit)
+/// Checks that exactly the `expected` jobs are stored as failed. Returns the failed jobs.
+async fn expect_failed(
+    scene: &mut Scene,
+    expected: &BTreeSet<JobId>,
+) -> Result<Vec<JobRow>, Failed> {
+    // One more than expected, so that an extra failure shows.
+    let limit = u16::try_from(expected.len() + 1).map_err(|e| Failed::other("list failures", e))?;
+    let rows = scene.client.list(ListFilter::newest(JobState::Failed, limit)).await?;
+    let rows: Result<Vec<_>, _> = rows.into_iter().collect();
+    let rows = rows.map_err(|unreadable| Failed::other("list failures", unreadable))?;
+    let found: BTreeSet<_> = rows.iter().map(|row| row.job).collect();
+    scene.expect("jobs wrongly failed or not failed", BTreeSet::new(), &found ^ expected);
+    Ok(rows)
 }

@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 use awa::engine::Ring;
 use awa::{Client, QueueCounts};
 use awa_devpg::{Options, Server};
+use indicatif::{ProgressBar, ProgressFinish};
 
 use super::run::{Run, drop_leftovers};
 use crate::draw::{self, Style};
 use crate::output::{self, Failed};
+use crate::progress::{Progress, Unit};
 
 /// The queues that the shipped jobs name.
 pub(super) const QUEUES: [&str; 3] = ["mail", "reports", "ingest"];
@@ -58,9 +60,12 @@ impl Scene {
         };
         let version = scene.server.as_ref().and_then(Server::version);
         let version = version.map_or_else(String::new, |v| format!(" {v}"));
-        let whose = if scene.is_private() { "A private" } else { "Your" };
-        let schema = &scene.run.schema;
-        scene.tell(&format!("{whose} PostgreSQL{version} is running; schema {schema} is created."));
+        scene.tell(&if scene.is_private() {
+            format!("Started a temporary PostgreSQL{version} server.")
+        } else {
+            "Connected to your PostgreSQL server.".to_owned()
+        });
+        scene.tell(&format!("Installed Awa in schema {}.", scene.run.schema));
         if !scene.is_private() {
             scene.clear().await?;
         }
@@ -101,11 +106,27 @@ impl Scene {
         }
     }
 
-    /// Prints a drawing below the last line.
-    pub(super) fn show(&self, drawing: &str) {
+    /// Prints a block of text after an empty line.
+    fn show(&self, block: &str) {
         if !self.quiet {
-            self.write(&format!("\n{drawing}\n"));
+            self.write(&format!("\n{block}"));
         }
+    }
+
+    /// Starts a part of the story.
+    pub(super) fn heading(&self, title: &str, introduction: &str) {
+        self.show(&draw::heading(title, introduction, self.style));
+    }
+
+    /// Prints the verdict.
+    pub(super) fn conclude(&self, verdict: &str) {
+        self.show(&draw::paragraph(verdict));
+    }
+
+    /// A progress bar for terminals. It is erased when dropped.
+    pub(super) fn bar(&self, what: &'static str, jobs: u64) -> ProgressBar {
+        let bar = Progress::new(self.quiet, false).bar(what, Some(jobs), Unit::Jobs);
+        bar.with_finish(ProgressFinish::AndClear)
     }
 
     /// Prints the queue ring as it is now.
@@ -115,10 +136,9 @@ impl Scene {
         Ok(())
     }
 
-    /// Prints the counts of all queues, before and after.
-    pub(super) fn show_counts(&self, before: &[QueueCounts], after: &[QueueCounts]) {
-        let rows = QUEUES.iter().zip(before.iter().zip(after));
-        let rows: Vec<_> = rows.map(|(q, (b, a))| (*q, *b, *a)).collect();
+    /// Prints the counts of all queues.
+    pub(super) fn show_counts(&self, counts: &[QueueCounts]) {
+        let rows: Vec<_> = QUEUES.into_iter().zip(counts.iter().copied()).collect();
         self.show(&draw::counts(&rows, self.style));
     }
 
@@ -147,30 +167,27 @@ impl Scene {
     }
 
     /// Cleans up: drops the schema and stops a private server, or leaves both.
-    pub(super) async fn strike(self, keep: bool) -> Result<(), Failed> {
+    pub(super) async fn strike(mut self, keep: bool) -> Result<(), Failed> {
         let (url, private) = (self.url.clone(), self.is_private());
         if keep {
             // The commands are to be copied, so they are not broken into lines.
-            self.tell("The server stays running. Connect with:");
             self.show(&format!(
-                "psql '{url}'\nawa --database-url '{url}' --schema {} counts mail",
+                "The server is still running. Connect with:\n\
+                 psql '{url}'\nawa --database-url '{url}' --schema {} counts mail",
                 self.run.schema
             ));
             if !private {
                 let schema = &self.run.schema;
-                self.tell(&format!(
-                    "Drop schema {schema} yourself when you are done: later demos don't."
-                ));
+                self.show(&format!("When you are done, drop schema {schema}."));
             }
-            let Some(server) = self.server else { return Ok(()) };
+            let Some(server) = self.server.take() else { return Ok(()) };
             if let (Some(pid), Some(data)) = (server.pid(), server.data_dir())
                 && let Some(directory) = data.parent()
-                && !self.quiet
             {
-                println!(
+                self.show(&format!(
                     "Stop it with:\nkill -INT {pid} && sleep 1 && rm -r {}",
                     directory.display()
-                );
+                ));
             }
             return Ok(server.leave_running()?);
         }

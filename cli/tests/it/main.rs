@@ -5,6 +5,7 @@ mod bulk;
 mod command;
 mod common;
 mod damage;
+mod demo;
 mod deprecated;
 mod doctor;
 mod names;

@@ -78,6 +78,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "serde_json",
             "sha2",
             "tokio",
+            "tracing",
             "tracing-subscriber",
         ],
     ),
