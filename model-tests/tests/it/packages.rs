@@ -1,6 +1,7 @@
 //! Checks what is published: which packages, their descriptions and files, and the Rust that they need.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -15,7 +16,7 @@ const PUBLISHED: [(&str, &[&str]); 11] = [
     ("awa-driver", &["src/"]),
     ("awa-macros", &["src/"]),
     ("awa-migrations", &["src/", "sql/"]),
-    ("awa-model-tests", &["src/"]),
+    ("awa-model-tests", &["src/", "scenarios/"]),
     ("awa-page", &["src/", "assets/"]),
     ("awa-sqlgen", &["src/", "sql/"]),
     ("awa-sqlx", &["src/"]),
@@ -24,10 +25,15 @@ const PUBLISHED: [(&str, &[&str]); 11] = [
 /// Dependencies that need a newer Rust than Awa does. Their feature says so.
 const NEWER: [&str; 2] = ["sqlx_core_0_9", "sqlx_postgres_0_9"];
 
+const LICENSES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
 fn cargo(args: &[&str]) -> String {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let out = Command::new(cargo).args(args).current_dir(root).output().unwrap();
+    let out = Command::new(cargo).args(args).current_dir(root()).output().unwrap();
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     String::from_utf8(out.stdout).unwrap()
 }
@@ -66,20 +72,76 @@ fn a_published_package_says_what_it_is() {
 }
 
 #[test]
-fn a_package_holds_its_sources_alone() {
+fn a_package_holds_its_sources_and_licenses_alone() {
+    let metadata = metadata(&["--no-deps"]);
+    let packages = packages(&metadata, "name");
     for (name, folders) in PUBLISHED {
-        for file in cargo(&["package", "--list", "--allow-dirty", "-p", name]).lines() {
+        let listed = cargo(&["package", "--list", "--allow-dirty", "-p", name]);
+        let files: BTreeSet<_> = listed.lines().collect();
+        for file in &files {
             let is_source = folders.iter().any(|folder| file.starts_with(folder));
             assert!(
                 is_source || !file.contains('/'),
                 "{name} has {file}: see `include` in its Cargo.toml"
             );
         }
+        for folder in folders {
+            assert!(files.iter().any(|file| file.starts_with(folder)), "{name} lacks {folder}");
+        }
+        for license in LICENSES {
+            assert!(files.contains(license), "{name} lacks {license}");
+        }
+        let manifest = Path::new(packages[name]["manifest_path"].as_str().unwrap());
+        let directory = manifest.parent().unwrap().canonicalize().unwrap();
+        assert_has_license_texts(&directory);
+        assert_includes_are_packaged(&directory, &files);
     }
 }
 
-/// No dependency in the lock file needs a newer Rust than the one that Awa promises to build with. That Awa's own code uses no newer
-/// functions is checked by clippy (`incompatible_msrv`).
+#[test]
+fn the_python_package_holds_the_licenses() {
+    let directory = root().join("python");
+    assert_has_license_texts(&directory);
+    let project = fs::read_to_string(directory.join("pyproject.toml")).unwrap();
+    let declared = project.lines().find(|line| line.starts_with("license-files")).unwrap();
+    assert!(LICENSES.iter().all(|license| declared.contains(license)), "{declared}");
+}
+
+fn assert_has_license_texts(directory: &Path) {
+    for license in LICENSES {
+        let text = |directory: &Path| fs::read(directory.join(license)).unwrap();
+        assert!(text(directory) == text(root()), "{license} differs in {}", directory.display());
+    }
+}
+
+/// Checks the literal paths of `include_str!` and `include_bytes!`, except those that only doctests need.
+fn assert_includes_are_packaged(directory: &Path, files: &BTreeSet<&str>) {
+    for file in files.iter().filter(|file| file.ends_with(".rs")) {
+        let source = directory.join(file);
+        let text = fs::read_to_string(&source).unwrap();
+        for (at, call) in
+            ["include_str!(", "include_bytes!("].iter().flat_map(|call| text.match_indices(call))
+        {
+            let Some(literal) = text[at + call.len()..].trim_start().strip_prefix('"') else {
+                continue;
+            };
+            if text[..at].ends_with("#[cfg(doctest)]\n#[doc = ") {
+                continue;
+            }
+            let (path, _) = literal.split_once('"').unwrap();
+            let included = source.with_file_name(path).canonicalize().unwrap();
+            let inside = included.strip_prefix(directory).ok().and_then(Path::to_str);
+            assert!(
+                inside.is_some_and(|inside| files.contains(inside)),
+                "{} includes {path}, which its package lacks",
+                source.display()
+            );
+        }
+    }
+}
+
+/// No dependency in the lock file needs a newer Rust than the one that Awa promises to build with. `.ci/portability` compiles
+/// Awa's own code with it.
 #[test]
 fn dependencies_build_with_the_oldest_rust_that_is_promised() {
     let version = |package: &Value| -> Option<Vec<u32>> {
