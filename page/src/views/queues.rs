@@ -134,7 +134,7 @@ fn table(viewer: &Viewer, read: &Queues) -> Markup {
     html! {
         table.queues {
             thead { tr {
-                th { "Queue" } th.n { "Oldest" } th.n { "Available" } th.n { "Deferred" } th.n { "Running" } th.n { "Failed" }
+                th { "Queue" } th.n { "Oldest" } th.n { "Available" } th.n { "Scheduled" } th.n { "Retryable" } th.n { "Running" } th.n { "Failed" }
                 th.n { "Workers" } th.n { span.enter { "In/s" } } th.n { span.leave { "Out/s" } } th {} th.n { "Wait p50" } th.n { "p99" } th.n { "Run p50" } th.n { "p99" }
             } }
             tbody { @for queue in urgent_first(&read.all) { (row(viewer, queue, read)) } }
@@ -142,7 +142,8 @@ fn table(viewer: &Viewer, read: &Queues) -> Markup {
                 tfoot { tr {
                     td { "All" } td.n {}
                     td.n data-l="Available" { (thousands(sum("available"))) }
-                    td.n data-l="Deferred" { (thousands(sum("scheduled") + sum("retryable"))) }
+                    td.n data-l="Scheduled" { (thousands(sum("scheduled"))) }
+                    td.n data-l="Retryable" { (thousands(sum("retryable"))) }
                     td.n data-l="Running" { (thousands(sum("running"))) }
                     td.n data-l="Failed" { (thousands(sum("failed"))) }
                     td.n {}
@@ -153,7 +154,7 @@ fn table(viewer: &Viewer, read: &Queues) -> Markup {
             }
         }
         p.soft {
-            "Deferred: scheduled and retryable jobs. In/s and Out/s: averages over the last minute; the graph (in dashed, out solid) covers up to 5 minutes while the dashboard is open. Wait and Run: percentiles over the last 5 minutes."
+            "Oldest: how long the oldest available job has been due. In/s and Out/s: averages over the last minute; the graph (in dashed, out solid) covers up to 5 minutes while the dashboard is open. Wait and Run: percentiles over the last 5 minutes."
         }
     }
 }
@@ -163,7 +164,6 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
     let jobs =
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
     let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
-    let later = Option::zip(count(queue, "scheduled"), count(queue, "retryable"));
     let (health, times) = (Health::of(queue), queue.all_times());
     let flow = read.flows.get(name);
     let percentile =
@@ -179,7 +179,8 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
             }
             td.n.now[health.needs_a_hand()] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
             td.n data-l="Available" { (number("available")) }
-            td.n data-l="Deferred" { (later.map_or("invalid".to_owned(), |(a, b)| thousands(a + b))) }
+            td.n data-l="Scheduled" { (number("scheduled")) }
+            td.n data-l="Retryable" { (number("retryable")) }
             td.n data-l="Running" { (number("running")) }
             td.n data-l="Failed" {
                 @if count(queue, "failed") == Some(0) { "0" } @else { a href=(jobs("failed")) { (number("failed")) } }
