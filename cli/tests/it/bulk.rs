@@ -55,7 +55,7 @@ fn a_dry_run_changes_nothing() {
     let said = bench.run(&["retry", "--kind", "a", "--until", until]).done().out;
     assert_eq!(said, "Retried 2 failed jobs.\n");
     let said = bench.run(&["discard", "--all", "--until", until, "--dry-run"]).done().out;
-    assert!(said.starts_with("Would discard 1 failed job. With --until 2"), "{said}");
+    assert!(said.starts_with("Would discard 1 failed job. Pass --until 2"), "{said}");
     let cancelled = bench.run(&["cancel", "--all", "--limit", "1", "--json"]).done().json();
     assert_eq!((&cancelled["matched"], &cancelled["cancelled"]), (&json!(1), &json!(1)));
     let open = bench.run(&["cancel", "--queue", "q", "--dry-run"]).done().out;

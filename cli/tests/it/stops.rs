@@ -150,7 +150,7 @@ fn a_command_that_ended_in_time_has_not_failed_for_its_deadline() {
     until("the deadline", || begun.elapsed() > deadline);
     signal(&worker, "CONT");
     let done = ended(worker).done();
-    assert!(done.out.starts_with("Claimed 1 job: 1 completed, 0 failed "), "{done:?}");
+    assert!(done.out.starts_with("Claimed 1 job: 1 completed, 0 failed,"), "{done:?}");
     assert_eq!((bench.count("completed"), bench.count("total")), (1, 1));
 }
 

@@ -211,7 +211,7 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
         .has(&[&format!("job {job}</a>, running for"), "would be full in about 1"]);
     let cancel = format!("/jobs/{job}/cancel");
     let page = site.get("/workers").await.has(&[&cancel]);
-    assert_eq!(page.body.matches(" runs 1 job").count(), 1);
+    assert_eq!(page.body.matches(" is running 1 job").count(), 1);
     site.post(&cancel, "").await;
     assert!(!site.get("/workers").await.body.contains(&cancel));
     site.get(&format!("/jobs/{job}")).await.has(&["Duration", "s</td>"]);
