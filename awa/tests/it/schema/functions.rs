@@ -11,7 +11,7 @@ use crate::common::{WAIT_MAX, as_role, connect, fresh_schema, grant, make_role, 
 const PRODUCER: &str = "awa tests early producer";
 const OWNER: &str = "awa tests functions owner";
 
-/// What release `3714838` grants to a producer.
+/// The producer grants of release `3714838`.
 const PRODUCER_GRANTS_V033: &str = r#"
     grant usage on schema awa to "awa tests early producer";
     grant select on awa.schema_migrations, awa.queues, awa.queue_lanes, awa.queue_ring_state,
