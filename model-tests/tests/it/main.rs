@@ -9,7 +9,6 @@ mod ledger;
 mod life;
 mod packages;
 mod properties;
-mod public_api;
 mod scenarios;
 mod time_limit;
 mod world_claims;

@@ -1,0 +1,1 @@
+"""Checks that the working tree is compatible with earlier releases. See README.md."""

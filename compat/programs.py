@@ -1,0 +1,72 @@
+"""Runs the release's README and guide programs against today's crates, and compares the metrics that workers report."""
+
+import re
+import signal
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+from .build import HERE, Failed, Tree, run
+from .server import Database, background
+
+CRATES = ["anyhow", "awa", "awa_sqlx", "serde", "sqlx", "tokio", "tracing_subscriber"]
+README_URL = '"postgresql://app@localhost/app"'
+README_OUTPUT = "to ada@example.org: Hello\n^C\n"
+
+
+def blocks(page: Path, language: str) -> list[str]:
+    """Return the code blocks of a Markdown page that are in the given language."""
+    return re.findall(rf"^```{language}(?:,\w+)?\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE)
+
+
+def prints(program: Path, expected: str, database: Database) -> Iterator[str]:
+    """Run a program and compare its output. The line `^C` stands for pressing Ctrl-C."""
+    with background(program, env=database.env) as process:
+        assert process.stdout is not None
+        for line in [*expected.splitlines(keepends=True), ""]:
+            if line == "^C\n":
+                process.send_signal(signal.SIGINT)
+            elif (printed := process.stdout.readline()) != line:
+                yield f"{program.name} printed {printed!r} instead of {line!r}"
+                return
+        # The README's program installs its signal handler only after its worker has started.
+        if process.wait() not in ([0, -signal.SIGINT] if "^C" in expected else [0]):
+            yield f"{program.name} exited with {process.returncode}"
+
+
+def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    main, *snippets = blocks(old.root / "README.md", "rust")
+    if README_URL not in main:
+        raise Failed("the README's program has another connection string: update README_URL")
+    readme = new.compile("readme", main.replace(README_URL, '&std::env::var("DATABASE_URL")?'), CRATES)
+    yield from prints(readme, README_OUTPUT, server.create())
+    for snippet in snippets:
+        source = re.sub(r"^# ", "", snippet, flags=re.MULTILINE)
+        new.compile("readme_snippet", source, CRATES, "--crate-type=lib", "--emit=metadata")
+
+    for path in sorted(old.root.glob("examples/guide/src/bin/*.rs")):
+        expected = blocks(old.root / f"docs/guide/{path.stem}.md", "text")[0]
+        yield from prints(new.compile(path.stem, path.read_text(), CRATES), expected, server.create())
+
+    source = blocks(old.root / "docs/guide/test.md", "rust")[0]
+    run(new.compile("guide_tests", source, [*CRATES, "awa_devpg"], "--test"), env=server.create().env)
+
+
+@cache
+def probe(tree: Tree) -> Path:
+    return tree.compile("probe", (HERE / "probe.rs").read_text(), ["awa", "metrics", "serde", "tokio"])
+
+
+def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    sources = "".join(path.read_text() for path in old.root.glob("awa/src/**/measure.rs"))
+    names = set(re.findall(r'"(awa_\w+)"', sources))
+
+    def reported(tree: Tree) -> set[str]:
+        database = server.create()
+        database.awa(tree.binary(), "migrate")
+        return set(run(probe(tree), *names, env=database.env).splitlines())
+
+    before = reported(old)
+    if not names or names != {line.split()[1] for line in before}:
+        raise Failed(f"probe.rs does not make the release report exactly these metrics: {sorted(names)}")
+    yield from (f"no longer reported: {line}" for line in sorted(before - reported(new)))

@@ -1,0 +1,77 @@
+"""Compares the Python package's names and signatures, and runs the release's Python programs against today's package."""
+
+import dataclasses
+import importlib
+import inspect
+import json
+import os
+import re
+import shlex
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+from .build import Tree, run
+from .compare import Parameter, signature_changes
+from .programs import blocks
+from .server import Database
+
+
+def describe(name: str, value: Any) -> Iterator[tuple[str, list[Parameter]]]:
+    """Yield a public name with its parameters, and the same for a class's bases and members."""
+    if inspect.isclass(value):
+        yield from ((f"{name} as a subclass of {base.__name__}", []) for base in value.__mro__)
+        if issubclass(value, BaseException):
+            return
+        if dataclasses.is_dataclass(value):
+            yield from ((f"{name}.{field.name}", []) for field in dataclasses.fields(value))
+        for member in dir(value):
+            if not member.startswith("_"):
+                yield from describe(f"{name}.{member}", getattr(value, member))
+    parameters = inspect.signature(value).parameters.values() if callable(value) else []
+    yield name, [parameter(p) for p in parameters]
+
+
+def parameter(of: inspect.Parameter) -> Parameter:
+    is_required = of.default is of.empty and of.kind not in (of.VAR_POSITIONAL, of.VAR_KEYWORD)
+    return Parameter(of.name, "", None if is_required else repr(of.default), of.kind != of.KEYWORD_ONLY)
+
+
+def importing(tree: Tree) -> dict[str, str]:
+    return {"PYTHONPATH": os.pathsep.join([str(tree.root / "python/src"), *sys.path])}
+
+
+def signatures(tree: Tree) -> dict[str, list[Parameter]]:
+    described = json.loads(run(sys.executable, "-m", __name__, env=importing(tree)))
+    return {name: [Parameter(*fields) for fields in parameters] for name, parameters in described.items()}
+
+
+def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    yield from signature_changes(signatures(old), signatures(new))
+
+    def installation() -> tuple[Database, dict[str, str]]:
+        database = server.create()
+        database.awa(new.binary(), "migrate")
+        database.awa(new.binary(), "declare-queue", "mail")
+        return database, {**database.env, **importing(new)}
+
+    _, env = installation()
+    printed = [run(sys.executable, "-c", source, env=env) for source in blocks(old.root / "python/README.md", "python")]
+    if not re.fullmatch(r"job \d+ is new\n3 jobs wait\n", "".join(printed)):
+        yield f"the README's programs printed {printed}"
+
+    examples = old.root / "examples/python"
+    for worker, *flags in (["one_job.py"], ["worker.py", "--reuse"]):
+        database, env = installation()
+        for order in (["17", "ada@example.org"], ["17", "ada@example.org"], ["18", "eve"]):
+            run(sys.executable, examples / "order.py", *order, env=env)
+        command = shlex.join([sys.executable, str(examples / worker)])
+        run(new.binary(), "work", "mail", "--drain", "--exec", command, *flags, env=env)
+        ended = database.sql("select args ->> 'to' as to, state::text from awa.terminal_jobs order by 1")
+        if ended != [{"to": "ada@example.org", "state": "completed"}, {"to": "eve", "state": "failed"}]:
+            yield f"order.py and {worker} left these jobs: {ended}"
+
+
+if __name__ == "__main__":
+    awa = importlib.import_module("awa")
+    print(json.dumps(dict(entry for name in awa.__all__ for entry in describe(f"awa.{name}", getattr(awa, name)))))

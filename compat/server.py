@@ -1,0 +1,93 @@
+"""A private PostgreSQL server, and programs that use it."""
+
+import itertools
+import json
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.rows import dict_row
+
+from .build import TIMEOUT_S, WORK, Failed, run
+
+LOG = WORK / "background.log"
+_numbers = itertools.count(1)
+
+
+@dataclass(frozen=True)
+class Database:
+    host: str
+    port: str
+    user: str
+    name: str
+
+    @property
+    def url(self) -> str:
+        return f"postgresql:///{self.name}?host={quote(self.host)}&port={self.port}&user={self.user}"
+
+    @property
+    def env(self) -> dict[str, str]:
+        return {"DATABASE_URL": self.url}
+
+    def create(self) -> "Database":
+        """Create an empty database on the same server."""
+        name = f"compat{next(_numbers)}"
+        self.sql(f"create database {name} encoding 'UTF8' template template0")
+        return replace(self, name=name)
+
+    def sql(self, text: str) -> list[dict[str, Any]]:
+        with psycopg.connect(self.url, autocommit=True, row_factory=dict_row) as connection:
+            cursor = connection.execute(text.encode())
+            return cursor.fetchall() if cursor.description else []
+
+    def value(self, query: str) -> Any:
+        (value,) = self.sql(query)[0].values()
+        return value
+
+    def awa(self, binary: Path, *arguments: str, stdin: str = "") -> Any:
+        """Return the JSON output of a command that must succeed."""
+        return json.loads(run(binary, "--json", "--quiet", *arguments, stdin=stdin, env=self.env))
+
+
+@contextmanager
+def private_server(devpg: Path) -> Iterator[Database]:
+    # Autovacuum could hold the lock that a prune needs. The server stops when its standard input closes.
+    command = [str(devpg), "--private", "--set", "autovacuum=off"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server:
+        assert server.stdout is not None
+        settings = conninfo_to_dict(server.stdout.readline().strip())
+        if not settings:
+            raise Failed("awa-devpg did not start a server")
+        yield Database(*(str(settings[key]) for key in ("host", "port", "user", "dbname")))
+
+
+@contextmanager
+def background(*command: str | Path, env: Mapping[str, str]) -> Iterator[subprocess.Popen[str]]:
+    """Run a program until the block ends. A timeout kills it, so that reading its output cannot hang."""
+    options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "env": {**os.environ, **env}}
+    with LOG.open("a") as log, subprocess.Popen(command, stderr=log, text=True, **options) as process:
+        timeout = threading.Timer(TIMEOUT_S, process.kill)
+        timeout.start()
+        try:
+            yield process
+        finally:
+            process.terminate()
+            process.wait()
+            timeout.cancel()
+
+
+def wait_until(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        if time.monotonic() > deadline:
+            raise Failed(f"timed out waiting until {what}")
+        time.sleep(0.25)
