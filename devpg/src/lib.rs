@@ -22,6 +22,8 @@
 //! # Ok::<(), awa_devpg::DevPgError>(())
 //! ```
 //!
+//! Tests that run in parallel each take a server ([`Server::exclusive`]) and copy a database from a
+//! template ([`Server::create_database`]).
 //! Tests of outages freeze and kill a private server ([`Server::freeze`], [`Server::kill`]),
 //! promote a standby ([`Server::standby`]), and disturb connections at chosen messages ([`proxy`]).
 //! Tests of transaction poolers put a [`PgBouncer`] in front of one.
@@ -37,6 +39,7 @@ mod error;
 mod faults;
 mod fetch;
 mod find;
+mod isolation;
 mod launch;
 mod pgbouncer;
 pub mod proxy;

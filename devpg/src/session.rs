@@ -17,12 +17,17 @@ pub(crate) struct Session {
 impl Session {
     /// Connects; each wait for the server lasts at most `limit`.
     pub(crate) fn connect(socket: &Path, limit: Duration) -> io::Result<Self> {
+        Self::connect_to(socket, "postgres", limit)
+    }
+
+    /// Like [`Session::connect`], for another database.
+    pub(crate) fn connect_to(socket: &Path, database: &str, limit: Duration) -> io::Result<Self> {
         let stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(limit))?;
         stream.set_write_timeout(Some(limit))?;
         let mut session = Self { stream };
         let mut startup = PROTOCOL.to_be_bytes().to_vec();
-        startup.extend(b"user\0postgres\0database\0postgres\0\0");
+        startup.extend(format!("user\0postgres\0database\0{database}\0\0").bytes());
         session.stream.write_all(&with_length(&startup)?)?;
         session.answer()?;
         Ok(session)

@@ -77,7 +77,9 @@ async fn everything_passes_at_first() {
             "select count(*) from pg_stat_activity where pid = {} and query like '%pg_sleep(600)'",
             row.get::<_, i32>(1)
         );
-        while ask_directly(&busy).await != "1" {}
+        while ask_directly(&busy).await != "1" {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await
+        }
         cancel.cancel_query(NoTls).await.unwrap();
     };
     let (slept, ()) = timeout(MINUTE, async { tokio::join!(sleep, cancelling) }).await.unwrap();
