@@ -9,6 +9,15 @@
 -- rest of that statement runs the new body with the old properties. They are recorded in functions.frozen and must not
 -- change: to get other ones, add a function and call it from the old one.
 
+-- Records which functions exist already, because their privileges are the owner's to decide.
+do {quote}
+begin
+  perform pg_catalog.set_config('awa.existing_functions', array(
+    select p.oid from pg_catalog.pg_proc p
+     where p.pronamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})))::text, true);
+end
+{quote};
+
 -- Its source says the version, and for which schema the functions were made.
 create or replace function {schema}.functions_version() returns int
 language sql immutable
@@ -1330,6 +1339,7 @@ declare
     'take_turn(bytea, bigint, int, bigint, boolean, bigint)', 'tell_rotation()'];
   own   constant oid[] := array(select pg_catalog.format('%I.%s', {schema_name}, s.signature)::pg_catalog.regprocedure
                                   from pg_catalog.unnest(signatures) as s (signature));
+  existing constant oid[] := pg_catalog.current_setting('awa.existing_functions');
   keyed constant text[] := array['key_holders', 'take_keys', 'hold_keys', 'keep_token', 'read_token'];
   asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state'];
   entry record;
@@ -1348,7 +1358,7 @@ begin
   for entry in
     select p.oid::pg_catalog.regprocedure as function
       from pg_catalog.pg_proc p
-     where p.oid = any (own) and p.proname = any (keyed || asked)
+     where p.oid = any (own) and p.oid <> all (existing) and p.proname = any (keyed || asked)
   loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
@@ -1379,6 +1389,7 @@ begin
       ) as r (relname, privilege_type, functions)
       join granted g on g.relname = r.relname and g.privilege_type = r.privilege_type
       join pg_catalog.pg_proc p on p.oid = any (own) and p.proname = any (r.functions)
+     where p.oid <> all (existing) or p.proname = 'can_be_read'
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
   end loop;

@@ -179,6 +179,26 @@ async fn a_producer_runs_across_the_migration_from_functions_8() {
     assert_eq!(db.number("select count(*) from awa.live_jobs").await, 6);
 }
 
+#[tokio::test]
+async fn new_function_bodies_keep_the_privileges_that_the_owner_set() {
+    let db = Database::new().await;
+    let owner = as_role(&db.url, OWNER);
+    awa::migrate(&owner, "awa").await.unwrap();
+    grant(&db.admin, "awa", PRODUCER, Access::Producer).await;
+    db.execute(BACK_TO_FUNCTIONS_8).await;
+    db.execute(&format!("revoke execute on function awa.key_holders from \"{PRODUCER}\"")).await;
+    db.execute("grant execute on function awa.job_state to public").await;
+
+    assert_eq!(awa::migrate(&owner, "awa").await.unwrap().renewed, ["functions and views"]);
+    for (function, is_granted) in [("key_holders", 0), ("job_state", 1)] {
+        let granted = format!(
+            "select count(*) from pg_proc
+              where proname = '{function}' and has_function_privilege('{PRODUCER}', oid, 'execute')"
+        );
+        assert_eq!(db.number(&granted).await, is_granted, "{function}");
+    }
+}
+
 /// Release `618e84e` left new functions to a superuser that migrated. The owner's service still starts.
 #[tokio::test]
 async fn functions_of_another_role_are_left_to_it() {
