@@ -247,8 +247,7 @@ impl Worker {
         let progress = Arc::new(ProgressStore::new(self.client.clone(), lease.worker()));
         let of_ends = (Arc::clone(&stats), Arc::clone(&progress));
         let (ends, flusher) = completions::start(client, batching, of_flusher, of_ends);
-        let mut helpers = JoinSet::new();
-        let copies = Copies::start(&self.client, &mut helpers);
+        let copies = Copies::unchecked();
         let plan = claims::Plan {
             client: self.client.clone(),
             scheduler,
@@ -277,8 +276,10 @@ impl Worker {
             Ok(claimer) => claimer,
             Err(error) => return Err(heartbeats.not_started(error).await),
         };
-        let (client, cancels) = (self.client.clone(), heartbeats.cancels().clone());
-        helpers.spawn(listen::listen(client.clone(), wake, cancels));
+        // Only now, so that these tasks don't compete with the start for the client's last connection.
+        let (client, mut helpers) = (self.client.clone(), JoinSet::new());
+        helpers.spawn(copies.clone().watch(client.clone()));
+        helpers.spawn(listen::listen(client.clone(), wake, heartbeats.cancels().clone()));
         #[cfg(feature = "cron")]
         helpers.spawn(schedules.run(client.clone(), copies));
         let (confirmed, heartbeats) = (heartbeats.confirmed(), Some(heartbeats));

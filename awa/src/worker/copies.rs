@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
@@ -23,11 +22,9 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    /// Starts the task. Until its first look, nobody knows that it is no copy.
-    pub(super) fn start(client: &Client, helpers: &mut JoinSet<()>) -> Self {
-        let copies = Self { paused: Arc::default(), is_copy: Arc::new(watch::channel(true).0) };
-        helpers.spawn(copies.clone().watch(client.clone()));
-        copies
+    /// The database counts as a copy until [`Copies::watch`] has checked it.
+    pub(super) fn unchecked() -> Self {
+        Self { paused: Arc::default(), is_copy: Arc::new(watch::channel(true).0) }
     }
 
     /// Waits while it may be a copy that was not accepted.
@@ -39,7 +36,7 @@ impl Copies {
 
     /// Looks when the worker starts, which also records that its database is the installation's own; then again and again while it is a copy. Otherwise
     /// only if claims find queues paused, once a minute at most.
-    async fn watch(self, client: Client) {
+    pub(super) async fn watch(self, client: Client) {
         let mut logged: Option<Instant> = None;
         loop {
             match client.is_copy().await {
