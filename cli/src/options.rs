@@ -76,7 +76,7 @@ pub(crate) enum Command {
     },
     /// Print the SQL that grants privileges to a role.
     ///
-    /// Run the SQL as the schema's owner, and again after each migration.
+    /// Run the SQL as the schema's owner, and again after each upgrade.
     Grants {
         /// Access level to grant.
         #[arg(value_enum)]

@@ -303,7 +303,7 @@ impl Kind {
             {
                 write!(
                     f,
-                    "{doing} failed, because the role lacks a right: `awa grants` prints those that it needs, and only the schema's owner migrates"
+                    "{doing} failed, because the role lacks a privilege: `awa grants` prints those that it needs, and only the schema's owner can migrate"
                 )
             }
             Self::Postgres { doing, .. } => write!(f, "{doing} failed"),

@@ -94,8 +94,7 @@ impl Client {
         match self.unfinished().await {
             Ok(jobs) => tracing::error!(
                 %schema, jobs,
-                "this database is a copy: its unfinished jobs don't run, and schedules enqueue nothing, before somebody runs `awa accept-copy`. Unless it takes the \
-                 original's place, cancel first what must not run twice"
+                "this database is a copy: jobs and schedules are on hold until you run `awa accept-copy`. Unless it replaces the original, cancel its jobs first"
             ),
             Err(error) => self.log_failed("counting the jobs of a copy, which don't run", &error),
         }

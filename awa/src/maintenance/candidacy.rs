@@ -40,8 +40,7 @@ impl Leader {
             self.shared.client.log_failed("asking which worker does the maintenance", error);
         } else if !std::mem::replace(&mut self.said_forbidden, true) {
             tracing::warn!(
-                "this role may not do maintenance, and leaves it to other workers: `awa grants maintainer` prints what \
-                 gives it the right"
+                "this role may not do maintenance and leaves it to other workers: apply `awa grants maintainer`"
             );
         }
     }

@@ -95,7 +95,7 @@ impl Shared {
         );
         for job in &rescued.failed {
             let error = "its last attempt did not end by its deadline";
-            tracing::warn!(job = job.0, error, "a job failed for good");
+            tracing::warn!(job = job.0, error, "a job failed permanently");
         }
         self.stats.send_modify(|s| s.rescued += attempts);
     }

@@ -115,11 +115,11 @@ impl Shared {
             attempts,
             host = worker.host,
             process = worker.process,
-            "a worker fell silent: its jobs are tried again while they have attempts left"
+            "a worker is unresponsive: its jobs are retried while they have attempts left"
         );
         for job in &rescued.failed {
             let error = "its worker fell silent in its last attempt";
-            tracing::warn!(job = job.0, error, "a job failed for good");
+            tracing::warn!(job = job.0, error, "a job failed permanently");
         }
         self.stats.send_modify(|s| s.rescued += attempts);
     }

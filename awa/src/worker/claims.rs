@@ -152,7 +152,7 @@ async fn claim_readable(
         }
         let error = format!("{error:#}");
         for job in ended {
-            tracing::warn!(%job, %error, "a job failed for good: no claim can take it");
+            tracing::warn!(%job, %error, "a job failed permanently: no claim can take it");
         }
         from = Window::default();
     }

@@ -264,7 +264,7 @@ impl Runner {
         } else if let Again::Snooze(_) = failure.how {
             tell!(debug, "a job is put off");
         } else if for_good {
-            tell!(warn, "a job failed for good");
+            tell!(warn, "a job failed permanently");
         } else if unsupported && self.is_first_unsupported(&job.kind) {
             tell!(warn, "this worker can't run jobs of this kind; more of them are logged at info");
         } else if unsupported || failure.by == By::Handler {

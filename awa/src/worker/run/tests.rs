@@ -161,7 +161,7 @@ async fn said_once(
 #[tokio::test]
 async fn a_failed_attempt_is_told() {
     let once = "this worker can't run jobs of this kind; more of them are logged at info";
-    let (failed, for_good) = ("an attempt failed", "a job failed for good");
+    let (failed, for_good) = ("an attempt failed", "a job failed permanently");
     for (kind, attempt, level, message, error) in [
         ("busy", 1, "INFO", failed, r"no\nroom"),
         ("busy", 3, "WARN", for_good, r"no\nroom"),
@@ -233,7 +233,7 @@ async fn a_job_that_nobody_can_run_fails_after_a_day() {
                     error.starts_with("no worker could run it for 24 h: no handler"),
                     "{error}"
                 );
-                assert!(log.contains("a job failed for good"), "{log}");
+                assert!(log.contains("a job failed permanently"), "{log}");
                 None
             }
             other => panic!("{other:?}"),

@@ -36,7 +36,7 @@ async fn drop_role(bench: &Bench, role: &str) {
 fn denied<T: std::fmt::Debug>(result: Result<T, Error>) {
     let error = result.unwrap_err();
     assert_eq!(error.sqlstate(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:#}");
-    assert!(error.to_string().contains("lacks a right: `awa grants` prints"), "{error:#}");
+    assert!(error.to_string().contains("lacks a privilege: `awa grants` prints"), "{error:#}");
 }
 
 fn failed() -> ListFilter {
