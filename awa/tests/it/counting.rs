@@ -2,4 +2,5 @@
 
 mod changed_by_hand;
 mod counts;
+mod random_history;
 mod rollup;

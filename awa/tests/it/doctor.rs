@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use awa::{Client, DiagnoseOptions, Finding, Problem, Severity};
 
-use crate::common::Bench;
 use crate::common::faults::soon;
+use crate::common::{self, Bench};
 
 /// Reports jobs that wait and transactions that are open, however short.
 fn strict() -> DiagnoseOptions {
@@ -37,6 +37,7 @@ async fn finding(client: &Client, problem: Problem) -> Finding {
             if let Some(found) = found.pop() {
                 return found;
             }
+            common::pause().await;
         }
     };
     soon(problem.as_str(), found).await

@@ -86,9 +86,13 @@ async fn nothing_was_executed(client: &Client) {
 /// prints.
 #[tokio::test]
 async fn an_odd_name_is_a_name_in_every_command() {
+    odd_names_work(&ODD[..1]).await;
+}
+
+async fn odd_names_work(names: &[&str]) {
     let mut bench = Bench::new();
     let client = connect(&bench).await;
-    for name in ODD {
+    for name in names {
         bench.schema = (*name).to_owned();
         safe(bench.run(&["migrate"])).done();
         safe(bench.run(&["declare-queue", name])).done();
@@ -152,11 +156,14 @@ async fn control_characters_are_refused_in_new_names() {
 /// H77: queues and kinds from before such names were refused are worked, counted and listed, and shown with escapes.
 #[tokio::test]
 async fn existing_names_with_control_characters_stay_workable() {
+    existing_names_work(&[CONTROL[2]]).await;
+}
+
+async fn existing_names_work(names: &[&str]) {
     let bench = Bench::new();
     let client = connect(&bench).await;
     let schema = &bench.schema;
-    // A line feed, an escape character, and one that stands for two of them.
-    for name in [CONTROL[0], CONTROL[2], CONTROL[3]] {
+    for name in names {
         let plant = format!(
             "with queue as (insert into {schema}.queues (queue, shards) values ($1, 1)),
                   lanes as (insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
@@ -171,4 +178,20 @@ async fn existing_names_with_control_characters_stay_workable() {
         every_command_works(&bench, name, name, &job.to_string());
     }
     nothing_was_executed(&client).await;
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn placeholders_and_long_names_are_names_in_every_command() {
+        odd_names_work(&ODD[1..]).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn existing_names_with_a_line_feed_or_a_c1_control_stay_workable() {
+        existing_names_work(&[CONTROL[0], CONTROL[3]]).await;
+    }
 }

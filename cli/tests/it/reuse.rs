@@ -36,7 +36,7 @@ fn line(args: usize) -> String {
 #[test]
 fn a_command_takes_many_jobs() {
     let bench = Bench::new();
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     bench.enqueue(&line(0).repeat(50));
     let done = work(&bench, &marks, &["--concurrency", "2"]);
     assert_eq!((&done["claimed"], &done["completed"]), (&50.into(), &50.into()));
@@ -50,7 +50,7 @@ fn a_command_takes_many_jobs() {
 #[test]
 fn each_job_has_an_end_of_its_own() {
     let bench = Bench::new();
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let ids = bench.enqueue(&[0, 1, 2, 3, 4, 5, 0].map(line).concat());
     let done = work(&bench, &marks, &["--concurrency", "1"]);
     assert_eq!((&done["completed"], &done["failed"]), (&2.into(), &5.into()), "{done}");
@@ -69,7 +69,7 @@ fn each_job_has_an_end_of_its_own() {
 #[test]
 fn a_command_is_killed_at_the_deadline() {
     let bench = Bench::new();
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     bench.enqueue(&[6, 0].map(line).concat());
     let done = work(&bench, &marks, &["--concurrency", "1", "--deadline-s", "2"]);
     assert_eq!((&done["completed"], &done["failed"]), (&1.into(), &1.into()), "{done}");
@@ -82,7 +82,7 @@ fn a_command_is_killed_at_the_deadline() {
 #[test]
 fn a_cancelled_job_ends_its_command() {
     let bench = Bench::new();
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let exec = r#"answer() { echo '{"exit":0}'; }
         while read -r job; do
             echo $$ >> MARKS

@@ -25,7 +25,7 @@ fn commands_do_not_get_the_workers_password() {
 #[test]
 fn no_level_of_the_log_has_args() {
     let bench = Bench::new();
-    let file = format!("{}/{}.ndjson", env!("CARGO_TARGET_TMPDIR"), bench.schema);
+    let file = format!("{}/{}.ndjson", env!("CARGO_TARGET_TMPDIR"), crate::common::unique_name());
     std::fs::write(&file, "{\"kind\":\"k\",\"args\":\"hunter2\"}").unwrap();
     for args in
         [&["enqueue", &file, "--queue", "q"][..], &["work", "q", "--drain", "--exec", "true"]]

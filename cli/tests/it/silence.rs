@@ -69,7 +69,8 @@ fn the_log_says_that_the_server_does_not_answer() {
     let server = Server::acquire(&options).unwrap();
     let proxy = Proxy::to(&server).unwrap();
     let direct = Bench::at(server.url().to_owned(), &[]);
-    let behind = Bench { url: proxy.url(), schema: direct.schema.clone(), flags: &[] };
+    let behind =
+        Bench { url: proxy.url(), schema: direct.schema.clone(), flags: &[], _pooler: None };
     let worker = Logged::start(&behind);
     worker.says("this process leads");
     proxy.set(Connections::All, Direction::ToClient, Flow::Swallow);

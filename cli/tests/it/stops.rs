@@ -42,7 +42,7 @@ fn a_signal_to_all_processes_costs_no_attempt() {
     bench.enqueue(
         "{\"kind\":\"direct\",\"max_attempts\":1}\n{\"kind\":\"waits\",\"max_attempts\":1}",
     );
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let sleeps = "echo $$ >> \"$MARKS\"; exec sleep 600";
     let exec = format!("test $AWA_KIND = direct && {{ {sleeps}; }}; sh -c '{sleeps}'; exit $?");
     let worker = start(&bench, &marks, &["--grace-s", "3600"], &exec);
@@ -70,7 +70,7 @@ fn a_signal_to_all_processes_costs_no_attempt() {
 fn a_command_that_ignores_its_end_is_killed_and_its_job_handed_back() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\",\"max_attempts\":1}");
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let exec = "trap '' TERM INT HUP; echo $$ >> \"$MARKS\"; while :; do sleep 1; done";
     let worker = start(&bench, &marks, &["--grace-s", "1"], exec);
     until("a command at work", || marks.lines().len() == 1);
@@ -96,7 +96,7 @@ fn probe(address: SocketAddr, path: &str) -> Option<u16> {
 fn kubernetes_learns_the_health_of_a_worker() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let exec = "trap '' TERM; echo $$ >> \"$MARKS\"; while test -e \"$MARKS\"; do sleep 0.05; done";
     let options = ["--grace-s", "3600", "--health", &address.to_string()];
@@ -134,7 +134,7 @@ fn a_worker_that_has_not_begun_ends_at_once() {
 fn a_command_that_ended_in_time_has_not_failed_for_its_deadline() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\",\"max_attempts\":1}");
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let deadline = Duration::from_secs(6);
     let exec = "echo $$ >> \"$MARKS\"; while test -e \"$MARKS\"; do sleep 0.05; done";
     let seconds = deadline.as_secs().to_string();
@@ -203,7 +203,7 @@ async fn a_drain_looks_again_when_the_counts_take_too_long() {
 fn what_commands_leave_behind_is_reaped() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(20));
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let exec = "sleep 600 & echo $! >> \"$MARKS\"; exit 0";
     let awa = bench.command(&["work", "q", "--quiet", "--exec", exec]);
     let args: Vec<_> = awa.get_args().map(|arg| arg.to_str().unwrap()).collect();

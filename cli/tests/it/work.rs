@@ -62,7 +62,7 @@ fn a_command_that_cannot_be_run_is_said_and_fails_no_job() {
 fn a_host_that_can_start_no_more_commands_costs_no_attempt() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":1}\n".repeat(40));
-    let file = Marks::new(&bench);
+    let file = Marks::new();
     std::fs::write(&file.path, "").unwrap();
     let exec = format!("while test -e {}; do sleep 0.05; done", file.quoted());
     let args = ["work", "q", "--drain", "--json", "--concurrency", "40", "--exec", &exec];
@@ -114,7 +114,7 @@ fn what_a_command_leaves_behind_ends_with_it() {
 fn a_second_signal_hands_jobs_back_at_once() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":1}\n".repeat(2));
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let exec = format!("echo $$ >> {}; exec sleep 600", marks.quoted());
     let mut worker =
         bench.start(&["work", "q", "--grace-s", "3600", "--concurrency", "2", "--exec", &exec]);
@@ -145,7 +145,7 @@ fn a_second_signal_hands_jobs_back_at_once() {
 fn one_signal_lets_commands_finish() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let file = marks.quoted();
     let exec = format!("echo $$ >> {file}; while test -e {file}; do sleep 0.05; done");
     let mut worker =
@@ -167,7 +167,7 @@ fn one_signal_lets_commands_finish() {
 fn a_running_command_is_cancelled() {
     let bench = Bench::new();
     let job = bench.enqueue("{\"kind\":\"k\"}")[0];
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     // It goes on after the SIGTERM.
     let exec = format!("trap '' TERM; echo $$ >> {}; exec sleep 600", marks.quoted());
     let worker = bench.start(&["work", "q", "--exec", &exec]);
@@ -191,7 +191,7 @@ fn a_running_command_is_cancelled() {
 #[test]
 fn a_cancelled_command_gets_a_signal_and_time_to_end() {
     let bench = Bench::new();
-    let marks = Marks::new(&bench);
+    let marks = Marks::new();
     let jobs: Vec<_> = (0..3)
         .map(|args| bench.enqueue(&format!("{{\"kind\":\"k\",\"args\":{args}}}"))[0].to_string())
         .collect();

@@ -11,7 +11,7 @@ use crate::on_postgres::suite::{RINGS, conform, histories};
 /// agree with the Ledger. Evidence ranges, batch numbers and positions are equal, too.
 #[test]
 fn postgres_does_what_the_world_does() {
-    histories::<Session>(40);
+    histories::<Session>(2);
 }
 
 /// The comparison detects a defect: in the answers, and in the tables alone.
@@ -44,5 +44,15 @@ fn a_broken_world_is_told_from_postgres() {
             (Some(_), None) | (None, Some(_)) => false,
         };
         assert!(as_due, "{mutation:?}: {told:?}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn postgres_does_what_the_world_does() {
+        histories::<Session>(40);
     }
 }

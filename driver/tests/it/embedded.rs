@@ -14,6 +14,8 @@ async fn installation(schema: &str) -> (Client, Session, Sql) {
     let server = Server::shared().unwrap();
     let connector = Connector::from_text(server.url()).unwrap();
     let mut client = connector.connect().await.unwrap().into_client();
+    // As in the engine's own transactions: compiling a statement over the rings takes seconds.
+    client.batch_execute("set jit = off").await.unwrap();
     let schema = SchemaName::new(schema).unwrap();
     migrate(&mut client, &schema).await.unwrap();
     let sql = Sql::new(schema);

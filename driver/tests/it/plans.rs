@@ -1,10 +1,10 @@
 //! Tests the plans of the hot statements: on freshly truncated ring children that were never
-//! analysed, and with a million jobs waiting and a million in history; with forced generic plans,
+//! analysed, and with many jobs waiting and as many in history; with forced generic plans,
 //! with those that the server settles on, and planned anew each time; with plans that were made on
 //! empty children and kept while they filled.
 //!
 //! The server itself reports the plans of the very statements that the driver sends
-//! (`plans/watched.rs`). `cargo test -p awa-driver --test plans -- --nocapture` prints the figures.
+//! (`plans/watched.rs`). `cargo test -p awa-driver --test it plans:: -- --nocapture` prints the figures.
 
 mod approved;
 mod flows;
@@ -235,4 +235,49 @@ fn locks_are_those_that_were_approved() {
     let lines = holders.iter().map(|(locks, flows)| format!("{}\n{locks}", flows.join("; ")));
     let text = lines.collect::<Vec<_>>().join("\n\n");
     insta::assert_snapshot!("locks", text);
+}
+
+/// The same checks with a million jobs.
+mod slow {
+    #[test]
+    #[ignore = "slow tier"]
+    fn each_statement_comes_to_its_rows_as_approved() {
+        super::each_statement_comes_to_its_rows_as_approved();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn nothing_that_may_grow_is_read_whole() {
+        super::nothing_that_may_grow_is_read_whole();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn filters_throw_next_to_nothing_away() {
+        super::filters_throw_next_to_nothing_away();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn sorts_are_of_a_batch_and_nothing_is_compiled_or_done_in_parallel() {
+        super::sorts_are_of_a_batch_and_nothing_is_compiled_or_done_in_parallel();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn what_a_statement_reads_does_not_grow_with_what_is_there() {
+        super::what_a_statement_reads_does_not_grow_with_what_is_there();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn the_server_stops_planning() {
+        super::the_server_stops_planning();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn locks_are_those_that_were_approved() {
+        super::locks_are_those_that_were_approved();
+    }
 }

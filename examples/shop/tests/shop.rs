@@ -51,7 +51,7 @@ async fn an_export_can_be_watched_and_cancelled() {
     let job = shop.jobs.enqueue(endless).await.unwrap();
     let watched = async {
         while !shop.progress(job).await.unwrap().contains("running, ") {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
         shop.jobs.cancel(&[job], Duration::from_secs(60)).await.unwrap()
     };

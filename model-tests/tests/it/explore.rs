@@ -1,13 +1,15 @@
 //! The shipped machines in the World, over every interleaving of their statements at small scope.
-//! Each test exhausts its space. Larger scopes are ignored by default: see model-tests/README.md.
+//! Each test exhausts its space; for the tests that `large!` lists, the slow tier does.
 
 mod cancels;
 mod commit;
 mod dead_letters;
 mod exits;
 mod keys;
+mod manual;
 mod moves;
 mod schedules;
+mod tiers;
 mod waiting;
 
 use awa_core::ops::LaneLock;
@@ -16,6 +18,7 @@ use awa_model_tests::explore::scene::witness as sometimes;
 use awa_model_tests::explore::scene::{Enqueue, How, Look, Opening, Savepoint, Scene, Task};
 use awa_model_tests::explore::{Model, explore};
 use awa_model_tests::world::Patience;
+use tiers::{OneInterruption, large};
 
 const HOUR: Span = Span::from_secs(3600);
 
@@ -31,8 +34,14 @@ const ROTATE: Task = Task::Rotate(Ring::Queue);
 const PRUNE: Task = Task::Prune(Ring::Queue);
 
 /// Asserts that the whole space is visited, nothing is broken, and every witness is seen.
-fn exhausts<M: Model>(name: &str, scene: &M) {
-    match explore(scene, 20_000_000) {
+fn exhausts(name: &str, scene: &Scene) {
+    const STATES_MAX: usize = 20_000_000;
+    let explored = if tiers::is_reduced() {
+        explore(&OneInterruption(scene), STATES_MAX)
+    } else {
+        explore(scene, STATES_MAX)
+    };
+    match explored {
         Ok(coverage) => println!("{name}\n  {coverage}"),
         Err(stopped) => panic!("{name}: {stopped}"),
     }
@@ -453,28 +462,21 @@ fn a_claim_is_late_for_its_slot() {
     exhausts("a late claim", &scene);
 }
 
-const LARGE: &str = "large";
-
-/// As large as the largest scopes of the study of positions.
-#[test]
-#[ignore = "ten million transitions: minutes, and gigabytes of memory"]
-fn large_three_producers_and_two_claimers() {
-    let actors = vec![vec![TRY], vec![TRY], vec![TRY], vec![CLAIM; 2], vec![CLAIM_ONE; 2]];
-    exhausts(LARGE, &Scene { actors, ..Scene::default() });
-}
-
-#[test]
-#[ignore = "millions of transitions: minutes, and gigabytes of memory"]
-fn large_two_lanes() {
-    let both = Task::Enqueue(Enqueue::of(&[1, 2]).or_abort());
-    let actors = vec![vec![both], vec![both], vec![CLAIM, CLAIM], vec![Task::claim(2, 1); 2]];
-    exhausts(LARGE, &Scene { actors, ..Scene::default() });
-}
-
-#[test]
-#[ignore = "millions of transitions: minutes, and gigabytes of memory"]
-fn large_ring() {
-    let stale = Task::Enqueue(Enqueue::of(&[1]).looking(Look::Before).or_abort());
-    let actors = vec![vec![stale], vec![ENQUEUE], vec![ROTATE, PRUNE, ROTATE, PRUNE], vec![CLAIM]];
-    exhausts(LARGE, &Scene { actors, ..Scene::default() });
-}
+large!(
+    three_producers_and_a_claimer,
+    claimers_that_don_t_wait_for_the_lane,
+    a_producer_that_comes_back,
+    two_lanes_in_one_transaction,
+    savepoints,
+    two_claimers_of_one_lane,
+    polls_between_claims,
+    a_claimer_crashes,
+    a_rollup_beside_failures_and_prune,
+    the_claim_ring_turns,
+    a_failover_forgets_the_last_commits,
+    a_stale_producer_and_the_ring,
+    a_claimer_follows_the_ring,
+    prune_waits_and_the_hot_path_is_unharmed,
+    a_retried_attempt_is_promoted,
+    an_attempt_is_handed_back,
+);

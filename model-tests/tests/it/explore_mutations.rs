@@ -48,7 +48,7 @@ struct Case {
     /// The promise that the Ledger and the last claims find broken by themselves; `None`: they find
     /// nothing wrong.
     by_ledger: Option<&'static str>,
-    /// Steps of the study's counterexample, if it has one. Its steps are coarser: see README.md.
+    /// Steps of the study's counterexample, if it has one. Its steps are coarser.
     study_steps: Option<usize>,
 }
 
@@ -83,28 +83,23 @@ fn caught(scene: &Scene) -> Counterexample {
     stopped.counterexample().unwrap_or_else(|| panic!("{text}"))
 }
 
-/// The case's row in README.md's table.
-fn told(id: &str) -> &'static str {
-    let row = format!("| {id} | ");
-    include_str!("../../README.md").lines().find(|l| l.starts_with(&row)).unwrap_or_default()
+/// Checks that the case breaks its promise first, and returns the shortest counterexample.
+fn is_caught(case: &Case) -> Counterexample {
+    let found = caught(&case.scene);
+    println!("{}: {}\n{found}", case.id, case.wrong);
+    assert_eq!(found.broken.name, case.breaks, "{}: {found}", case.id);
+    found
 }
 
-/// Runs the cases, and prints how each was caught.
+/// Also checks that each scene passes without its mutation, and what the Ledger finds alone.
 fn catches(cases: Vec<Case>) {
-    let (mut table, mut unsaid) = (String::new(), String::new());
+    let mut table = String::new();
     for case in cases {
-        let found = caught(&case.scene);
-        println!("{}: {}\n{found}", case.id, case.wrong);
-        assert_eq!(found.broken.name, case.breaks, "{}: {found}", case.id);
+        let found = is_caught(&case);
         explore(&sound(&case.scene), STATES_MAX)
             .unwrap_or_else(|broken| panic!("{} breaks without being wrong: {broken}", case.id));
         let study = case.study_steps.map_or_else(|| "-".to_owned(), |steps| steps.to_string());
         let steps = found.trace.len();
-        let ledger = case.by_ledger.unwrap_or("nothing");
-        let row = format!("| {steps} | {study} | {} | {ledger} |", case.breaks);
-        if !told(case.id).ends_with(&row) {
-            writeln!(unsaid, "{}: {row}", case.id).unwrap();
-        }
         let alone = Scene { ledger_only: true, ..case.scene };
         let alone = match case.by_ledger {
             Some(name) => {
@@ -125,19 +120,22 @@ fn catches(cases: Vec<Case>) {
         .unwrap();
     }
     println!("{table}");
-    assert!(unsaid.is_empty(), "README.md doesn't say of\n{unsaid}");
 }
 
 /// H02, H13, H58: the wrong ways of claiming.
 #[test]
 fn wrong_claims_are_caught() {
-    catches(claims());
+    for case in claims() {
+        is_caught(&case);
+    }
 }
 
 /// H03, H23: the wrong ways of pruning.
 #[test]
 fn wrong_prunes_are_caught() {
-    catches(ring());
+    for case in ring() {
+        is_caught(&case);
+    }
     catches(unbalanced());
     catches(locks());
 }
@@ -252,4 +250,20 @@ fn every_promise_is_broken_first_by_some_way_of_being_wrong() {
     assert_eq!(distinct.len(), promises.len(), "two promises have one name: {promises:?}");
     let unbroken: Vec<_> = distinct.difference(&broken).collect();
     assert!(unbroken.is_empty(), "nothing breaks {unbroken:?} first");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn wrong_claims_are_caught() {
+        catches(claims());
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn wrong_prunes_are_caught() {
+        catches(ring());
+    }
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use awa_core::{Gate, Slot, Step};
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
 
@@ -237,33 +237,6 @@ fn core_awaits_nothing_but_replies() {
     }
 }
 
-/// A comment begins with its subject: a sentence that starts with "What" or "Who" is a riddle until its end.
-#[test]
-fn no_sentence_of_a_comment_starts_as_a_question() {
-    // Files whose comments are help texts, which tests of the commands read.
-    let help = ["cli/src/options.rs", "bench/src/main.rs", "model-tests/tests/it/house.rs"];
-    let words = ["What ", "Who ", "Whoever ", "Where ", "Whose ", "Whatever "];
-    let mut found = Vec::new();
-    for file in sources(&root(), "rs").into_iter().chain(sources(&root().join("sqlgen"), "sql")) {
-        let name = file.strip_prefix(root()).unwrap().display().to_string();
-        let text = fs::read_to_string(&file).unwrap();
-        for line in text.lines().filter(|_| !help.contains(&name.as_str())) {
-            let comment = line.trim_start();
-            let Some(said) =
-                ["///", "//!", "//", "--"].iter().find_map(|m| comment.strip_prefix(m))
-            else {
-                continue;
-            };
-            if said.split(". ").any(|sentence| words.iter().any(|w| sentence.trim().starts_with(w)))
-            {
-                found.push(format!("{name}: {comment}"));
-            }
-        }
-    }
-    let help = "begin these sentences with their subject, not with a question word";
-    assert!(found.is_empty(), "{help}:\n{}", found.join("\n"));
-}
-
 /// The names that `Step::name` can return.
 fn step_names() -> BTreeSet<String> {
     let slot = Slot(0);
@@ -308,11 +281,6 @@ fn a_step_has_one_name_in_all_its_homes() {
     for step in steps.iter().filter(|s| !s.starts_with("Probe")) {
         assert!(world.contains(&format!("Step::{step}")), "World does not apply {step}");
     }
-    let mapping = fs::read_to_string(root().join("correctness/storage/MAPPING.md")).unwrap();
-    for step in ["Rotate", "CarryForward", "FoldRollup", "Truncate", "FoldDeltas", "RetryTerminal"]
-    {
-        assert!(mapping.contains(step), "MAPPING.md does not say what {step} is in the model");
-    }
 }
 
 /// The requirements in docs/REQUIREMENTS.md. Each must be held, which means that a test cites it.
@@ -321,27 +289,6 @@ fn requirements() -> Vec<String> {
     let rows = text.lines().filter_map(|line| line.strip_prefix("| R"));
     rows.map(|row| format!("R{}", row.split_whitespace().next().unwrap())).collect()
 }
-
-/// Requirements that are held in part: the part that no test shows, why, and text that would stand
-/// in the sources of core or in the SQL if that changed.
-const IN_PART: &[(&[&str], &str, Option<&str>)] = &[
-    (
-        &["R026-07", "R026-10"],
-        "claims of a row a job: gates, counts and lists read them, nothing writes one",
-        Some("insert into {schema}.lease_claims"),
-    ),
-    (
-        &["R026-08", "R026-28"],
-        "nothing materialises a lease yet: tests plant them; no attempt waits for a callback",
-        Some("insert into {schema}.leases"),
-    ),
-    (&["R026-29"], "unique keys have no transitions: no end of a job writes them", None),
-    (
-        &["R026-32"],
-        "that 10,000 jobs/s are kept up with is the machine's: the bench measures it",
-        None,
-    ),
-];
 
 const HAZARDS: &[u32] = &[
     1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
@@ -404,61 +351,6 @@ fn every_requirement_and_hazard_has_a_test_that_cites_it() {
     assert!(missing.is_empty(), "no test cites {missing:?}");
 }
 
-/// Fails once a missing part exists, since it can then be tested, too.
-#[test]
-fn what_is_held_in_part_is_in_part_still() {
-    let sources =
-        [sources(&root().join("core/src"), "rs"), sources(&root().join("sqlgen/sql"), "sql")];
-    let text: String = sources.concat().iter().map(|p| fs::read_to_string(p).unwrap()).collect();
-    // Two texts that exist show that such things are still spelled in this way.
-    for there in ["insert into {schema}.lease_claim_closures", "HandBack"] {
-        assert!(text.contains(there), "{there:?} is spelled otherwise now");
-    }
-    let requirements = requirements();
-    for (ids, what, absent) in IN_PART {
-        println!("{}: in part: {what}", ids.join(", "));
-        assert!(ids.iter().all(|id| requirements.contains(&(*id).to_owned())), "{ids:?}");
-        assert!(absent.is_none_or(|word| !text.contains(word)), "{ids:?}: not so any more: {what}");
-    }
-}
-
-/// Every test binary must be named in docs/TESTING.md, so that tests are easy to find.
-#[test]
-fn every_test_binary_is_in_the_guide() {
-    let guide = fs::read_to_string(root().join("docs/TESTING.md")).unwrap();
-    let named = |name: &str| guide.contains(&format!("`{name}`"));
-    let mut binaries = 0;
-    for file in sources(&root(), "rs") {
-        let file = file.strip_prefix(root()).unwrap().with_extension("");
-        let parts: Vec<_> = file.iter().map(|part| part.to_str().unwrap()).collect();
-        if let [_, "tests", name] | [_, "tests", name, "main"] = parts[..] {
-            assert!(named(name), "docs/TESTING.md does not say what {} guards", file.display());
-            binaries += 1;
-        }
-    }
-    assert!(binaries > 50, "{binaries}");
-}
-
-/// Documents send readers to files that exist. The changelog may name older ones.
-#[test]
-fn documents_name_files_that_exist() {
-    let (mut named, mut missing) = (0, Vec::new());
-    for document in sources(&root(), "md") {
-        let text = fs::read_to_string(&document).unwrap();
-        let is_part = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
-        let words = text.split(|c| !is_part(c)).filter(|word| word.ends_with(".rs"));
-        for word in words.filter(|word| word.contains("/src/") && !word.starts_with("../")) {
-            let near = document.parent().unwrap().join(word);
-            named += 1;
-            if !document.ends_with("CHANGELOG.md") && !near.exists() && !root().join(word).exists()
-            {
-                missing.push(format!("{}: {word}", document.display()));
-            }
-        }
-    }
-    assert!(named > 20 && missing.is_empty(), "{named} named, missing: {missing:?}");
-}
-
 #[test]
 fn a_file_can_be_read_in_one_sitting() {
     for file in sources(&root(), "rs") {
@@ -476,18 +368,23 @@ fn the_book_of_limits_is_the_schema_too() {
     }
 }
 
-fn sources(dir: &Path, extension: &str) -> Vec<PathBuf> {
+/// The files below `dir` that have this extension.
+pub fn sources(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = files(dir);
+    found.retain(|path| path.extension().is_some_and(|e| e == extension));
+    found
+}
+
+/// The files below `dir`, except build output and caches.
+pub fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let Ok(entries) = fs::read_dir(dir) else { return found };
-    for entry in entries.map(Result::unwrap) {
-        let path = entry.path();
-        let name = entry.file_name();
-        if path.is_dir() {
-            if name != "target" && name != ".git" && name != ".cache" {
-                found.extend(sources(&path, extension));
-            }
-        } else if path.extension().is_some_and(|e| e == extension) {
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
+        let is_hidden = name.starts_with('.') && ![".ci", ".cargo"].contains(&name.as_str());
+        if !path.is_dir() {
             found.push(path);
+        } else if !is_hidden && name != "target" {
+            found.extend(files(&path));
         }
     }
     found.sort();

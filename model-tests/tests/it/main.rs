@@ -1,6 +1,7 @@
 //! Tests of the models, and checks of the repository itself. None needs a server.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod docs;
 mod explore;
 mod explore_mutations;
 mod explorer;

@@ -72,8 +72,12 @@ fn some(n: usize) -> Vec<Vec<Op>> {
 /// H36, H52: histories of queues that keep dead letters. Their ring turns when the ring of leases, which is empty, would.
 #[test]
 fn histories_with_dead_letters_are_right() {
+    with_dead_letters(15);
+}
+
+fn with_dead_letters(histories: usize) -> Census {
     let mut census = Census::new();
-    for ops in some(150) {
+    for ops in some(histories) {
         let keep = ["completed a", "dead letters b"];
         let keep = keep.map(|what| format!("keep {what}").parse().unwrap());
         let turned = ops.into_iter().flat_map(|op| match op {
@@ -92,7 +96,7 @@ fn histories_with_dead_letters_are_right() {
             panic!("{wrong}\n{}", as_text(&ops));
         }
     }
-    assert!(census["1 failures and"] > 0 && census["of 2 again"] > 0, "{census:?}");
+    census
 }
 
 /// A failed history can be replayed as it was printed.
@@ -103,46 +107,69 @@ fn operations_are_read_as_they_are_written() {
     }
 }
 
-/// Random histories get every kind of answer, often: the properties don't pass because nothing happens.
-#[test]
-fn chance_gets_everywhere() {
-    let mut census = Census::new();
-    for ops in some(300) {
-        play(Mutation::None, &ops, &mut census).unwrap();
-    }
-    for word in WORDS {
-        assert!(census.get(word).is_some_and(|n| *n >= 10), "{word}: {census:#?}");
-    }
-}
-
-/// The properties can fail: random histories find each of these mutations.
-#[test]
-fn wrong_protocols_are_found() {
-    let histories = some(300);
-    for mutation in [
-        Mutation::XmaxAsWitness,
-        Mutation::FrontierForgotten,
-        Mutation::CutoffFlipped,
-        Mutation::CarryForgetsDelta,
-        Mutation::CarriesCancelled,
-        Mutation::CarriesNarrow,
-        Mutation::ClosesTwice,
-        Mutation::HostClock,
-        Mutation::ClaimSkipsPruned,
-    ] {
-        let mut none = Census::new();
-        let found = histories.iter().position(|ops| play(mutation, ops, &mut none).is_err());
-        assert!(found.is_some(), "{mutation:?} is not found");
-    }
-}
-
 /// H36, H26, R026-23, R032-02, R032-06, R032-08, R032-09: the World refines the Ledger, also
 /// where a backend dies between any two statements.
 #[test]
 fn the_world_refines_the_ledger() {
+    refines(25);
+}
+
+fn refines(cases: u32) {
     let regressions = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/properties.regressions");
-    random_tests::run(250, regressions, &history(Clock::Stands, 10..=60), |ops| {
+    random_tests::run(cases, regressions, &history(Clock::Stands, 10..=60), |ops| {
         let played = play(Mutation::None, &ops, &mut Census::new());
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
     });
+}
+
+mod slow {
+    use super::*;
+
+    /// Random histories get every kind of answer, often: the properties don't pass because nothing happens.
+    #[test]
+    #[ignore = "slow tier"]
+    fn chance_gets_everywhere() {
+        let mut census = Census::new();
+        for ops in some(300) {
+            play(Mutation::None, &ops, &mut census).unwrap();
+        }
+        for word in WORDS {
+            assert!(census.get(word).is_some_and(|n| *n >= 10), "{word}: {census:#?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn histories_with_dead_letters_are_right() {
+        let census = with_dead_letters(150);
+        assert!(census["1 failures and"] > 0 && census["of 2 again"] > 0, "{census:?}");
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn the_world_refines_the_ledger() {
+        refines(250);
+    }
+
+    /// The properties can fail: random histories find each of these mutations.
+    #[test]
+    #[ignore = "slow tier"]
+    fn wrong_protocols_are_found() {
+        let histories = some(300);
+        for mutation in [
+            Mutation::XmaxAsWitness,
+            Mutation::FrontierForgotten,
+            Mutation::CutoffFlipped,
+            Mutation::CarryForgetsDelta,
+            Mutation::CarriesCancelled,
+            Mutation::CarriesNarrow,
+            Mutation::ClosesTwice,
+            Mutation::HostClock,
+            Mutation::ClaimSkipsPruned,
+        ] {
+            let mut none = Census::new();
+            let found = histories.iter().position(|ops| play(mutation, ops, &mut none).is_err());
+            assert!(found.is_some(), "{mutation:?} is not found");
+        }
+    }
 }

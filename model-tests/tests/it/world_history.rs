@@ -174,7 +174,7 @@ fn many_jobs_of_a_lane_are_cancelled_together() {
     assert_eq!(run(&mut w, B, cancel.clone()).unwrap().unwrap(), []);
     let counted = counts(&mut w);
     assert_eq!((counted.running, counted.cancelled, counted.available), (2, 3, 0));
-    assert_eq!(ids(&claim_all(&mut w)), []);
+    assert_eq!(ids(&claim_all(&mut w)), [0_i64; 0]);
 }
 
 #[test]

@@ -278,6 +278,7 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
                 break preview;
             }
             assert!(preview.body.contains("match"), "{preview:?}");
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     };
     let preview = tokio::time::timeout(WAIT_MAX, counted).await.unwrap();
@@ -397,6 +398,7 @@ async fn reasons_of_hidden_kinds_are_left_out() {
             if all.iter().filter(|finding| finding.problem == Problem::UnknownKind).count() == 2 {
                 break;
             }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(WAIT_MAX, both_are_found).await.unwrap();

@@ -32,13 +32,39 @@ connection!(sqlx_core_0_9, sqlx_postgres_0_9, |text| {
 
 /// R026-01: a client library may be swapped: the answers and the tables stay the same.
 #[test]
-fn histories_agree_over_sqlx() {
-    histories::<sqlx_postgres_0_8::PgConnection>(10);
-    histories::<sqlx_postgres_0_9::PgConnection>(40);
+fn histories_agree_over_sqlx_0_8() {
+    histories::<sqlx_postgres_0_8::PgConnection>(1);
 }
 
 #[test]
-fn scenarios_agree_over_sqlx() {
-    scenarios::<sqlx_postgres_0_8::PgConnection>();
-    scenarios::<sqlx_postgres_0_9::PgConnection>();
+fn histories_agree_over_sqlx_0_9() {
+    histories::<sqlx_postgres_0_9::PgConnection>(1);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn histories_agree_over_sqlx_0_8() {
+        histories::<sqlx_postgres_0_8::PgConnection>(10);
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn histories_agree_over_sqlx_0_9() {
+        histories::<sqlx_postgres_0_9::PgConnection>(40);
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn scenarios_agree_over_sqlx_0_8() {
+        scenarios::<sqlx_postgres_0_8::PgConnection>();
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn scenarios_agree_over_sqlx_0_9() {
+        scenarios::<sqlx_postgres_0_9::PgConnection>();
+    }
 }

@@ -211,7 +211,7 @@ async fn a_hold_excludes_maintenance() {
     assert!(awa::hold(url(), &schema).await.unwrap().is_none());
 
     // It was taken before the installation existed.
-    let bench = Bench::in_schema(schema.as_str()).await;
+    let bench = Bench::at(url(), schema.as_str()).await;
     until(async || bench.number(LEADER).await != 0).await;
     drop(hold);
     until(async || bench.number(LEADER).await == 0).await;

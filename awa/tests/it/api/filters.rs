@@ -320,55 +320,6 @@ async fn a_list_by_key_has_ended_jobs_too() {
     }
 }
 
-/// H12: many jobs are cancelled by few rows of evidence, in two slots, and with those that have moved, wait for a time, or
-/// are too large for one transaction. Jobs between them are claimed as before.
-#[tokio::test]
-async fn many_cancels_write_few_rows_of_evidence() {
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    let mixed = |n: u64| job("q", if n % 100 == 7 { "b" } else { "a" }, n);
-    client.enqueue_many((0..1_500).map(mixed)).await.unwrap();
-    let claimed = bench.claim(3).await;
-    bench.finish(claimed.iter().map(|job| Finished::failed_for_good(job, b"no")).collect()).await;
-    client.rotate(Ring::Queue).await.unwrap();
-    client.retry_failed_by_queue("q").await.unwrap();
-    client.enqueue_many((0..1_000).map(mixed)).await.unwrap();
-    client.enqueue_many((0..150).map(|n| job("q", "a", n).run_in(HOUR))).await.unwrap();
-    let large = "select S.enqueue('q', 'a', to_jsonb(t.text))
-                   from generate_series(1, 20), (select string_agg(md5(n::text), '') as text from generate_series(1, 32000) n) t";
-    bench.execute(large).await;
-    let kind = JobFilter::of_kind(Kind::new("a").unwrap());
-    let outcomes = client.cancel_all(None, kind, HOUR).await.unwrap();
-    assert!(outcomes.values().all(|outcome| *outcome == CancelOutcome::Cancelled));
-    let counts = client.counts("q").await.unwrap();
-    assert_eq!(
-        (outcomes.len(), counts.cancelled, counts.available, counts.scheduled),
-        (2_645, 2_645, 25, 0)
-    );
-    // Three pieces: the first two lie in both slots, and the last one has more than 16 MB.
-    assert_eq!(
-        bench.number("select count(*) from S.ready_claim_attempt_batches where n = 0").await,
-        6
-    );
-    assert_eq!(bench.claim(100).await.len() + bench.claim(100).await.len(), 25);
-    assert_eq!(client.rebuild_counts().await.unwrap().miscounts, []);
-}
-
-/// A worker that claims as fast as jobs are cancelled doesn't stay ahead of the cancel: the two meet in the middle.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cancel_does_not_trail_a_worker() {
-    let bench = Bench::new().await;
-    bench.enqueue(4_000).await;
-    let claims = |_| {
-        let runtime = tokio::runtime::Handle::current();
-        tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
-    };
-    let cancel = bench.client.cancel_all(Some(JobState::Available), JobFilter::default(), HOUR);
-    let outcomes = cancel.on_progress(claims).await.unwrap();
-    let expected = [[CancelOutcome::Running; 2_000], [CancelOutcome::Cancelled; 2_000]].concat();
-    assert!(outcomes.into_values().eq(expected));
-}
-
 /// The view `live_jobs` has the jobs that the lists of the library have.
 #[tokio::test]
 async fn live_jobs_has_each_job_that_has_not_ended() {
@@ -412,4 +363,62 @@ async fn a_read_only_client_changes_nothing() {
     assert!(format!("{refused:#}").contains("read-only transaction"), "{refused:#}");
     assert_eq!(reader.counts("q").await.unwrap().available, 1);
     assert_eq!(bench.client.cancel_waiting(jobs[0]).await.unwrap(), CancelOutcome::Cancelled);
+}
+
+mod slow {
+    use super::*;
+
+    /// A worker that claims as fast as jobs are cancelled doesn't stay ahead of the cancel: the two meet in the middle.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn a_cancel_does_not_trail_a_worker() {
+        let bench = Bench::new().await;
+        bench.enqueue(4_000).await;
+        let claims = |_| {
+            let runtime = tokio::runtime::Handle::current();
+            tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
+        };
+        let cancel = bench.client.cancel_all(Some(JobState::Available), JobFilter::default(), HOUR);
+        let outcomes = cancel.on_progress(claims).await.unwrap();
+        let expected =
+            [[CancelOutcome::Running; 2_000], [CancelOutcome::Cancelled; 2_000]].concat();
+        assert!(outcomes.into_values().eq(expected));
+    }
+
+    /// H12: many jobs are cancelled by few rows of evidence, in two slots, and with those that have moved, wait for a time, or
+    /// are too large for one transaction. Jobs between them are claimed as before.
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn many_cancels_write_few_rows_of_evidence() {
+        let bench = Bench::new().await;
+        let client = &bench.client;
+        let mixed = |n: u64| job("q", if n % 100 == 7 { "b" } else { "a" }, n);
+        client.enqueue_many((0..1_500).map(mixed)).await.unwrap();
+        let claimed = bench.claim(3).await;
+        bench
+            .finish(claimed.iter().map(|job| Finished::failed_for_good(job, b"no")).collect())
+            .await;
+        client.rotate(Ring::Queue).await.unwrap();
+        client.retry_failed_by_queue("q").await.unwrap();
+        client.enqueue_many((0..1_000).map(mixed)).await.unwrap();
+        client.enqueue_many((0..150).map(|n| job("q", "a", n).run_in(HOUR))).await.unwrap();
+        let large = "select S.enqueue('q', 'a', to_jsonb(t.text))
+                   from generate_series(1, 20), (select string_agg(md5(n::text), '') as text from generate_series(1, 32000) n) t";
+        bench.execute(large).await;
+        let kind = JobFilter::of_kind(Kind::new("a").unwrap());
+        let outcomes = client.cancel_all(None, kind, HOUR).await.unwrap();
+        assert!(outcomes.values().all(|outcome| *outcome == CancelOutcome::Cancelled));
+        let counts = client.counts("q").await.unwrap();
+        assert_eq!(
+            (outcomes.len(), counts.cancelled, counts.available, counts.scheduled),
+            (2_645, 2_645, 25, 0)
+        );
+        // Three pieces: the first two lie in both slots, and the last one has more than 16 MB.
+        assert_eq!(
+            bench.number("select count(*) from S.ready_claim_attempt_batches where n = 0").await,
+            6
+        );
+        assert_eq!(bench.claim(100).await.len() + bench.claim(100).await.len(), 25);
+        assert_eq!(client.rebuild_counts().await.unwrap().miscounts, []);
+    }
 }

@@ -10,6 +10,7 @@ use awa::{MoveOutcome, PauseOutcome, RescheduleOutcome, RunningWorker, Worker};
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
 
+use crate::common;
 use crate::common::faults::soon;
 use crate::common::{Bench, Staged, job};
 
@@ -23,7 +24,7 @@ async fn claim(bench: &Bench, window: Window) -> Claim {
 /// the lane meanwhile takes nothing, and its window is good for the next one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claim_under_way_is_the_last() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(2).await;
     let (_, window) = bench.claim_from(Window::default(), 1).await;
     bench.enqueue(1).await;
@@ -42,7 +43,7 @@ async fn a_claim_under_way_is_the_last() {
     let pause = tokio::spawn(async move { client.pause(Some("q"), "ada", "repairs", None).await });
     soon("the pause holds", async {
         while paused.pauses().await.unwrap().is_empty() {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -66,7 +67,7 @@ async fn worker(bench: &Bench, open: &Arc<AtomicBool>) -> RunningWorker {
         let open = Arc::clone(&open);
         async move {
             while !open.load(Ordering::Acquire) {
-                tokio::task::yield_now().await;
+                common::pause().await;
             }
             Ok(())
         }
@@ -78,7 +79,7 @@ async fn worker(bench: &Bench, open: &Arc<AtomicBool>) -> RunningWorker {
 /// all of them run once the queue is resumed.
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_leave_a_paused_queue_alone() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     client.declare_queue("r", 1).await.unwrap();
     let open = Arc::new(AtomicBool::new(false));
@@ -88,7 +89,7 @@ async fn workers_leave_a_paused_queue_alone() {
     let until = async |what: &str, queue: &str, is_so: &dyn Fn(awa::QueueCounts) -> bool| {
         soon(what, async {
             while !is_so(counts(queue).await) {
-                tokio::task::yield_now().await;
+                common::pause().await;
             }
         })
         .await;
@@ -172,7 +173,7 @@ async fn a_pause_says_who_and_why() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_is_moved_beside_workers() {
     const JOBS: usize = 2_500;
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     client.declare_queue("r", 2).await.unwrap();
     for _ in 0..2 {
@@ -204,6 +205,7 @@ async fn a_queue_is_moved_beside_workers() {
             let [q, r] = [client.counts("q").await.unwrap(), client.counts("r").await.unwrap()];
             done = q.completed + r.completed;
             assert_eq!(q.total() + r.total(), all, "{q:?} {r:?}");
+            common::pause().await;
         }
     })
     .await;
@@ -215,7 +217,7 @@ async fn a_queue_is_moved_beside_workers() {
 /// All queues are listed with their exact counts, the pauses that hold for them, and the workers that live.
 #[tokio::test(flavor = "multi_thread")]
 async fn queues_are_listed_with_all_that_concerns_them() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     client.declare_queue("r", 2).await.unwrap();
     client.declare_queue("a queue", 1).await.unwrap();

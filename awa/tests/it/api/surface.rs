@@ -13,8 +13,9 @@ use awa::{
 };
 use serde_json::json;
 
+use crate::common;
 use crate::common::asserts::Asserts;
-use crate::common::{Bench, WAIT_MAX, connect, job};
+use crate::common::{Bench, WAIT_MAX, job};
 
 /// Tables that an enqueue could have written to.
 const WAYS_IN: &str =
@@ -208,7 +209,7 @@ async fn bad_input_is_named_and_nothing_is_written() {
     assert_eq!(refused.as_user_error(), Some(&unknown));
     let refused = bench.client.copy(vec![job(1), job(2).shard(7)]).await.unwrap_err();
     assert_eq!(refused.as_user_error(), Some(&unknown));
-    let mut sql = connect().await;
+    let mut sql = common::connect_to(&bench).await;
     let transaction = sql.transaction().await.unwrap();
     let refused = bench.client.enqueue_many(some()).tx(&transaction).await.unwrap_err();
     assert_eq!(refused.as_user_error(), Some(&unknown));
@@ -309,7 +310,7 @@ async fn args_at_the_limit_are_stored_whole() {
 #[tokio::test]
 async fn jobs_come_and_go_with_the_callers_savepoints() {
     let bench = Bench::new().await;
-    let mut sql = connect().await;
+    let mut sql = common::connect_to(&bench).await;
     let mut transaction = sql.transaction().await.unwrap();
     transaction.batch_execute("create temp table business (id int) on commit drop").await.unwrap();
     let first = bench.client.enqueue_many(vec![job(1)]).tx(&transaction).await.unwrap();
@@ -370,7 +371,7 @@ create or replace function pg_catalog.clock_timestamp() returns timestamptz vola
   as $$ select pg_catalog.host_clock() + interval 'OFFSET' $$;";
 
 async fn live(offset: &str) -> Life {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.execute(&SHIFTED.replace("OFFSET", offset)).await;
     // A new client: what the old one's sessions have planned knows the old clock.
     let client = bench.another_client().await;
@@ -448,7 +449,7 @@ async fn a_host_clock_that_is_off_by_an_hour_makes_no_difference() {
         assert_eq!(live(offset).await, expected, "{offset}");
     }
     // Check that the clock was another one.
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.execute(&SHIFTED.replace("OFFSET", "1 hour")).await;
     let host = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     let ahead = bench.another_client().await.database_time().await.unwrap().unix_us()

@@ -153,7 +153,7 @@ async fn a_drained_job_can_be_watched_and_cancelled() {
         let worker = Worker::new(client.clone()).queue("q", 1).handler(waits);
         let cancelled = async {
             while client.progress(job).await.unwrap() != Some(7) {
-                tokio::task::yield_now().await;
+                common::pause().await;
             }
             client.cancel(&[job], HOUR).await.unwrap()
         };

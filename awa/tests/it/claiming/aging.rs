@@ -11,6 +11,7 @@ use awa::{Attempt, CancelOutcome, Client, Failure, Instant, Job, JobId, JobState
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
+use crate::common;
 use crate::common::{Bench, WAIT_MAX, job};
 
 /// Number of urgent jobs that wait all the time.
@@ -90,7 +91,7 @@ async fn end(
 #[allow(clippy::too_many_lines, reason = "one way out of an attempt after the other")]
 #[tokio::test(flavor = "multi_thread")]
 async fn low_priority_has_its_turns_and_its_jobs_stay_whole() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let urgent = (0..URGENT).map(|n| job(n).priority(1)).collect();
     bench.client.copy(urgent).await.unwrap();
     let kinds = ["complete", "fail", "retry", "hand_back"];
@@ -127,7 +128,7 @@ async fn low_priority_has_its_turns_and_its_jobs_stay_whole() {
     tokio::time::timeout(WAIT_MAX, stuck.notified()).await.unwrap();
     // Wait until earlier ends are stored; then the worker dies.
     while bench.client.counts("q").await.unwrap().running > 1 {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     drop(working);
     let began = began.lock().unwrap().clone();
@@ -196,7 +197,7 @@ async fn low_priority_has_its_turns_beside_several_workers() {
         working.push(worker.fallback(begin).start().await.unwrap());
     }
     while bench.client.counts("q").await.unwrap().completed < URGENT + 4 {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     for working in working {
         working.shutdown(Duration::from_secs(10)).await.unwrap();

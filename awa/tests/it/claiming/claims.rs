@@ -54,7 +54,7 @@ async fn a_claim_rolled_back_never_was() {
 /// H05: the claimer's backend is killed between the claim and its COMMIT.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claimer_killed_before_its_commit_claimed_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let jobs = bench.enqueue(3).await;
     let (claim, mut gate) = Staged::stopped(claim_of(&bench, Window::default(), 10).await);
     let claiming = tokio::spawn({
@@ -129,7 +129,7 @@ async fn a_new_claimer_needs_no_receipts_to_know_what_is_spent() {
 /// prune has passed the slot's gate, is seen: the gate is asked again, and passes once the claim is closed.
 #[tokio::test]
 async fn a_late_claim_holds_its_slot_though_the_gate_was_passed() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(3).await;
     bench.complete(1).await;
     let claim = claim_of(&bench, Window::default(), 10).await;
@@ -191,7 +191,7 @@ async fn attempts_of_several_claim_slots_are_closed_together() {
 /// the compact path touches no history that can be retried.
 #[tokio::test]
 async fn hot_statements_touch_the_children_that_they_name() {
-    let mut bench = Bench::alone().await;
+    let mut bench = Bench::new().await;
     bench.client.rotate(Ring::Claim).await.unwrap();
     bench.client.rotate(Ring::Claim).await.unwrap();
     bench.settle(0).await;
@@ -217,7 +217,7 @@ async fn hot_statements_touch_the_children_that_they_name() {
 /// sessions end.
 #[tokio::test]
 async fn no_ready_row_is_ever_updated_or_deleted() {
-    let mut bench = Bench::alone().await;
+    let mut bench = Bench::new().await;
     bench.enqueue(30).await;
     bench.complete(10).await;
     let jobs = bench.claim(12).await;
@@ -339,7 +339,7 @@ async fn a_shard_that_is_done_proves_nothing_for_another() {
 /// it took is not taken twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_claimers_of_a_lane_take_turns() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let jobs = bench.enqueue(6).await;
     let (first, mut gate) = Staged::stopped(claim_of(&bench, Window::default(), 4).await);
     let second = claim_of(&bench, Window::default(), 4).await;
@@ -358,7 +358,7 @@ async fn two_claimers_of_a_lane_take_turns() {
 /// first has it, and the other is told.
 #[tokio::test(flavor = "multi_thread")]
 async fn either_the_cancel_or_the_claim_has_the_job() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let jobs = bench.enqueue(2).await;
     let (claim, mut gate) = Staged::stopped(claim_of(&bench, Window::default(), 1).await);
     let client = bench.client.clone();
@@ -389,7 +389,7 @@ async fn either_the_cancel_or_the_claim_has_the_job() {
 /// R026-31: the defaults, as numbers and as they show.
 #[tokio::test]
 async fn the_defaults_are_those_of_the_record() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let slots = |ring| format!("select slot_count from S.{ring}_ring_state");
     assert_eq!(bench.number(&slots("queue")).await, 16);
     assert_eq!(bench.number(&slots("lease")).await, 8);

@@ -14,6 +14,7 @@ use awa::engine::ops::{
 use awa::engine::{ClaimedJob, LaneId, NewJob, Ring, Slot, Window, limits};
 use awa::tokio_postgres::{self, IsolationLevel};
 
+use crate::common;
 use crate::common::faults::private;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, Staged, connect_to, job};
@@ -38,7 +39,7 @@ struct Storm {
 async fn grows(count: &AtomicU64, by: u64) {
     let until = count.load(Ordering::Acquire) + by;
     while count.load(Ordering::Acquire) < until {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
 }
 
@@ -270,7 +271,7 @@ async fn while_the_ring_turns_every_job_is_claimed_once() {
 /// transaction that was open meanwhile; they lie between jobs that are claimed.
 #[tokio::test]
 async fn a_claim_of_the_open_segment_comes_back_for_a_gap() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
     let mut window = bench.known_window().await;
     let first = bench.enqueue(1).await;
@@ -305,7 +306,7 @@ async fn a_claim_of_the_open_segment_comes_back_for_a_gap() {
 /// memory find all that is appended meanwhile, and so they do a row that went where the first would have led.
 #[tokio::test]
 async fn an_undone_rotation_misleads_nobody() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fill_ring().await;
     bench.client.prune(Ring::Queue, Some(Slot(5)), Duration::ZERO).await.unwrap();
     let window = bench.known_window().await;
@@ -342,7 +343,7 @@ async fn an_undone_rotation_misleads_nobody() {
 #[tokio::test]
 async fn a_ring_that_was_restored_behind_its_sequence_misleads_nobody() {
     // Any other open transaction id would keep the claimer from knowing anything.
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
     bench.execute("select setval('S.open_segment_seq', 3 * 1024 + 2)").await;
     bench.enqueue(1).await;
@@ -376,7 +377,7 @@ async fn what_an_older_binary_enqueues_is_claimed() {
                    from S.queue_ring_state s, S.queue_lanes l where l.queue = 'q' and l.priority = 2";
     let mut lost = Vec::new();
     for case in ["undone", "old snapshot", "while it commits"] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         let (older, mut sql) = (bench.spelled(older), connect_to(&bench).await);
         let level = if case == "old snapshot" {
             IsolationLevel::RepeatableRead

@@ -1,13 +1,12 @@
 //! A private server, and clients that reach it through a proxy that can fail.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use awa::{Client, ClientOptions, Error};
 use awa_devpg::proxy::Proxy;
 use awa_devpg::{Options, Server};
 
-use super::{Bench, WAIT_MAX, fresh_schema, of_database};
+use super::{Bench, SCHEMA, WAIT_MAX, exclusive, of_database};
 
 /// Runs `future`, which must end within the time limit.
 pub async fn soon<T>(what: &str, future: impl IntoFuture<Output = T>) -> T {
@@ -36,22 +35,16 @@ pub struct Faulty {
 }
 
 impl Faulty {
-    /// An installation on one server for the whole process.
     pub async fn new() -> Self {
-        static SERVER: OnceLock<Server> = OnceLock::new();
-        let server = SERVER.get_or_init(|| private(&[]));
-        let name = fresh_schema();
-        let admin = awa::connect(server.url()).await.unwrap();
-        admin.batch_execute(&format!("create database {name}")).await.unwrap();
-        let bench = Bench::at(&of_database(server.url(), &name), "awa").await;
-        let proxy = Proxy::to(server).unwrap();
-        let url = of_database(&proxy.url(), &name);
+        let bench = Bench::new().await;
+        let proxy = Proxy::to(exclusive()).unwrap();
+        let url = of_database(&proxy.url(), &bench.database());
         Self { bench, proxy, url }
     }
 
     /// A client that reaches the server through the proxy.
     pub async fn client(&self) -> Client {
-        Client::connect_with(self.url.as_str(), "awa", impatient()).await.unwrap()
+        Client::connect_with(self.url.as_str(), SCHEMA, impatient()).await.unwrap()
     }
 }
 

@@ -1,30 +1,38 @@
-//! A private server for the test binary, and an installation of its own for each test.
+//! Gives each test its own server and installation, and helpers to drive them.
 
 pub mod asserts;
 pub mod faults;
 pub mod log;
+mod staged;
 pub mod stepwise;
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use awa::engine::ask::{CarryForward, FoldRollup, SurveyTerminal};
 use awa::engine::ops::{
-    Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, Lost,
-    RollupPlan, RollupTick,
+    Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, RollupPlan,
+    RollupTick,
 };
 use awa::engine::{
-    ClaimedJob, Generation, LaneId, Operation, Reply, Segment, Slot, Step, Transaction, Window,
-    limits,
+    ClaimedJob, Generation, LaneId, Operation, Segment, Slot, Transaction, Window, limits,
 };
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
 use awa_devpg::{PgBouncer, Server};
-use tokio::sync::oneshot;
+
+pub use staged::Staged;
 
 /// Time limit of one wait: generous, since a machine may have a slow day. A test binary has a limit of its own
 /// (`.cargo/run-with-limit`), for waits without this one.
 pub const WAIT_MAX: Duration = Duration::from_secs(180);
+
+/// The schema of [`Bench::new`]. It isn't `awa`, so that a hard-coded name fails.
+pub const SCHEMA: &str = "tested_schema";
+
+/// The library's role. Its name needs quoting.
+const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
 pub const LATEST: u32 = 44;
@@ -66,9 +74,10 @@ pub struct Bench {
     pub url: String,
     /// The library's connection string: by its role, or through PgBouncer.
     pub granted_url: String,
+    pub _pooler: Option<PgBouncer>,
 }
 
-/// The server's connection string.
+/// The connection string of a server that all tests share, for tests that install a schema themselves.
 pub fn url() -> &'static str {
     Server::shared().unwrap_or_else(|e| panic!("{e}")).url()
 }
@@ -85,48 +94,46 @@ pub fn of_database(url: &str, name: &str) -> String {
     format!("{scheme}://{host}/{name}{options}")
 }
 
-/// How the library connects to the database of `url` where `$AWA_TEST_PGBOUNCER` puts PgBouncer between the two:
-/// `told` says so in the connection string, `noticed` leaves it to the library. As superuser, since PgBouncer takes
-/// no `options` to begin a session with.
-fn pooled(url: &str) -> Option<String> {
+/// The PgBouncer that `$AWA_TEST_PGBOUNCER` puts in front of `server`, and the library's connection string through
+/// it: `told` declares the pooler, `noticed` leaves the library to detect it. The role is the superuser, since
+/// PgBouncer accepts no `options`.
+fn pooled(server: &Server, database: &str) -> Option<(PgBouncer, String)> {
     let told = match std::env::var("AWA_TEST_PGBOUNCER").ok()?.as_str() {
         "told" => " pgbouncer=true",
         "noticed" => "",
         other => panic!("AWA_TEST_PGBOUNCER={other}: told or noticed"),
     };
-    let pooler = PgBouncer::shared().unwrap_or_else(|e| panic!("{e}"));
-    let config: tokio_postgres::Config = url.parse().unwrap();
-    Some(of_database(&pooler.url(), config.get_dbname().unwrap()) + told)
+    let pooler = PgBouncer::start(server, 4).unwrap_or_else(|e| panic!("{e}"));
+    let url = of_database(&pooler.url(), database) + told;
+    Some((pooler, url))
 }
 
-/// `url` for a role that may do what [`Access::Maintainer`] says in `schema`, and nothing else. If
-/// the tests' own role can't create roles, `url` itself.
-async fn granted(owner: &tokio_postgres::Client, url: &str, schema: &str) -> String {
-    let superuser =
-        owner.query_one("show is_superuser", &[]).await.unwrap().get::<_, &str>(0) == "on";
-    if !superuser {
-        eprintln!("{url} is no superuser's: the library is not tried by a role with grants");
-        return url.to_owned();
-    }
-    let role = "awa tests \"maintainer\"";
-    make_role_in(owner, role, "in role pg_read_all_stats").await;
-    grant(owner, schema, role, Access::Maintainer).await;
-    as_role(url, role)
+/// Removes the default queue, so that a test's own lanes are the first, and grants [`MAINTAINER`] its privileges.
+/// Tests log in as another role, so it sees the age of their transactions only with `pg_read_all_stats`.
+fn preparation(schema: &str) -> String {
+    let quoted = quote(schema);
+    let (schema, role) = (SchemaName::new(schema).unwrap(), RoleName::new(MAINTAINER).unwrap());
+    format!(
+        "truncate {quoted}.queues, {quoted}.queue_lanes restart identity; {}; {}",
+        create_role(MAINTAINER, "in role pg_read_all_stats"),
+        awa::grants_script(&schema, &role, Access::Maintainer)
+    )
+}
+
+fn quote(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Creates a role without rights, if it does not exist.
 pub async fn make_role(owner: &tokio_postgres::Client, role: &str) {
-    make_role_in(owner, role, "").await;
+    owner.batch_execute(&create_role(role, "")).await.unwrap();
 }
 
-/// Creates a role in a group of the server's. The tests log in by their own role, not by this one,
-/// so the age of these sessions' transactions is visible only with `pg_read_all_stats`.
-async fn make_role_in(owner: &tokio_postgres::Client, role: &str, group: &str) {
-    let quoted = role.replace('"', "\"\"");
-    let make = format!(
-        "do $make$ begin create role \"{quoted}\" {group}; exception when duplicate_object or unique_violation then null; end $make$"
-    );
-    owner.batch_execute(&make).await.unwrap();
+fn create_role(role: &str, options: &str) -> String {
+    format!(
+        "do $make$ begin create role {} {options}; exception when duplicate_object or unique_violation then null; end $make$",
+        quote(role)
+    )
 }
 
 pub async fn grant(owner: &tokio_postgres::Client, schema: &str, role: &str, access: Access) {
@@ -152,11 +159,29 @@ pub fn with_settings(url: &str, settings: &[&str]) -> String {
     format!("{url}{}options={encoded}", if url.contains('?') { '&' } else { '?' })
 }
 
-/// A plain connection.
+/// A plain connection to the shared server of [`url`].
 pub async fn connect() -> tokio_postgres::Client {
-    let (client, connection) = tokio_postgres::connect(url(), NoTls).await.unwrap();
+    plain(url()).await
+}
+
+/// JIT is off unless `url` turns it on: ring partitions have no statistics, so the server would spend seconds compiling
+/// a test's own queries. The library's connections keep the server's default.
+async fn plain(url: &str) -> tokio_postgres::Client {
+    let mut config: tokio_postgres::Config = url.parse().unwrap();
+    config.options(format!("-c jit=off {}", config.get_options().unwrap_or_default()));
+    let (client, connection) = config.connect(NoTls).await.unwrap();
     tokio::spawn(connection);
     client
+}
+
+/// The server that the calling test has to itself.
+pub fn exclusive() -> &'static Server {
+    Server::exclusive().unwrap_or_else(|e| panic!("{e}"))
+}
+
+/// Sleeps between two polls of a condition.
+pub async fn pause() {
+    tokio::time::sleep(Duration::from_millis(10)).await;
 }
 
 /// A schema's name that no other test uses.
@@ -166,45 +191,54 @@ pub fn fresh_schema() -> String {
 }
 
 impl Bench {
-    /// A migrated schema with the queue `q`.
+    /// An installation with the queue `q`, in a new database on a server that no other test is using.
     pub async fn new() -> Self {
-        Self::in_schema(&fresh_schema()).await
+        Self::on(exclusive()).await
     }
 
-    pub async fn in_schema(schema: &str) -> Self {
-        Self::at(url(), schema).await
+    /// Like [`Bench::new`], on any private server.
+    pub async fn on(server: &Server) -> Self {
+        static SCRIPT: LazyLock<String> = LazyLock::new(|| {
+            awa::migration_script(&SchemaName::new(SCHEMA).unwrap()) + &preparation(SCHEMA)
+        });
+        let database = server.create_database(&SCRIPT).unwrap_or_else(|e| panic!("{e}"));
+        let url = of_database(server.url(), &database);
+        let (pooler, pooled_url) = pooled(server, &database).unzip();
+        let granted_url = pooled_url.unwrap_or_else(|| as_role(&url, MAINTAINER));
+        Self { _pooler: pooler, ..Self::open(&url, SCHEMA, granted_url).await }
     }
 
-    /// Like [`Bench::new`], in a database of its own, where no other test's transaction pins the
-    /// horizon.
-    pub async fn alone() -> Self {
-        let name = fresh_schema();
-        connect().await.batch_execute(&format!("create database {name}")).await.unwrap();
-        Self::at(&of_database(url(), &name), &name).await
-    }
-
-    /// Like [`Bench::new`], on any server.
+    /// Migrates a schema in any database, which is much slower than [`Bench::new`].
     pub async fn at(url: &str, schema: &str) -> Self {
-        awa::migrate(pooled(url).as_deref().unwrap_or(url), schema).await.unwrap();
-        let (sql, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
-        tokio::spawn(connection);
-        // A test's own queue is the only one, and its lanes are the first.
-        let quoted = schema.replace('"', "\"\"");
-        let alone =
-            format!("truncate \"{quoted}\".queues, \"{quoted}\".queue_lanes restart identity");
-        sql.batch_execute(&alone).await.unwrap();
-        let granted_url = match pooled(url) {
-            Some(pooled_url) => pooled_url,
-            None => granted(&sql, url, schema).await,
-        };
+        awa::migrate(url, schema).await.unwrap();
+        let owner = plain(url).await;
+        let is_superuser = owner.query_one("show is_superuser", &[]).await.unwrap();
+        if is_superuser.get::<_, &str>(0) != "on" {
+            // It can't create roles, so the library connects as the owner.
+            let quoted = quote(schema);
+            let alone = format!("truncate {quoted}.queues, {quoted}.queue_lanes restart identity");
+            owner.batch_execute(&alone).await.unwrap();
+            return Self::open(url, schema, url.to_owned()).await;
+        }
+        owner.batch_execute(&preparation(schema)).await.unwrap();
+        Self::open(url, schema, as_role(url, MAINTAINER)).await
+    }
+
+    async fn open(url: &str, schema: &str, granted_url: String) -> Self {
         let client = Client::connect(&granted_url, schema).await.unwrap();
         client.declare_queue("q", 1).await.unwrap();
-        Self { client, schema: schema.to_owned(), sql, url: url.to_owned(), granted_url }
+        let (sql, schema, url) = (plain(url).await, schema.to_owned(), url.to_owned());
+        Self { client, schema, sql, url, granted_url, _pooler: None }
+    }
+
+    /// The name of its database.
+    pub fn database(&self) -> String {
+        self.url.parse::<tokio_postgres::Config>().unwrap().get_dbname().unwrap().to_owned()
     }
 
     /// `text` with the quoted schema for `S.`.
     pub fn spelled(&self, text: &str) -> String {
-        text.replace("S.", &format!("\"{}\".", self.schema.replace('"', "\"\"")))
+        text.replace("S.", &format!("{}.", quote(&self.schema)))
     }
 
     /// One number from the database.
@@ -358,81 +392,15 @@ impl Operation for CarryAt {
 
 /// Another plain connection to the bench's own database.
 pub async fn connect_to(bench: &Bench) -> tokio_postgres::Client {
-    let (client, connection) = tokio_postgres::connect(&bench.url, NoTls).await.unwrap();
-    tokio::spawn(connection);
-    client
-}
-
-/// An operation whose transaction stops after its last step and before its COMMIT, or is rolled
-/// back there.
-pub struct Staged<O> {
-    operation: O,
-    undo: bool,
-    stop: Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>,
-}
-
-/// Reports when an operation has stopped, and lets it continue.
-pub struct Gate {
-    reached: Option<oneshot::Receiver<()>>,
-    go: oneshot::Sender<()>,
-}
-
-impl<O> Staged<O> {
-    /// Rolls back where the operation would commit.
-    pub fn undone(operation: O) -> Self {
-        Self { operation, undo: true, stop: None }
-    }
-
-    /// Stops where the operation would commit, until the gate opens.
-    pub fn stopped(operation: O) -> (Self, Gate) {
-        let (reaching, reached) = oneshot::channel();
-        let (go, going) = oneshot::channel();
-        let staged = Self { operation, undo: false, stop: Some((reaching, going)) };
-        (staged, Gate { reached: Some(reached), go })
-    }
-}
-
-impl<O: Operation> Operation for Staged<O> {
-    type Outcome = O::Outcome;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
-        let outcome = self.operation.run(&mut Uncommitted(tx)).await?;
-        if let Some((reaching, going)) = self.stop {
-            reaching.send(()).unwrap();
-            going.await.unwrap();
-        }
-        if self.undo { Err(End::With(outcome)) } else { Ok(outcome) }
-    }
-}
-
-/// A transaction whose COMMIT is not sent with its last steps.
-struct Uncommitted<'a, T>(&'a mut T);
-
-impl<T: Transaction> Transaction for Uncommitted<'_, T> {
-    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
-        self.0.flush(steps, false).await
-    }
-}
-
-impl Gate {
-    /// Waits until the operation has stopped.
-    pub async fn reached(&mut self) {
-        let reached = tokio::time::timeout(WAIT_MAX, self.reached.take().unwrap()).await;
-        reached.expect("the operation comes to its COMMIT").unwrap();
-    }
-
-    /// Lets the operation commit.
-    pub fn open(self) {
-        self.go.send(()).unwrap();
-    }
+    plain(&bench.url).await
 }
 
 impl Bench {
-    /// Waits until `n` sessions of this database wait for a lock. For a bench that is alone.
+    /// Waits until `n` sessions of this database wait for a lock.
     pub async fn blocked(&self, n: i64) {
         let waiting = async {
             while self.ungranted().await < n {
-                tokio::task::yield_now().await;
+                pause().await;
             }
         };
         tokio::time::timeout(WAIT_MAX, waiting).await.expect("sessions wait for a lock");
@@ -455,7 +423,7 @@ impl Bench {
     }
 
     /// Replaces the client and waits until at most `remaining` other sessions are left: what the old
-    /// client did is in the statistics then. For a bench that is alone and whose client nobody else has.
+    /// client did is in the statistics then. Nobody else may hold a clone of it.
     pub async fn settle(&mut self, remaining: i64) {
         let others = "select count(*) from pg_stat_activity
              where datname = current_database() and pid <> pg_backend_pid()

@@ -1,10 +1,12 @@
 //! Drives an operation one statement at a time, so that a test can act between any two.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use awa::SchemaName;
 use awa::engine::ops::{Replay, Turn};
 use awa::engine::{Operation, Refusal, Reply, Step};
+use awa::tokio_postgres::Client;
 use awa_driver::{Embedded, Error, Sql};
 
 use super::{Bench, WAIT_MAX, connect_to};
@@ -12,7 +14,7 @@ use super::{Bench, WAIT_MAX, connect_to};
 /// An operation under way in a transaction on a connection of its own.
 pub struct Stepwise<O: Operation> {
     /// The connection: statements of the test's own run in its transaction.
-    pub sql: awa::tokio_postgres::Client,
+    pub sql: Arc<Client>,
     pid: i32,
     embedded: Embedded,
     replay: Replay<O>,
@@ -29,7 +31,11 @@ enum End<O> {
 impl<O: Operation + Clone> Stepwise<O> {
     /// Begins the transaction. Nothing of the operation has run yet.
     pub async fn begin(bench: &Bench, operation: O) -> Self {
-        let sql = connect_to(bench).await;
+        Self::on(Arc::new(connect_to(bench).await), bench, operation).await
+    }
+
+    /// Like [`Stepwise::begin`], on an existing connection, whose caches are warm.
+    pub async fn on(sql: Arc<Client>, bench: &Bench, operation: O) -> Self {
         let pid = sql.query_one("select pg_backend_pid()", &[]).await.unwrap().get(0);
         // As the driver begins it (sqlgen/sql/session/Begin.sql).
         let begin = "begin isolation level read committed; set local jit = off; \
@@ -62,7 +68,7 @@ impl<O: Operation + Clone> Stepwise<O> {
     /// Runs the next statement.
     pub async fn step(&mut self) -> Result<(), Error> {
         let step = self.ahead.pop_front().expect("a statement is left");
-        match self.embedded.run(&self.sql, std::slice::from_ref(&step)).await {
+        match self.embedded.run(&*self.sql, std::slice::from_ref(&step)).await {
             Ok(mut replies) => self.replies.append(&mut replies),
             Err(error) => {
                 self.replies.push(Reply::Refused(error.as_refusal().ok_or(error)?));
@@ -144,7 +150,7 @@ impl Bench {
         let waited = std::time::Instant::now();
         while !is_so(self.number(query).await) {
             assert!(waited.elapsed() < WAIT_MAX, "waited in vain for: {query}");
-            tokio::task::yield_now().await;
+            super::pause().await;
         }
     }
 

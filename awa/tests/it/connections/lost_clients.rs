@@ -107,7 +107,8 @@ async fn a_client_that_stops_reading_loses_the_lane() {
     let frozen = tokio::spawn(async move { client.run(claim).await.map(drop) });
     soon("the answer", answers.fired()).await;
 
-    let other = Client::connect_with(bench.url.as_str(), "awa", impatient()).await.unwrap();
+    let other =
+        Client::connect_with(bench.url.as_str(), common::SCHEMA, impatient()).await.unwrap();
     let worker = awa::Worker::new(other).queue("q", 32).maintenance(None);
     let worker = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
     let mut stats = worker.watch();
@@ -166,6 +167,6 @@ async fn waits_for(url: String, pid: i32) -> i32 {
         if let Some(row) = sql.query(&waits, &[]).await.unwrap().first() {
             return row.get(0);
         }
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
 }

@@ -32,7 +32,7 @@ async fn has_run(runs: &Runs, numbers: impl Iterator<Item = i64> + Clone) {
     let all = || numbers.clone().all(|number| runs.lock().unwrap().contains_key(&number));
     soon("all jobs run", async {
         while !all() {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -112,20 +112,21 @@ async fn a_late_answer_after_long_work_is_waited_for() {
     let bench = &faulty.bench;
     bench.client.enqueue(job(1)).await.unwrap();
     let options = ClientOptions { answer_within: Duration::from_secs(3), ..impatient() };
-    let client = Client::connect_with(faulty.url.as_str(), "awa", options).await.unwrap();
+    let client = Client::connect_with(faulty.url.as_str(), common::SCHEMA, options).await.unwrap();
     let asked =
         faulty.proxy.on_each(ToServer, |m| m.sql().contains("a.backend_start is null"), Pass);
     let is_asked = async |times: u64| {
         soon("the server is asked", async {
             while asked.times() < times {
-                tokio::task::yield_now().await;
+                common::pause().await;
             }
         })
         .await;
     };
     bench.execute("begin; lock table S.ready_entries in access exclusive mode").await;
     let lane = common::connect_to(bench).await;
-    let lane = lane.query_one("select min(lane_id) from awa.queue_lanes where priority = 2", &[]);
+    let lane = lane
+        .query_one("select min(lane_id) from tested_schema.queue_lanes where priority = 2", &[]);
     let lane = LaneId(lane.await.unwrap().get(0));
     let claim = Claim::new(lane, Window::default(), 1, limits::CLAIM_BYTES_MAX, None).unwrap();
     let claiming = tokio::spawn(async move { client.run(claim).await });
@@ -239,6 +240,7 @@ async fn a_server_that_takes_no_writes_any_more_is_left() {
         // The first may still find the old server, and is refused.
         while let Err(error) = client.enqueue(job(1)).await {
             assert!(error.is_read_only(), "{error:#}");
+            common::pause().await;
         }
     })
     .await;

@@ -44,8 +44,8 @@ const WAYS: [(&str, i64); 3] = [("one", 1), ("several", 3), ("copy", 2)];
 #[tokio::test(flavor = "multi_thread")]
 async fn no_enqueue_is_repeated_whose_outcome_is_unknown() {
     let inserts = |m: &Message<'_>| {
-        m.transaction_ran("into \"awa\".ready_entries")
-            || m.transaction_ran("copy \"awa\".ready_entries")
+        m.transaction_ran("into \"tested_schema\".ready_entries")
+            || m.transaction_ran("copy \"tested_schema\".ready_entries")
     };
     let cuts = |proxy: &Proxy, is_done: bool| {
         if !is_done {
@@ -151,7 +151,7 @@ async fn an_enqueue_that_meets_conflicts_is_stored_once_or_refused() {
 /// the connection next.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operation_that_is_dropped_is_undone() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = client(&bench, 1).await;
     let lane = bench.lane().await;
     let (holding, mut gate) = Staged::stopped(LockLane { lane });
@@ -173,7 +173,7 @@ async fn an_operation_that_is_dropped_is_undone() {
 /// The same on a session without a pool, which its owner goes on using.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_undoes_an_operation_that_was_dropped_on_it() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let lane = bench.lane().await;
     let link = Connector::from_text(&bench.url).unwrap().connect().await.unwrap();
     let sql = Sql::new(SchemaName::new(&bench.schema).unwrap());
@@ -205,7 +205,7 @@ fn pool(bench: &Bench, behind_pooler: bool) -> Sessions {
 /// that is used again doesn't. Behind a pooler there are none.
 #[tokio::test]
 async fn a_new_connection_begins_an_era() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let sessions = pool(&bench, false);
     let era = sessions.take(Duration::ZERO).await.unwrap().era();
     let again = sessions.take(Duration::ZERO).await.unwrap();
@@ -222,7 +222,7 @@ async fn a_new_connection_begins_an_era() {
 /// nobody has one.
 #[tokio::test]
 async fn a_caller_with_patience_waits_for_a_connection_in_use() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let sessions = pool(&bench, false);
     let (long, short) = (Duration::from_secs(3600), Duration::from_millis(1));
     let first = sessions.take(long).await.unwrap();
@@ -236,7 +236,7 @@ async fn a_caller_with_patience_waits_for_a_connection_in_use() {
 /// An operation that PostgreSQL refuses leaves no transaction open, in which the next one would fail.
 #[tokio::test]
 async fn an_error_leaves_no_transaction_open() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = client(&bench, 1).await;
     // There is no such lane.
     let refused = EnqueueReady { jobs: vec![new_job(LaneId(-1))] };
@@ -262,7 +262,7 @@ const OPEN: &str = "select count(*) from pg_stat_activity
 /// A client has no more connections than it was given, and uses them again.
 #[tokio::test]
 async fn connections_are_bounded_and_used_again() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     // A connection that only asked about a late answer may still be there for a moment.
     let younger = async |mark: &str, sessions: i64| {
         let younger = format!(
@@ -301,7 +301,7 @@ async fn connections_are_bounded_and_used_again() {
 /// heard of it.
 #[tokio::test]
 async fn a_connection_that_was_lost_meanwhile_is_replaced() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = client(&bench, 1).await;
     for _ in 0..3 {
         client.enqueue(job(1)).await.unwrap();
@@ -341,7 +341,12 @@ fn a_client_tells_of_new_jobs_after_its_runtime_is_gone() {
     first.block_on(bench.client.enqueue(job(1)).into_future()).unwrap();
     drop(first);
     runtime().block_on(async {
-        soon("an enqueue", async { while bench.client.enqueue(job(2)).await.is_err() {} }).await;
+        soon("an enqueue", async {
+            while bench.client.enqueue(job(2)).await.is_err() {
+                crate::common::pause().await
+            }
+        })
+        .await;
         soon("the wakes", bench.client.flush_notifications()).await;
     });
 }

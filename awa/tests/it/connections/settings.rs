@@ -13,11 +13,11 @@ use crate::common::{Bench, fresh_schema, job, url, with_settings};
 
 /// The installation of a database of its own, reached with these settings.
 async fn with(settings: &[&str]) -> Bench {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     Bench::at(&with_settings(&bench.url, settings), &bench.schema).await
 }
 
-/// Settings that change what a statement means, how it is planned or what it prints.
+/// Settings that change what a statement means or what it prints.
 const SETTINGS: &[&[&str]] = &[
     &["default_transaction_isolation=serializable", "default_transaction_deferrable=on"],
     &["default_transaction_isolation=repeatable read", "search_path=", "row_security=off"],
@@ -40,6 +40,10 @@ const SETTINGS: &[&[&str]] = &[
         "plpgsql.extra_errors=all",
         "synchronous_commit=off",
     ],
+];
+
+/// Settings that change how a statement is planned.
+const PLANNER_SETTINGS: &[&[&str]] = &[
     &["plan_cache_mode=force_generic_plan", "jit=on", "jit_above_cost=0", "work_mem=64kB"],
     &["plan_cache_mode=force_custom_plan", "from_collapse_limit=1", "join_collapse_limit=1"],
     &[
@@ -74,8 +78,12 @@ const SETTINGS: &[&[&str]] = &[
 /// With any settings, all operations have the same results and counts as without.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_life_is_the_same_whatever_is_set() {
-    let without = life(&Bench::alone().await).await;
-    for settings in SETTINGS {
+    same_life_with(SETTINGS).await;
+}
+
+async fn same_life_with(all: &[&[&str]]) {
+    let without = life(&Bench::new().await).await;
+    for settings in all {
         assert_eq!(life(&with(settings).await).await, without, "{settings:?}");
     }
 }
@@ -168,7 +176,7 @@ async fn a_migration_waits_for_as_long_as_the_one_before_it_takes() {
     let has_waited =
         async || watcher.query_one(waited, &[&pid]).await.unwrap().get::<_, i64>(0) > 0;
     while !waiting.is_finished() && !has_waited().await {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     holder.batch_execute("rollback").await.unwrap();
     assert_eq!(waiting.await.unwrap().unwrap().applied, common::migrations_after(0));
@@ -282,4 +290,14 @@ async fn a_limit_for_idle_sessions_ends_no_leadership() {
     assert!(leader.stats().leading);
     leader.shutdown().await;
     worker.shutdown(Duration::from_secs(5)).await.unwrap();
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn a_life_is_the_same_however_it_is_planned() {
+        same_life_with(PLANNER_SETTINGS).await;
+    }
 }

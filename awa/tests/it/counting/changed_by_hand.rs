@@ -19,7 +19,7 @@ fn miscount(state: &str, counter: i64, rows: i64) -> Miscount {
 /// each say by how much they were wrong, whether the counters were folded or not; a second look finds nothing.
 #[tokio::test]
 async fn whatever_corrects_a_counter_says_by_how_much() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(5).await;
     for job in bench.enqueue(2).await {
         bench.client.cancel_waiting(job).await.unwrap();
@@ -62,7 +62,7 @@ async fn whatever_corrects_a_counter_says_by_how_much() {
 /// says of these what is wrong and what to do.
 #[tokio::test]
 async fn one_row_that_cannot_be_read_spoils_no_list() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = bench.fail(4).await;
     let spoil = format!(
         "delete from S.ready_entries where job_id = {};
@@ -95,7 +95,7 @@ async fn one_row_that_cannot_be_read_spoils_no_list() {
 /// stops no retry.
 #[tokio::test]
 async fn one_counter_below_zero_hides_no_other() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(5).await;
     bench.enqueue(3).await;
     bench

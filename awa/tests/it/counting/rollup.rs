@@ -40,7 +40,7 @@ fn folded(slot: i32, rows: i64) -> RollupOutcome {
 /// order of their keys.
 #[tokio::test]
 async fn a_rollup_folds_sealed_slots_with_deltas_oldest_first() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.declare_queue("other", 2).await.unwrap();
     // Slots 0, 1 and 4 stay empty; 2, 3, 5, 6, 7 hold deltas of several lanes, 8 is open.
     rotate(&bench, 2).await;
@@ -83,7 +83,7 @@ async fn a_rollup_folds_sealed_slots_with_deltas_oldest_first() {
 /// the exclusive lock, receipts after it.
 #[tokio::test]
 async fn a_rollup_skips_what_is_still_in_use() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(1).await;
     let waiting = bench.enqueue(1).await[0];
     rotate(&bench, 1).await;
@@ -137,7 +137,7 @@ async fn a_rollup_skips_what_is_still_in_use() {
 /// free it folds four, and the last at the next tick.
 #[tokio::test]
 async fn held_slots_do_not_hide_those_behind_them() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     for _ in 0..5 {
         bench.fail(1).await;
         rotate(&bench, 1).await;
@@ -174,7 +174,7 @@ async fn held_slots_do_not_hide_those_behind_them() {
 /// statements, and the state is the old one to the last row. Folded deltas are not folded again.
 #[tokio::test]
 async fn a_rollup_that_dies_has_done_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(3).await;
     rotate(&bench, 1).await;
     let (before, exact) = (bench.picture().await, counts(&bench).await);
@@ -203,7 +203,7 @@ async fn a_rollup_that_dies_has_done_nothing() {
 /// counts stay exact. Once it lets go, the deltas are folded.
 #[tokio::test]
 async fn a_rollup_defers_while_the_horizon_is_pinned() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(2).await;
     rotate(&bench, 1).await;
     for (level, pins) in [
@@ -244,7 +244,7 @@ async fn a_rollup_defers_while_the_horizon_is_pinned() {
 /// with the horizon pinned.
 #[tokio::test]
 async fn a_prune_does_not_wait_for_a_rollup() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(2).await;
     rotate(&bench, 1).await;
     let mut other = connect_to(&bench).await;
@@ -256,6 +256,7 @@ async fn a_prune_does_not_wait_for_a_rollup() {
         // Until its snapshot is old enough to count, a rollup would fold the slot: it is only planned.
         let plan = bench.client.run(FindRollups).await.unwrap().unwrap();
         deferred = matches!(plan, RollupPlan::Deferred { .. });
+        common::pause().await;
     }
     let pruned = bench.client.prune_oldest(Duration::ZERO).await.unwrap();
     assert!(matches!(pruned, PruneOutcome::Pruned { folded_failed: 2, .. }), "{pruned}");
@@ -268,7 +269,7 @@ async fn a_prune_does_not_wait_for_a_rollup() {
 /// rollup goes on.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollup_goes_on_under_steady_traffic() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let stop = Arc::new(AtomicBool::new(false));
     bench.fail(4).await;
     rotate(&bench, 1).await;
@@ -321,7 +322,7 @@ async fn a_rollup_goes_on_under_steady_traffic() {
 /// ledger and is trusted.
 #[tokio::test]
 async fn distrusted_counters_are_not_read_and_a_rebuild_mends_them() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = bench.fail(5).await;
     let general = common::job(1).tag("general");
     bench.client.enqueue(general).await.unwrap();
@@ -381,7 +382,7 @@ async fn distrusted_counters_are_not_read_and_a_rebuild_mends_them() {
 /// One that doesn't leaves no dead row in the ledger: it is truncated.
 #[tokio::test]
 async fn a_rebuild_that_dies_has_done_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(2).await;
     bench.client.run(SetTrust { trusted: false }).await.unwrap().unwrap();
     let before = bench.picture().await;
@@ -411,7 +412,7 @@ async fn a_rebuild_that_dies_has_done_nothing() {
 /// counters. No row of another slot is touched.
 #[tokio::test]
 async fn a_prune_reclaims_one_segment_whole_and_no_other() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     for _ in 0..2 {
         bench.fail(2).await;
         let succeeded = bench.enqueue(2).await;

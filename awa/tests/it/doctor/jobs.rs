@@ -6,11 +6,12 @@ use awa::{DiagnoseOptions, Job, Maintenance, Problem, Severity, Worker};
 
 use super::common::{Bench, WAIT_MAX};
 use super::{awa_on, finding, findings, reads, soon, strict};
+use crate::common;
 
 /// A new installation has no fault, by the strictest limits. Behind a pooler that is said.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_is_well_at_first() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let found = bench.client.diagnose_with(strict()).await.unwrap();
     let is_pooled = std::env::var_os("AWA_TEST_PGBOUNCER").is_some();
     assert!(found.iter().all(|f| is_pooled && f.problem == Problem::Pooler), "{found:#?}");
@@ -19,7 +20,7 @@ async fn all_is_well_at_first() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_whose_oldest_job_waits_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let jobs = bench.enqueue(2).await;
     assert_eq!(bench.client.diagnose().await.unwrap(), [], "5 minutes have not passed");
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
@@ -37,6 +38,7 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
             if found.to_string().starts_with(&format!("Job {} ", jobs[1])) {
                 return found;
             }
+            common::pause().await;
         }
     };
     let found = soon("the first job runs", is_second).await;
@@ -55,13 +57,13 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kind_that_no_worker_could_run_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.enqueue_many(vec![Job::new("fax", &1).queue("q"); 2]).await.unwrap();
     let worker = Worker::new(bench.client.clone()).queue("q", 4);
     let worker = worker.handler_of("k", |_, _: i64| async { Ok(()) }).start().await.unwrap();
     let both = async {
         while bench.client.counts("q").await.unwrap().scheduled < 2 {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     };
     soon("both jobs are put off", both).await;
@@ -74,7 +76,7 @@ async fn a_kind_that_no_worker_could_run_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failures_that_go_within_the_hour_are_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(3).await;
     assert!(findings(&bench.client, Problem::FailuresExpire).await.is_empty());
     let failed_retention = Duration::from_secs(1800);
@@ -88,7 +90,7 @@ async fn failures_that_go_within_the_hour_are_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failures_that_are_copied_again_and_again_are_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     for _ in 0..3 {
         bench.fail(2_500).await;
     }
@@ -105,7 +107,7 @@ async fn failures_that_are_copied_again_and_again_are_reported() {
 /// A worker whose heartbeats don't come as often as the installation expects is taken for silent.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_fell_silent_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
     let worker = worker.handler_of("k", |_, _: i64| async { Ok(()) }).start().await.unwrap();
     assert!(findings(&bench.client, Problem::WorkerSilent).await.is_empty());
@@ -123,9 +125,13 @@ async fn a_worker_that_fell_silent_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn maintenance_that_nobody_does_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let service = awa::MaintenanceService::start(bench.client.clone(), Maintenance::default());
-    let leads = async { while bench.rows("leadership").await == 0 {} };
+    let leads = async {
+        while bench.rows("leadership").await == 0 {
+            common::pause().await
+        }
+    };
     soon("it leads", leads).await;
     service.shutdown().await;
     bench.execute("update S.leadership set expires_at = now() - interval '1 h'").await;
@@ -137,7 +143,7 @@ async fn maintenance_that_nobody_does_is_reported() {
 /// A queue from before names were checked, with a name that would break a line.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_breaks_no_line() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench
         .execute(
             r"insert into S.queues (queue, shards) values (E'a\nb\u001b', 1);

@@ -8,7 +8,7 @@ use super::{awa_on, finding, findings, mend, reads};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let first = bench.enqueue(1).await[0];
     bench.client.rotate(Ring::Queue).await.unwrap();
     bench.enqueue(1).await;
@@ -37,7 +37,7 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let job = bench.enqueue(3).await[1];
     let claimed = bench.claim(3).await;
     let others = [&claimed[0], &claimed[2]].map(awa::engine::ops::Finished::completed);
@@ -54,7 +54,7 @@ async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_that_holds_slots_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let reader = connect_to(&bench).await;
     let pid: i32 = reader.query_one("select pg_backend_pid()", &[]).await.unwrap().get(0);
     reader.batch_execute("set application_name = 'a report'; begin; select 1").await.unwrap();

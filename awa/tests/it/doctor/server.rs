@@ -41,30 +41,6 @@ async fn a_replication_slot_that_nobody_reads_is_reported() {
     mend(&bench, &found).await;
 }
 
-/// With hot_standby_feedback, a long query on a standby holds the primary back.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_standby_that_keeps_rows_is_reported() {
-    let primary = private(&[]);
-    let own = [("hot_standby_feedback", "on"), ("wal_receiver_status_interval", "1s")];
-    let settings = own.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-    let options = Options { ignore_database_url: true, settings, ..Options::default() };
-    let standby = primary.standby(&options).unwrap();
-    let bench = Bench::at(primary.url(), "awa").await;
-    let (reader, connection) = tokio_postgres::connect(standby.url(), NoTls).await.unwrap();
-    tokio::spawn(connection);
-    reader.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
-    let is_held = "select count(*) from pg_stat_replication where backend_xmin is not null";
-    soon("the primary knows", async { while bench.number(is_held).await == 0 {} }).await;
-    // Each savepoint that writes has a transaction id.
-    let burn = "create unlogged table burnt (n int);
-        do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";
-    bench.execute(burn).await;
-    let found = finding(&bench.client, Problem::StandbyPins).await;
-    let end = "which has hot_standby_feedback on. Find the query there and terminate it.";
-    reads(&found, Severity::Warning, "Vacuum is held back by 1000", end);
-    reader.batch_execute(found.mend.as_deref().unwrap()).await.unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_that_hurt_are_reported() {
     let bench = changeable().await;
@@ -120,27 +96,8 @@ async fn too_few_locks_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn catalogs_with_mostly_dead_rows_are_reported() {
-    let server = private(&[("autovacuum", "off")]);
-    let bench = Bench::at(server.url(), "awa").await;
-    let churn = "do $$
-        declare columns text := (select string_agg(format('c%s int', n), ', ') from generate_series(1, 1500) n);
-        begin
-          for n in 1..100 loop
-            execute format('create table public.churned (%s)', columns);
-            drop table public.churned;
-          end loop;
-        end $$";
-    bench.execute(churn).await;
-    let found = finding(&bench.client, Problem::CatalogBloat).await;
-    let end = "never vacuumed: this slows down query planning.";
-    reads(&found, Severity::Warning, "System catalog \"pg_attribute\" has 1", end);
-    mend(&bench, &found).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn sequences_that_are_behind_are_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(10).await;
     bench.execute("select setval('S.position_seq', 2)").await;
     let found = finding(&bench.client, Problem::SequenceBehind).await;
@@ -152,8 +109,8 @@ async fn sequences_that_are_behind_are_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_that_lacks_rights_is_reported() {
-    let bench = Bench::alone().await;
-    let role = format!("{} worker", bench.schema);
+    let bench = Bench::new().await;
+    let role = format!("{} worker", bench.database());
     common::make_role(&bench.sql, &role).await;
     for access in [Access::Reader, Access::Worker, Access::Maintainer] {
         common::grant(&bench.sql, &bench.schema, &role, access).await;
@@ -173,7 +130,7 @@ async fn a_role_that_lacks_rights_is_reported() {
 /// A schema that doesn't fit is a finding, and the server is looked at all the same.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schema_that_does_not_fit_is_reported() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench
         .execute("update S.schema_migrations set version = 90, oldest = 90 where version = 43")
         .await;
@@ -195,10 +152,10 @@ async fn a_schema_that_does_not_fit_is_reported() {
 /// A reader sees most of it, and what it can't see is a note. A producer is told which rights it lacks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_with_few_rights_learns_what_it_could_not_see() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(1).await;
     for access in [Access::Reader, Access::Producer] {
-        let role = format!("{}_{access:?}", bench.schema).to_lowercase();
+        let role = format!("{}_{access:?}", bench.database()).to_lowercase();
         common::make_role(&bench.sql, &role).await;
         common::grant(&bench.sql, &bench.schema, &role, access).await;
         let client = Client::connect(as_role(&bench.url, &role), &bench.schema).await.unwrap();
@@ -223,7 +180,7 @@ async fn a_role_with_few_rights_learns_what_it_could_not_see() {
 /// A table that somebody has locked holds up nobody: the rest is reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_lock_is_waited_for() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(1).await;
     let holder = connect_to(&bench).await;
     holder.batch_execute(&bench.spelled("begin; lock table S.done_entries_0")).await.unwrap();
@@ -245,8 +202,8 @@ async fn no_lock_is_waited_for() {
 /// A role that may not even read the version of the schema learns nothing about jobs, which a monitor must not take for health.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_learns_that_nothing_was_seen() {
-    let bench = Bench::alone().await;
-    let role = format!("{}_stranger", bench.schema);
+    let bench = Bench::new().await;
+    let role = format!("{}_stranger", bench.database());
     common::make_role(&bench.sql, &role).await;
     let (connections, url) = (ClientOptions::default(), as_role(&bench.url, &role));
     let found = awa::diagnose(&*url, &bench.schema, connections, strict()).await.unwrap();
@@ -257,7 +214,7 @@ async fn a_stranger_learns_that_nothing_was_seen() {
 /// Workers that connect through a pooler cost more: that is worth knowing, and no fault.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pooler_is_a_note() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let connections = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
     let limits = DiagnoseOptions::default();
     let found = awa::diagnose(&*bench.url, &bench.schema, connections, limits).await.unwrap();
@@ -268,4 +225,58 @@ async fn a_pooler_is_a_note() {
         "This connection goes through a transaction pooler. ",
         " if you can.",
     );
+}
+
+mod slow {
+    use super::*;
+
+    /// With hot_standby_feedback, a long query on a standby holds the primary back.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn a_standby_that_keeps_rows_is_reported() {
+        let primary = private(&[]);
+        let own = [("hot_standby_feedback", "on"), ("wal_receiver_status_interval", "1s")];
+        let settings = own.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+        let options = Options { ignore_database_url: true, settings, ..Options::default() };
+        let standby = primary.standby(&options).unwrap();
+        let bench = Bench::at(primary.url(), "awa").await;
+        let (reader, connection) = tokio_postgres::connect(standby.url(), NoTls).await.unwrap();
+        tokio::spawn(connection);
+        reader.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
+        let is_held = "select count(*) from pg_stat_replication where backend_xmin is not null";
+        soon("the primary knows", async {
+            while bench.number(is_held).await == 0 {
+                common::pause().await
+            }
+        })
+        .await;
+        // Each savepoint that writes has a transaction id.
+        let burn = "create unlogged table burnt (n int);
+        do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";
+        bench.execute(burn).await;
+        let found = finding(&bench.client, Problem::StandbyPins).await;
+        let end = "which has hot_standby_feedback on. Find the query there and terminate it.";
+        reads(&found, Severity::Warning, "Vacuum is held back by 1000", end);
+        reader.batch_execute(found.mend.as_deref().unwrap()).await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn catalogs_with_mostly_dead_rows_are_reported() {
+        let server = private(&[("autovacuum", "off")]);
+        let bench = Bench::at(server.url(), "awa").await;
+        let churn = "do $$
+        declare columns text := (select string_agg(format('c%s int', n), ', ') from generate_series(1, 1500) n);
+        begin
+          for n in 1..100 loop
+            execute format('create table public.churned (%s)', columns);
+            drop table public.churned;
+          end loop;
+        end $$";
+        bench.execute(churn).await;
+        let found = finding(&bench.client, Problem::CatalogBloat).await;
+        let end = "never vacuumed: this slows down query planning.";
+        reads(&found, Severity::Warning, "System catalog \"pg_attribute\" has 1", end);
+        mend(&bench, &found).await;
+    }
 }

@@ -14,7 +14,7 @@ use awa_devpg::{Options, Server};
 use tokio::sync::Barrier;
 
 use crate::common;
-use crate::common::{Bench, connect, connect_to, job};
+use crate::common::{Bench, connect_to, job};
 
 fn ids(jobs: &[ClaimedJob]) -> Vec<JobId> {
     jobs.iter().map(|job| job.receipt.job).collect()
@@ -28,7 +28,7 @@ async fn enqueue_one(bench: &Bench, transaction: &Transaction<'_>) -> JobId {
 #[tokio::test]
 async fn gaps_of_rollbacks_and_cancels_are_stepped_over() {
     let bench = Bench::new().await;
-    let mut producer = connect().await;
+    let mut producer = connect_to(&bench).await;
     let rolled_back = producer.transaction().await.unwrap();
     bench.client.enqueue_many((0..7).map(job)).tx(&rolled_back).await.unwrap();
     rolled_back.rollback().await.unwrap();
@@ -45,7 +45,7 @@ async fn gaps_of_rollbacks_and_cancels_are_stepped_over() {
 #[tokio::test]
 async fn an_enqueue_is_prepared_once_a_connection() {
     let bench = Bench::new().await;
-    let (mut producer, mut prepared) = (connect().await, awa::Prepared::default());
+    let (mut producer, mut prepared) = (connect_to(&bench).await, awa::Prepared::default());
     let count = "select count(*) from pg_prepared_statements where statement like 'insert%'";
     for commits in [false, true, true] {
         let transaction = producer.transaction().await.unwrap();
@@ -63,7 +63,7 @@ async fn an_enqueue_is_prepared_once_a_connection() {
 #[tokio::test]
 async fn gaps_inside_the_spent_range_and_after_a_crash_cost_no_job() {
     let bench = Bench::new().await;
-    let mut producer = connect().await;
+    let mut producer = connect_to(&bench).await;
     let (mut window, mut expected, mut claimed) = (Window::default(), Vec::new(), Vec::new());
     for round in 0..12 {
         for _ in 0..3 {
@@ -96,7 +96,7 @@ async fn gaps_inside_the_spent_range_and_after_a_crash_cost_no_job() {
 #[tokio::test]
 async fn a_later_position_may_commit_first() {
     for forgets in [false, true] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
         let (first, second) = (one.transaction().await.unwrap(), two.transaction().await.unwrap());
         // A producer that waited would fail here, and not hang the test.
@@ -123,7 +123,7 @@ async fn a_later_position_may_commit_first() {
 /// the old generation, are claimed once, and hold the slot until they are done.
 #[tokio::test]
 async fn a_producer_in_an_old_snapshot_writes_to_a_slot_that_is_gone() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let mut window = Window::default();
     // The job of this round, and in the second one what the first round's last producer left.
     for (ended, level) in [(1, IsolationLevel::RepeatableRead), (2, IsolationLevel::Serializable)] {
@@ -180,7 +180,7 @@ async fn a_producer_in_an_old_snapshot_writes_to_a_slot_that_is_gone() {
 #[tokio::test]
 async fn a_producer_older_than_a_whole_wrap_is_claimed_from_its_reused_slot() {
     let bench = Bench::new().await;
-    let mut old = connect().await;
+    let mut old = connect_to(&bench).await;
     let repeatable = old.build_transaction().isolation_level(IsolationLevel::RepeatableRead);
     let producing = repeatable.start().await.unwrap();
     producing.execute("select pg_current_xact_id()", &[]).await.unwrap();
@@ -223,7 +223,7 @@ async fn a_producer_older_than_a_whole_wrap_is_claimed_from_its_reused_slot() {
 /// their transactions open at once: none waited for another, and nobody waits now.
 #[tokio::test(flavor = "multi_thread")]
 async fn eight_open_producers_hold_nobody_up() {
-    let bench = Arc::new(Bench::alone().await);
+    let bench = Arc::new(Bench::new().await);
     let (enqueued, looked) = (Arc::new(Barrier::new(9)), Arc::new(Barrier::new(9)));
     let producers = (0..8).map(|n| {
         let (bench, enqueued, looked) =
@@ -277,7 +277,7 @@ async fn in_a_storm_every_job_is_claimed_once() {
             let (bench, finished) = (Arc::clone(&bench), Arc::clone(&finished));
             let claims = Arc::clone(&claims);
             tokio::spawn(async move {
-                let mut sql = connect().await;
+                let mut sql = connect_to(&bench).await;
                 let mut kept = Vec::new();
                 for round in 0..40_u64 {
                     let transaction = sql.transaction().await.unwrap();
@@ -287,7 +287,7 @@ async fn in_a_storm_every_job_is_claimed_once() {
                     // Stays open while so many claims go by.
                     let until = claims.load(Ordering::Acquire) + (n * 3 + round) % 8;
                     while claims.load(Ordering::Acquire) < until {
-                        tokio::task::yield_now().await;
+                        common::pause().await;
                     }
                     if (n + round) % 6 == 0 {
                         transaction.rollback().await.unwrap();

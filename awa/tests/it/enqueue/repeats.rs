@@ -31,7 +31,7 @@ fn are_repeated(told: &[EnqueueOutcome]) -> bool {
 /// the jobs, which exist once.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_outcome_is_settled_by_the_same_call() {
-    let inserts = |m: &Message<'_>| m.transaction_ran("into \"awa\".ready_entries");
+    let inserts = |m: &Message<'_>| m.transaction_ran("into \"tested_schema\".ready_entries");
     let cuts = |proxy: &Proxy, is_done: bool| {
         if !is_done {
             return proxy.on(ToServer, inserts, Cut);
@@ -105,7 +105,7 @@ async fn a_token_stands_for_its_jobs() {
 /// is rolled back.
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_with_one_token_wait_for_one_another() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
     let once_in = async |client: &Client, transaction: &awa::tokio_postgres::Transaction<'_>| {
         client.enqueue_once("t", jobs()).tx(transaction).await

@@ -11,6 +11,7 @@ use awa_devpg::proxy::Flow::{Cut, Stall};
 use awa_devpg::proxy::Message;
 use tokio::task::{JoinHandle, yield_now};
 
+use crate::common;
 use crate::common::faults::{Faulty, soon};
 use crate::common::{Bench, job};
 
@@ -179,7 +180,7 @@ async fn a_shared_transaction_that_hangs_is_not_waited_for() {
     let faulty = Faulty::new().await;
     let options =
         ClientOptions { answer_within: Duration::from_secs(3_600), ..ClientOptions::default() };
-    let client = Client::connect_with(faulty.url.as_str(), "awa", options).await.unwrap();
+    let client = Client::connect_with(faulty.url.as_str(), common::SCHEMA, options).await.unwrap();
     let hangs = faulty.proxy.on(ToClient, is_shared, Stall);
     let has_hung = Arc::new(AtomicBool::new(false));
     let busy: Vec<_> = (0..6)

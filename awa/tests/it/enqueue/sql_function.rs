@@ -7,7 +7,7 @@ use awa::tokio_postgres::error::SqlState;
 use awa::{JobId, JobState};
 
 use crate::common;
-use crate::common::{Bench, connect};
+use crate::common::Bench;
 
 /// Tables that an enqueue could have written to.
 const WAYS_IN: &str =
@@ -112,7 +112,7 @@ const REFUSED: &[(&str, &str)] = &[
 #[tokio::test]
 async fn the_sql_function_refuses_the_same() {
     let bench = Bench::new().await;
-    let mut sql = connect().await;
+    let mut sql = common::connect_to(&bench).await;
     let mut transaction = sql.transaction().await.unwrap();
     for (arguments, expected) in REFUSED {
         let savepoint = transaction.savepoint("one").await.unwrap();

@@ -82,7 +82,7 @@ async fn spread(bench: &Bench, n: usize) {
 async fn a_claim_reads_what_it_takes_however_much_waits() {
     let mut blocks = Vec::new();
     for waiting in [1_000, 100_000] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.fill_ring().await;
         spread(&bench, waiting).await;
         let (mut window, mut most) = (Window::default(), 0);
@@ -116,7 +116,7 @@ async fn end(bench: &Bench, n: usize, how: impl Fn(&awa::engine::ClaimedJob) -> 
 /// and whose claim's slot went round, so they can be had each second, however many ended jobs are retained.
 #[tokio::test]
 async fn counts_do_not_read_what_is_retained() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     spread(&bench, 8_000).await;
     end(&bench, 8_000, Finished::completed).await;
     bench.client.copy((0..4_000).map(job).collect()).await.unwrap();
@@ -133,54 +133,11 @@ async fn counts_do_not_read_what_is_retained() {
     assert!(read.rows < FIXED_ROWS && read.toasted == 0, "{read:?}");
 }
 
-/// H40: a page of a list is found by its key: the hundredth costs what the first does, and none reads args.
-/// Successes that lie in batches, and failures among many that are wide.
-#[tokio::test]
-async fn a_page_is_found_by_its_key_and_without_args() {
-    for state in [JobState::Completed, JobState::Failed] {
-        let bench = Bench::alone().await;
-        let large: String = (0..2_000).map(|n| format!("{:08x}", n * 2_654_435_761_u64)).collect();
-        let jobs = (0..1_000).map(|_| Job::new("k", &large).queue("q"));
-        bench.client.copy(jobs.collect()).await.unwrap();
-        if state == JobState::Completed {
-            end(&bench, 1_000, Finished::completed).await;
-        } else {
-            end(&bench, 1_000, |job| Finished::failed_for_good(job, b"broken")).await;
-            let older = format!(
-                "insert into S.done_entries (ready_slot, ready_generation, attempt, max_attempts, lane_id, lane_seq,
-                        job_id, run_lease, finalized_at, run_at, created_at, state, kind, args)
-                 select g % 16, 1, 1, 1, {}, -g, -g, 1, now(), now(), now(), 'failed', 'k', '{{}}'
-                   from generate_series(1, 40000) g",
-                bench.lane().await.0
-            );
-            bench.execute(&older).await;
-        }
-        let mut costs = Vec::new();
-        for newest in [1_000, 10] {
-            let (queue, before) = (QueueName::new("q").unwrap(), Some(JobId(newest + 1)));
-            let filter = ListFilter {
-                jobs: JobFilter { queue: Some(queue), ..JobFilter::default() },
-                after: before,
-                ..ListFilter::newest(state, 10)
-            };
-            let (page, read) = measured(&bench, ListJobs { filter }).await;
-            let page = page.unwrap();
-            let page: Vec<_> = page.into_iter().map(Result::unwrap).collect();
-            let ids: Vec<_> = page.iter().map(|row| row.job.0).collect();
-            assert_eq!(ids, (newest - 9..=newest).rev().collect::<Vec<_>>(), "{state:?}");
-            assert!(page.iter().all(|row| row.args.is_none()));
-            assert!(read.rows < FIXED_ROWS && read.toasted == 0, "{state:?} {newest}: {read:?}");
-            costs.push(read.blocks);
-        }
-        assert!(costs[1] <= costs[0] + 50, "{state:?}: {costs:?}");
-    }
-}
-
 /// H51: due jobs of a queue that nobody works enter their lane like all others, so that later ticks find
 /// nothing of them to read again.
 #[tokio::test]
 async fn due_jobs_that_nobody_takes_are_read_once() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let due = format!(
         "insert into S.deferred_jobs (job_id, lane_id, run_at, state, kind, args, max_attempts)
          select nextval('S.position_seq'), {}, now() - interval '1 minute', 'scheduled', 'k', '{{}}', 25
@@ -210,7 +167,7 @@ async fn due_jobs_that_nobody_takes_are_read_once() {
 #[ignore = "prune looks for open receipts under the exclusive lock once more, which reads a row a failed attempt"]
 async fn what_a_prune_does_under_its_lock_does_not_grow_with_failures() {
     for failures in [200, 20_000] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.client.copy((0..failures).map(job).collect()).await.unwrap();
         end(&bench, failures as usize, |job| Finished::failed_for_good(job, b"broken")).await;
         bench.client.rotate(Ring::Queue).await.unwrap();
@@ -273,7 +230,7 @@ async fn cost_of_a_claim(bench: &Bench) -> i64 {
 #[tokio::test]
 #[ignore = "what ten jobs a turn and a thousand leave dead was seen to differ, in the catalog or out of it: not looked into yet"]
 async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
-    let mut bench = Bench::alone().await;
+    let mut bench = Bench::new().await;
     let pinned = connect_to(&bench).await;
     let pin = "begin isolation level repeatable read; select count(*) from pg_class";
     pinned.batch_execute(pin).await.unwrap();
@@ -305,13 +262,17 @@ async fn files(bench: &Bench) -> BTreeSet<String> {
 }
 
 /// H42: a prune gives new files to those children that held something, and writes nothing to the catalog
-/// where nothing did. Three times round at full speed, no table or index is made or dropped.
+/// where nothing did. No table or index is made or dropped.
 #[tokio::test]
 async fn a_prune_leaves_empty_children_alone() {
-    let bench = Bench::alone().await;
+    prune_in_turns(4).await;
+}
+
+async fn prune_in_turns(turns: i64) {
+    let bench = Bench::new().await;
     let relations = "select count(*) from pg_class";
     let before = (bench.number(relations).await, files(&bench).await);
-    for turn in 0..48 {
+    for turn in 0..turns {
         let slot = turn % 16;
         let jobs = i64::from(turn % 3 == 0) * (turn + 1);
         bench.client.copy((0..jobs).map(job).collect()).await.unwrap();
@@ -339,4 +300,62 @@ async fn a_prune_leaves_empty_children_alone() {
     }
     assert_eq!(bench.number(relations).await, before.0);
     assert_eq!(files(&bench).await.len(), before.1.len());
+}
+
+mod slow {
+    use super::*;
+
+    /// H40: a page of a list is found by its key: the hundredth costs what the first does, and none reads args.
+    /// Successes that lie in batches, and failures among many that are wide.
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn a_page_is_found_by_its_key_and_without_args() {
+        for state in [JobState::Completed, JobState::Failed] {
+            let bench = Bench::new().await;
+            let large: String =
+                (0..2_000).map(|n| format!("{:08x}", n * 2_654_435_761_u64)).collect();
+            let jobs = (0..1_000).map(|_| Job::new("k", &large).queue("q"));
+            bench.client.copy(jobs.collect()).await.unwrap();
+            if state == JobState::Completed {
+                end(&bench, 1_000, Finished::completed).await;
+            } else {
+                end(&bench, 1_000, |job| Finished::failed_for_good(job, b"broken")).await;
+                let older = format!(
+                "insert into S.done_entries (ready_slot, ready_generation, attempt, max_attempts, lane_id, lane_seq,
+                        job_id, run_lease, finalized_at, run_at, created_at, state, kind, args)
+                 select g % 16, 1, 1, 1, {}, -g, -g, 1, now(), now(), now(), 'failed', 'k', '{{}}'
+                   from generate_series(1, 40000) g",
+                bench.lane().await.0
+            );
+                bench.execute(&older).await;
+            }
+            let mut costs = Vec::new();
+            for newest in [1_000, 10] {
+                let (queue, before) = (QueueName::new("q").unwrap(), Some(JobId(newest + 1)));
+                let filter = ListFilter {
+                    jobs: JobFilter { queue: Some(queue), ..JobFilter::default() },
+                    after: before,
+                    ..ListFilter::newest(state, 10)
+                };
+                let (page, read) = measured(&bench, ListJobs { filter }).await;
+                let page = page.unwrap();
+                let page: Vec<_> = page.into_iter().map(Result::unwrap).collect();
+                let ids: Vec<_> = page.iter().map(|row| row.job.0).collect();
+                assert_eq!(ids, (newest - 9..=newest).rev().collect::<Vec<_>>(), "{state:?}");
+                assert!(page.iter().all(|row| row.args.is_none()));
+                assert!(
+                    read.rows < FIXED_ROWS && read.toasted == 0,
+                    "{state:?} {newest}: {read:?}"
+                );
+                costs.push(read.blocks);
+            }
+            assert!(costs[1] <= costs[0] + 50, "{state:?}: {costs:?}");
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn three_wraps_leave_empty_children_alone() {
+        prune_in_turns(48).await;
+    }
 }

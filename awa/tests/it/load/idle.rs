@@ -63,7 +63,7 @@ impl Quiet {
         let sessions =
             format!("select count(*) from pg_stat_activity where datname = '{DATABASE}'");
         while self.number(&sessions).await > 0 {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     }
 
@@ -139,29 +139,6 @@ async fn idled_for(span: Duration) -> Done {
     quiet.worked_for(span).await
 }
 
-/// H33, R026-14: a worker with maintenance on a system that holds 100,000 failures and has nothing
-/// to do: at most two transactions a second, next to no WAL, and not one row written but the
-/// leader's lease and the heartbeats. Two such workers are compared, one of which idles for longer, so that neither
-/// figure holds what starting costs, when it looks more often, and stopping. One of them may happen to need more connections than the other:
-/// the transactions that each connection begins with are left out.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_idle_worker_does_next_to_nothing() {
-    let (short, long) = (Duration::from_secs(16), Duration::from_secs(34));
-    let (less, more) = tokio::join!(idled_for(short), idled_for(long));
-    let seconds = (long - short).as_secs() as i64;
-    let sessions = more.sessions - less.sessions;
-    assert!(sessions.abs() <= SESSIONS_MAX, "an idle worker goes on connecting: {less:?} {more:?}");
-    let transactions = more.transactions - less.transactions - sessions * TRANSACTIONS_OF_A_SESSION;
-    let wal_bytes = more.wal_bytes - less.wal_bytes;
-    println!("idle: {transactions} transactions, {wal_bytes} bytes of WAL in {seconds} s");
-    assert!(transactions <= 2 * seconds, "{transactions} transactions in {seconds} s");
-    assert!(transactions > 0, "it does look for work");
-    for done in [less, more] {
-        assert!(done.wal_bytes <= 16 << 10, "{done:?}");
-        assert_eq!(done.rows_written, 0, "{done:?}");
-    }
-}
-
 /// How often a ring policy rotated and pruned the rings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Turns {
@@ -230,32 +207,65 @@ fn policies() -> Vec<(Ring, RingPolicy)> {
     Ring::ALL.map(|ring| (ring, policy(ring))).to_vec()
 }
 
-/// H33, R032-11: one failure and one success, and then nothing, for the default floor and longer, under the
-/// shipped policies, which are asked every ten minutes: the slot turns once, and the failure is rewritten
-/// once, when the success's window is over. Then nothing is done at all for two days. Past the floor
-/// the failure's slot turns once more, and it is dropped.
-#[tokio::test]
-async fn one_held_failure_is_rewritten_once_a_wrap() {
-    let bench = Bench::alone().await;
-    let mut policies = policies();
-    let mut turns = Turns::default();
-    bench.fail(1).await;
-    bench.enqueue(1).await;
-    bench.complete(1).await;
-    let mut did = Vec::new();
-    for minute in (0..100 * 60).step_by(10) {
-        let before = turns;
-        tend(&bench, &mut policies, &mut turns).await;
-        if turns != before {
-            did.push((minute / 60, turns));
+mod slow {
+    use super::*;
+
+    /// H33, R026-14: a worker with maintenance on a system that holds 100,000 failures and has nothing
+    /// to do: at most two transactions a second, next to no WAL, and not one row written but the
+    /// leader's lease and the heartbeats. Two such workers are compared, one of which idles for longer, so that neither
+    /// figure holds what starting costs, when it looks more often, and stopping. One of them may happen to need more connections than the other:
+    /// the transactions that each connection begins with are left out.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn an_idle_worker_does_next_to_nothing() {
+        let (short, long) = (Duration::from_secs(16), Duration::from_secs(34));
+        let (less, more) = tokio::join!(idled_for(short), idled_for(long));
+        let seconds = (long - short).as_secs() as i64;
+        let sessions = more.sessions - less.sessions;
+        assert!(
+            sessions.abs() <= SESSIONS_MAX,
+            "an idle worker goes on connecting: {less:?} {more:?}"
+        );
+        let transactions =
+            more.transactions - less.transactions - sessions * TRANSACTIONS_OF_A_SESSION;
+        let wal_bytes = more.wal_bytes - less.wal_bytes;
+        println!("idle: {transactions} transactions, {wal_bytes} bytes of WAL in {seconds} s");
+        assert!(transactions <= 2 * seconds, "{transactions} transactions in {seconds} s");
+        assert!(transactions > 0, "it does look for work");
+        for done in [less, more] {
+            assert!(done.wal_bytes <= 16 << 10, "{done:?}");
+            assert_eq!(done.rows_written, 0, "{done:?}");
         }
-        later(&bench, 10).await;
     }
-    let hours: Vec<_> = did.iter().map(|(hour, _)| *hour).collect();
-    let turns: Vec<_> = did.iter().map(|(_, t)| (t.rotated, t.pruned, t.carried)).collect();
-    // The claim ring; the queue ring's first slot is sealed, and pruned after its window; and again.
-    assert_eq!(turns, [(1, 1, 0), (2, 1, 0), (2, 2, 1), (3, 2, 1), (3, 3, 1)], "{hours:?}");
-    assert_eq!(hours, [0, 2, 26, 72, 96]);
-    let counts = bench.client.counts("q").await.unwrap();
-    assert_eq!((counts.failed, counts.pruned_failed, counts.pruned_other), (0, 1, 1));
+
+    /// H33, R032-11: one failure and one success, and then nothing, for the default floor and longer, under the
+    /// shipped policies, which are asked every ten minutes: the slot turns once, and the failure is rewritten
+    /// once, when the success's window is over. Then nothing is done at all for two days. Past the floor
+    /// the failure's slot turns once more, and it is dropped.
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn one_held_failure_is_rewritten_once_a_wrap() {
+        let bench = Bench::new().await;
+        let mut policies = policies();
+        let mut turns = Turns::default();
+        bench.fail(1).await;
+        bench.enqueue(1).await;
+        bench.complete(1).await;
+        let mut did = Vec::new();
+        for minute in (0..100 * 60).step_by(10) {
+            let before = turns;
+            tend(&bench, &mut policies, &mut turns).await;
+            if turns != before {
+                did.push((minute / 60, turns));
+            }
+            later(&bench, 10).await;
+        }
+        let hours: Vec<_> = did.iter().map(|(hour, _)| *hour).collect();
+        let turns: Vec<_> = did.iter().map(|(_, t)| (t.rotated, t.pruned, t.carried)).collect();
+        // The claim ring; the queue ring's first slot is sealed, and pruned after its window; and again.
+        assert_eq!(turns, [(1, 1, 0), (2, 1, 0), (2, 2, 1), (3, 2, 1), (3, 3, 1)], "{hours:?}");
+        assert_eq!(hours, [0, 2, 26, 72, 96]);
+        let counts = bench.client.counts("q").await.unwrap();
+        assert_eq!((counts.failed, counts.pruned_failed, counts.pruned_other), (0, 1, 1));
+    }
 }

@@ -170,7 +170,7 @@ async fn request(bench: &Bench, jobs: &[JobId]) -> Vec<CancelRequest> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_completion_and_a_forced_cancel_exclude_each_other() {
     for completion_first in [true, false] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         let job = bench.enqueue(1).await[0];
         let claimed = bench.claim(1).await;
         let force = ForceCancel { requests: request(&bench, &[job]).await };
@@ -235,7 +235,7 @@ async fn a_job_to_be_cancelled_is_not_tried_again() {
 /// lane, where it can be cancelled.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_comes_before_an_end_or_after_it() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let job = bench.enqueue(1).await[0];
     let claimed = bench.claim(1).await;
     let close = Finish::new(vec![Finished::handed_back(&claimed[0], "stopped")]).next().unwrap();

@@ -2,6 +2,7 @@
 //! one of them ends it, the other is told that it came too late, and the counts are exact.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use awa::engine::ops::{
     Cancel, Claim, ClaimOutcome, Close, CommitAttempt, DeleteCompleted, DeleteOutcome, Finish,
@@ -10,10 +11,11 @@ use awa::engine::ops::{
 use awa::engine::{
     CancelRequest, ClaimedJob, Operation, SilentWorker, Span, Window, WorkerId, limits,
 };
+use awa::tokio_postgres::Client;
 use awa::{CancelOutcome, JobState};
 
 use crate::common::stepwise::Stepwise;
-use crate::common::{Bench, job};
+use crate::common::{Bench, connect_to, job};
 
 const HOUR: Span = Span::from_secs(3600);
 const WORKER: WorkerId = WorkerId(7);
@@ -85,38 +87,40 @@ macro_rules! each {
 }
 
 impl Leaving {
-    async fn begin(bench: &Bench, exit: Exit, job: &ClaimedJob) -> Self {
+    async fn begin(sql: Arc<Client>, bench: &Bench, exit: Exit, job: &ClaimedJob) -> Self {
         let finished = match exit {
             Exit::Complete => Finished::completed(job),
-            Exit::Commit => return Self::Commit(commit(bench, job).await),
+            Exit::Commit => return Self::Commit(commit(sql, bench, job).await),
             Exit::Fail => Finished::failed_for_good(job, b"broken"),
             Exit::Retry => Finished::failed(job, b"broken", Some(HOUR)),
             Exit::Snooze => Finished::snoozed(job, HOUR),
             Exit::HandBack => Finished::handed_back(job, "stopped"),
             Exit::PastDeadline => {
-                return Self::PastDeadline(Stepwise::begin(bench, Rescue::new(100).unwrap()).await);
+                return Self::PastDeadline(
+                    Stepwise::on(sql, bench, Rescue::new(100).unwrap()).await,
+                );
             }
             Exit::SilentWorker => {
                 let silent = silent_worker(bench).await;
                 let rescue = RescueSilent::new(silent, 100).unwrap();
-                return Self::Silent(Stepwise::begin(bench, rescue).await);
+                return Self::Silent(Stepwise::on(sql, bench, rescue).await);
             }
             Exit::Force => {
                 let (receipt, now) = (job.receipt, Span::ZERO);
                 let requests = vec![CancelRequest { receipt, grace: now, force_in: now }];
-                return Self::Force(Stepwise::begin(bench, ForceCancel { requests }).await);
+                return Self::Force(Stepwise::on(sql, bench, ForceCancel { requests }).await);
             }
             Exit::Cancel => {
-                return Self::Cancel(Stepwise::begin(bench, Cancel::new(job.receipt.job)).await);
+                return Self::Cancel(Stepwise::on(sql, bench, Cancel::new(job.receipt.job)).await);
             }
             Exit::Delete => {
                 let delete = DeleteCompleted::new(job.receipt.job);
-                return Self::Delete(Stepwise::begin(bench, delete).await);
+                return Self::Delete(Stepwise::on(sql, bench, delete).await);
             }
         };
         let plan = Finish::new(vec![finished]);
         let first = plan.next().unwrap();
-        Self::Reports(plan, Stepwise::begin(bench, first).await)
+        Self::Reports(plan, Stepwise::on(sql, bench, first).await)
     }
 
     /// Runs the next statement; false if none is left.
@@ -169,8 +173,8 @@ impl Leaving {
 }
 
 /// A handler's transaction with a row of its own.
-async fn commit(bench: &Bench, job: &ClaimedJob) -> Stepwise<CommitAttempt> {
-    let leaving = Stepwise::begin(bench, CommitAttempt::new(job, Some(WORKER))).await;
+async fn commit(sql: Arc<Client>, bench: &Bench, job: &ClaimedJob) -> Stepwise<CommitAttempt> {
+    let leaving = Stepwise::on(sql, bench, CommitAttempt::new(job, Some(WORKER))).await;
     // As the driver ends the handler's part (sqlgen/sql/session/EndOwn.sql).
     let own =
         format!("insert into S.own values ({}); set local awa.ending = 'on'", job.receipt.job);
@@ -203,18 +207,19 @@ async fn claimed(bench: &Bench) -> ClaimedJob {
 /// has fewer statements.
 async fn race(
     bench: &Bench,
+    connections: &[Arc<Client>; 2],
     [first, second]: [Exit; 2],
     job: &ClaimedJob,
     statements: usize,
 ) -> Option<[bool; 2]> {
-    let mut one = Leaving::begin(bench, first, job).await;
+    let mut one = Leaving::begin(Arc::clone(&connections[0]), bench, first, job).await;
     for _ in 0..statements {
         if !one.step().await {
             one.finish(bench).await;
             return None;
         }
     }
-    let other = Leaving::begin(bench, second, job).await;
+    let other = Leaving::begin(Arc::clone(&connections[1]), bench, second, job).await;
     let waits = format!(
         "select count(*) from pg_stat_activity where pid = {} and {} = any (pg_blocking_pids(pid))",
         other.pid(),
@@ -242,10 +247,14 @@ async fn counts(bench: &Bench) -> BTreeMap<&'static str, i64> {
     counts.named().into_iter().filter(|(_, count)| *count > 0).collect()
 }
 
-/// H11, H12, H14, H15, R026-08, R026-28: the matrix of exits.
+/// H11, H12, H14, H15, R026-08, R026-28: each exit is interrupted by a completion. The slow tier tries every pair.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_exit_ends_an_attempt_and_the_other_is_told() {
-    let bench = Bench::alone().await;
+    race_all(&Exit::ALL.map(|exit| [exit, Exit::Complete])).await;
+}
+
+async fn race_all(pairs: &[[Exit; 2]]) {
+    let bench = Bench::new().await;
     bench
         .execute(
             "insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds)
@@ -254,8 +263,8 @@ async fn one_exit_ends_an_attempt_and_the_other_is_told() {
         )
         .await;
     let (mut settled, mut races) = (BTreeMap::new(), 0);
-    let pairs = Exit::ALL.iter().flat_map(|one| Exit::ALL.iter().map(|other| [*one, *other]));
-    for pair in pairs {
+    let connections = [connect_to(&bench).await, connect_to(&bench).await].map(Arc::new);
+    for &pair in pairs {
         for statements in 0.. {
             println!("{pair:?} after {statements} statements");
             let id = bench.client.enqueue(job(1)).await.unwrap();
@@ -265,7 +274,7 @@ async fn one_exit_ends_an_attempt_and_the_other_is_told() {
                 let request = RequestCancels { jobs: vec![id], grace: Span::ZERO };
                 bench.client.run(request).await.unwrap().unwrap();
             }
-            let did = race(&bench, pair, &claimed, statements).await;
+            let did = race(&bench, &connections, pair, &claimed, statements).await;
             let at = format!("{pair:?} after {statements} statements: {did:?}");
 
             if let Some(did) = did {
@@ -307,5 +316,15 @@ async fn one_exit_ends_an_attempt_and_the_other_is_told() {
             }
         }
     }
-    assert!(races > 3 * Exit::ALL.len().pow(2), "{races} races");
+    assert!(races > 3 * pairs.len(), "{races} races");
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn every_pair_of_exits_ends_an_attempt_once() {
+        race_all(&Exit::ALL.map(|one| Exit::ALL.map(|other| [one, other])).concat()).await;
+    }
 }

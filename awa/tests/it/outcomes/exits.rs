@@ -185,7 +185,7 @@ async fn the_ledger_is_for_retryable_history_alone() {
 /// by side on either path, is counted once.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attempt_completed_twice_counts_once() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(5).await;
     let jobs = bench.claim(5).await;
     let done = |place: usize| Finished::completed(&jobs[place]);
@@ -287,7 +287,7 @@ async fn a_dead_workers_jobs_come_back() {
 /// one terminal fact, and the rescue leaves it alone without waiting.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rescue_leaves_an_attempt_to_the_completion_under_way() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(1).await;
     let jobs = claim_until(&bench, Span::from_us(1)).await;
     let (completing, mut gate) = Staged::stopped(Close::compact(vec![jobs[0].receipt]));
@@ -450,7 +450,7 @@ async fn a_claims_deadline_is_in_its_one_row_and_indexed() {
 /// overdue, no late end counts, and the claim slot can be pruned.
 #[tokio::test]
 async fn a_receipt_stays_closed_when_its_history_goes() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(4).await;
     let jobs = claim_until(&bench, Span::from_us(1)).await;
     let failed = jobs.iter().map(|job| Finished::failed_for_good(job, b"broken"));

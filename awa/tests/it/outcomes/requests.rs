@@ -147,7 +147,7 @@ async fn a_request_to_retry_waits_for_a_cancel_before_it() {
 /// retried twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_takes_effect_once() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
     let request = ask(&bench, &format!("retry({failed})")).await;
     let (client, other) = (bench.client.clone(), bench.client.clone());
@@ -231,35 +231,6 @@ async fn a_running_job_hears_of_a_request() {
     assert_eq!(outcome(&bench, request).await.as_deref(), Some("available"));
     assert_eq!(bench.claim(1).await.len(), 1);
     assert_eq!(outcome(&bench, request).await.as_deref(), Some("running"));
-}
-
-/// 4,000 requests of one transaction, for jobs that wait in several lanes, for a time, and that failed.
-#[tokio::test(flavor = "multi_thread")]
-async fn many_requests_are_run_together() {
-    let bench = Bench::new().await;
-    for _ in 0..2 {
-        bench.fail(500).await;
-    }
-    let priorities = (0..2_000).map(|n| job(n).priority(1 + n % 4));
-    bench.client.enqueue_many(priorities).await.unwrap();
-    bench.client.enqueue_many((0..1_000).map(|n| job(n).run_in(HOUR))).await.unwrap();
-    let begun = std::time::Instant::now();
-    bench
-        .execute(
-            "select S.retry(job_id) from S.done_entries;
-             select S.cancel(job_id) from S.ready_entries r
-              where not exists (select from S.done_entries d where d.job_id = r.job_id);
-             select S.cancel(job_id) from S.deferred_jobs",
-        )
-        .await;
-    assert_eq!(bench.rows("requests").await, 4_000);
-    let client = bench.another_client().await;
-    let leader = MaintenanceService::start(client, Maintenance::default());
-    bench.until("select count(*) from S.requests", |n| n == 0).await;
-    println!("4,000 requests: {:?}", begun.elapsed());
-    leader.shutdown().await;
-    let counts = bench.client.counts("q").await.unwrap();
-    assert_eq!((counts.available, counts.cancelled, counts.failed), (1_000, 3_000, 0));
 }
 
 /// Others hold a lane for long: requests for jobs in other lanes are run meanwhile, and the rest after that.
@@ -361,4 +332,38 @@ async fn a_pause_belongs_to_the_callers_transaction() {
     assert_eq!(refused.as_refusal(), Some(Refusal::LockTimeout), "it doesn't wait for ever");
     resuming.commit().await.unwrap();
     assert!(bench.client.pauses().await.unwrap().is_empty());
+}
+
+mod slow {
+    use super::*;
+
+    /// 4,000 requests of one transaction, for jobs that wait in several lanes, for a time, and that failed.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn many_requests_are_run_together() {
+        let bench = Bench::new().await;
+        for _ in 0..2 {
+            bench.fail(500).await;
+        }
+        let priorities = (0..2_000).map(|n| job(n).priority(1 + n % 4));
+        bench.client.enqueue_many(priorities).await.unwrap();
+        bench.client.enqueue_many((0..1_000).map(|n| job(n).run_in(HOUR))).await.unwrap();
+        let begun = std::time::Instant::now();
+        bench
+            .execute(
+                "select S.retry(job_id) from S.done_entries;
+             select S.cancel(job_id) from S.ready_entries r
+              where not exists (select from S.done_entries d where d.job_id = r.job_id);
+             select S.cancel(job_id) from S.deferred_jobs",
+            )
+            .await;
+        assert_eq!(bench.rows("requests").await, 4_000);
+        let client = bench.another_client().await;
+        let leader = MaintenanceService::start(client, Maintenance::default());
+        bench.until("select count(*) from S.requests", |n| n == 0).await;
+        println!("4,000 requests: {:?}", begun.elapsed());
+        leader.shutdown().await;
+        let counts = bench.client.counts("q").await.unwrap();
+        assert_eq!((counts.available, counts.cancelled, counts.failed), (1_000, 3_000, 0));
+    }
 }

@@ -11,7 +11,7 @@ use crate::common::{Bench, Staged};
 /// retrying the job's lease only goes up. (There is no dead-letter queue to move it to.)
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failure_is_retried_or_discarded_by_one() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let retry =
         |job| RetryFailed::new(TerminalFilter::Jobs(vec![job]), 10).unwrap().next().unwrap();
     let discard =

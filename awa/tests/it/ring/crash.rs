@@ -56,7 +56,7 @@ fn kill_others(sql: &awa::tokio_postgres::Client) {
         tokio::runtime::Handle::current().block_on(async {
             sql.query(kill, &[]).await.unwrap();
             while sql.query_one(left, &[]).await.unwrap().get::<_, i64>(0) > 0 {
-                tokio::task::yield_now().await;
+                common::pause().await;
             }
         });
     });
@@ -69,7 +69,7 @@ async fn a_prune_that_dies_leaves_the_old_or_the_new_state() {
     let floor = Floor::new(Span::from_secs(3600));
     let mut died = 0;
     for at in 1.. {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.fail(3).await;
         bench.enqueue(2).await;
         bench.complete(2).await;
@@ -115,7 +115,7 @@ async fn a_prune_that_dies_leaves_the_old_or_the_new_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_commits_while_prune_waits_is_seen() {
     let bench = Bench::new().await;
-    let mut slow = common::connect().await;
+    let mut slow = common::connect_to(&bench).await;
     let producing = slow.transaction().await.unwrap();
     let id = bench.client.enqueue_many(vec![common::job(1)]).tx(&producing).await.unwrap()[0];
     bench.client.rotate(Ring::Queue).await.unwrap();
@@ -153,7 +153,7 @@ async fn a_rotation_waits_for_a_carry() {
         let rotating = Arc::new(std::sync::Mutex::new(None));
         let (client, slot, schema) =
             (bench.client.clone(), Arc::clone(&rotating), bench.schema.clone());
-        let watcher = Arc::new(common::connect().await);
+        let watcher = Arc::new(common::connect_to(&bench).await);
         let interrupt: Arc<dyn Fn() + Send + Sync> = Arc::new(move || {
             let client = client.clone();
             let task = tokio::spawn(async move { client.rotate(Ring::Queue).await.unwrap() });
@@ -165,7 +165,7 @@ async fn a_rotation_waits_for_a_carry() {
             tokio::task::block_in_place(|| {
                 tokio::runtime::Handle::current().block_on(async {
                     while watcher.query_one(&waits, &[]).await.unwrap().get::<_, i64>(0) == 0 {
-                        tokio::task::yield_now().await;
+                        common::pause().await;
                     }
                 });
             });
@@ -189,7 +189,7 @@ async fn a_rotation_waits_for_a_carry() {
 /// must read again never reaches back to the open producer; its own job is found when it commits.
 #[tokio::test]
 async fn an_open_producer_costs_claims_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let mut slow = common::connect_to(&bench).await;
     let producing = slow.transaction().await.unwrap();
     let id = bench.client.enqueue_many(vec![common::job(0)]).tx(&producing).await.unwrap()[0];

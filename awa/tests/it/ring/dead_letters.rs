@@ -147,7 +147,7 @@ async fn earlier_failures_follow() {
 /// The open slot of dead letters is rolled up, too, since it stays open for days: but only for many deltas.
 #[tokio::test]
 async fn many_deltas_are_folded() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.keep_dead_letters("q", true).await.unwrap();
     bench.fail(1).await;
     assert_eq!(bench.rollup_tick().await, []);
@@ -274,7 +274,7 @@ async fn completed_jobs_are_moved_once() {
 /// A job that is deleted while it is moved to the dead letters is found there.
 #[tokio::test]
 async fn a_job_that_is_moved_can_be_deleted() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.keep_completed("q", true).await.unwrap();
     let id = bench.enqueue(1).await[0];
     bench.complete(1).await;

@@ -253,18 +253,3 @@ async fn an_older_binary_beside_ours_keeps_the_total() {
     let counts = bench.client.counts("q").await.unwrap();
     assert_eq!((counts.pruned_other, counts.pruned_failed, counts.total()), (2, 3, 5));
 }
-
-/// R032-17: the model has the carried class inside it, and broken twins for the shard bug and for a
-/// forgotten carry.
-#[test]
-fn the_model_and_its_twins_are_there() {
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let model =
-        std::fs::read_to_string(root.join("correctness/storage/AwaShardedPrune.tla")).unwrap();
-    assert!(model.contains("CarryForward"));
-    assert!(root.join("correctness/storage/MAPPING.md").exists());
-    let suite = std::fs::read_to_string(root.join("correctness/suite.json")).unwrap();
-    for twin in ["gate-ignores-shard", "forgotten-carry"] {
-        assert!(suite.contains(twin), "{twin}");
-    }
-}

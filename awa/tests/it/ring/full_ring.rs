@@ -98,7 +98,7 @@ async fn until(
 /// keeps, and what to do; the figures say the same.
 #[tokio::test]
 async fn a_ring_that_waiting_jobs_fill_says_so() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
     let oldest = full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
     let service = service(&bench).await;
@@ -143,7 +143,7 @@ async fn a_ring_that_waiting_jobs_fill_says_so() {
 /// errors, has the reason.
 #[tokio::test]
 async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
     bench.enqueue(1).await;
     let jobs = bench.claim(1).await;
@@ -164,7 +164,7 @@ async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
 /// the ring.
 #[tokio::test]
 async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
     full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
     bench.execute("delete from S.queue_lanes where queue = 'idle'").await;
@@ -209,7 +209,7 @@ async fn claim(
 /// and for a new one; counts are exact.
 #[tokio::test]
 async fn a_waiting_job_in_each_slot_does_not_stop_the_ring() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (lines, _scope) = warnings();
     full_ring(&bench, 1, 3).await;
     let lane = idle_lane(&bench).await;
@@ -243,7 +243,7 @@ async fn a_waiting_job_in_each_slot_does_not_stop_the_ring() {
 #[tokio::test]
 async fn those_that_look_meanwhile_find_the_job_once() {
     for dies in [false, true] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         full_ring(&bench, 1, 1).await;
         let lane = idle_lane(&bench).await;
         let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;

@@ -53,7 +53,7 @@ async fn leader(bench: &Bench) -> i64 {
 /// one of them takes over and works; when the leader leaves, the next takes over at once.
 #[tokio::test]
 async fn one_leads_and_another_takes_over() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let first = service(&bench, HOUR).await;
     until(&first, |s| s.leading).await;
     let (second, third) = (service(&bench, HOUR).await, service(&bench, HOUR).await);
@@ -87,7 +87,7 @@ async fn one_leads_and_another_takes_over() {
 /// transactions asks first.
 #[tokio::test]
 async fn a_leader_that_was_replaced_does_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let service = service(&bench, HOUR).await;
     until(&service, |s| s.leading).await;
     let now = Duration::from_millis(1);
@@ -127,7 +127,7 @@ async fn who_leads(services: &[MaintenanceService]) -> usize {
 /// A leader whose connection is lost renews its lease on another one, and leads on.
 #[tokio::test]
 async fn a_leader_outlives_its_connection() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let service = service(&bench, HOUR).await;
     until(&service, |s| s.leading).await;
     let (holder, watch) = (leader(&bench).await, service.watch());
@@ -148,7 +148,7 @@ async fn a_leader_outlives_its_connection() {
 /// Scheduled jobs and retries are promoted when they are due, and not before.
 #[tokio::test]
 async fn what_is_due_is_promoted() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let now = bench.client.enqueue(job(1).run_in(Duration::from_millis(300))).await.unwrap();
     let later = bench.client.enqueue(job(2).run_in(HOUR)).await.unwrap();
     let service = service(&bench, HOUR).await;
@@ -170,7 +170,7 @@ async fn what_is_due_is_promoted() {
 #[tokio::test]
 async fn rings_turn_by_policy_with_the_services_own_floor() {
     for (failed_retention, carried) in [(HOUR, 3), (Duration::ZERO, 0)] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.fail(3).await;
         bench.enqueue(2).await;
         bench.complete(2).await;
@@ -213,7 +213,7 @@ async fn two_sealed_slots(bench: &Bench) -> Vec<awa::JobId> {
 /// the next one is pruned. Once an operator has made room, it is pruned too.
 #[tokio::test]
 async fn a_collision_stops_one_slot_and_not_the_ring() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = two_sealed_slots(&bench).await;
     let collide = format!(
         "insert into S.done_entries (ready_slot, ready_generation, attempt, max_attempts, lane_id, lane_seq,
@@ -240,7 +240,7 @@ async fn a_collision_stops_one_slot_and_not_the_ring() {
 /// tries; the next slot is pruned meanwhile. Once the cause is gone, `prune` by hand does it, and nothing is held.
 #[tokio::test]
 async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let text = |n: u64| (0..1_000).map(|i| format!("{:x}", (n + 1) * i * 0x9E37_79B9)).collect();
     let jobs = (0..300).map(|n| {
         let text: String = text(n);
@@ -287,7 +287,7 @@ async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
 /// H30: a slot with a failure whose body is lost does not stop the others either.
 #[tokio::test]
 async fn a_lost_body_stops_one_slot_and_not_the_ring() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = two_sealed_slots(&bench).await;
     bench.execute(&format!("delete from S.ready_entries where job_id = {}", failed[0].0)).await;
     let service = service(&bench, HOUR).await;
@@ -305,7 +305,7 @@ async fn a_lost_body_stops_one_slot_and_not_the_ring() {
 /// rings.
 #[tokio::test]
 async fn what_nobody_foresaw_stops_one_slot_and_no_ring() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     two_sealed_slots(&bench).await;
     bench
         .execute(
@@ -324,7 +324,7 @@ async fn what_nobody_foresaw_stops_one_slot_and_no_ring() {
 /// Law 7: a ring that can't even be read does not stop the others either.
 #[tokio::test]
 async fn a_ring_that_cannot_be_looked_at_stops_no_other() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(1).await;
     bench
         .execute(
@@ -341,7 +341,7 @@ async fn a_ring_that_cannot_be_looked_at_stops_no_other() {
 /// H60: a duty that waits for ever is rolled back when maintenance must end.
 #[tokio::test]
 async fn maintenance_ends_though_a_duty_never_would() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     two_sealed_slots(&bench).await;
     let mut other = common::connect_to(&bench).await;
     let holding = other.transaction().await.unwrap();
@@ -359,7 +359,7 @@ async fn maintenance_ends_though_a_duty_never_would() {
 /// which slots are held, for how long, and how large it all is. A job or attempt that ends frees its slot.
 #[tokio::test]
 async fn stragglers_pin_their_slots_and_not_the_ring() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.enqueue(job(1).priority(4)).await.unwrap();
     bench.client.rotate(Ring::Queue).await.unwrap();
     bench.enqueue(1).await;
@@ -426,7 +426,7 @@ fn is_first_faulty(stats: &awa::MaintenanceStats) -> bool {
 /// R026-24, R026-31: pending deltas of sealed slots are rolled up once the interval of 30 s has passed.
 #[tokio::test]
 async fn deltas_are_rolled_up_on_their_interval() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(3).await;
     bench.client.rotate(Ring::Queue).await.unwrap();
     // It can't have led before it was there.

@@ -12,6 +12,7 @@ use awa::engine::rules::Floor;
 use awa::engine::{Gate, Generation, Ring, Segment, Slot, Span, Step};
 use awa::tokio_postgres::IsolationLevel;
 
+use crate::common;
 use crate::common::faults::private;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, connect_to, job};
@@ -59,7 +60,7 @@ fn pruned() -> PruneOutcome {
 /// the whole new state stands, whatever becomes of the backend.
 #[tokio::test]
 async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let before = bench.picture().await;
     let counts = bench.client.counts("q").await.unwrap();
@@ -97,7 +98,7 @@ async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
 /// is emptied.
 #[tokio::test]
 async fn a_rotation_waits_for_a_prune_at_every_statement() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
     let whole = bench.client.load(failed).await.unwrap();
     bench.client.rotate(Ring::Queue).await.unwrap();
@@ -134,7 +135,7 @@ async fn a_rotation_waits_for_a_prune_at_every_statement() {
 /// segment that the rotation has opened: the destination is read under the ring's lock.
 #[tokio::test]
 async fn a_prune_waits_for_a_rotation_and_carries_to_what_it_opened() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(1).await;
     bench.client.rotate(Ring::Queue).await.unwrap();
     for done in 1..=3 {
@@ -179,7 +180,7 @@ async fn what_commits_while_a_prune_waits_decides() {
         Completed,
     }
     for goes in [Goes::Nowhere, Goes::Claimed, Goes::Completed] {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.fail(1).await;
         let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
         let (first, second) = (one.transaction().await.unwrap(), two.transaction().await.unwrap());
@@ -238,7 +239,7 @@ async fn what_commits_while_a_prune_waits_decides() {
 /// the emptied slot then, is claimed, and keeps that slot from being opened as if it were empty.
 #[tokio::test]
 async fn a_producer_that_waited_for_a_prune_loses_nothing() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let mut stale = connect_to(&bench).await;
     let snapshot = stale.build_transaction().isolation_level(IsolationLevel::RepeatableRead);
     let snapshot = snapshot.start().await.unwrap();
@@ -264,7 +265,7 @@ async fn a_producer_that_waited_for_a_prune_loses_nothing() {
 /// asks for its lock and they queue behind it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_prune_wins_against_a_loop_of_readers() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let mut readers = Vec::new();
@@ -280,7 +281,7 @@ async fn a_prune_wins_against_a_loop_of_readers() {
         }));
     }
     while reads.load(Ordering::Relaxed) < 30 {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     let begun = Instant::now();
     loop {
@@ -303,7 +304,7 @@ async fn a_prune_wins_against_a_loop_of_readers() {
 /// queue behind a prune that waits, go on within its bounded wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_that_stays_blocks_prune_and_not_the_claims() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let before = bench.picture().await;
     let mut reader = connect_to(&bench).await;
@@ -348,7 +349,7 @@ async fn modes(bench: &Bench, pid: i32, slot: i32) -> Vec<String> {
 /// the first lock and under the second. The transaction's own `lock_timeout` is what it was at each step.
 #[tokio::test]
 async fn locks_are_taken_in_order_late_and_bounded() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let mut pruning = Stepwise::begin(&bench, prune()).await;
     pruning.sql.batch_execute("set local lock_timeout = '4321ms'").await.unwrap();
@@ -403,7 +404,7 @@ async fn locks_are_taken_in_order_late_and_bounded() {
 /// R032-14: a writer in the slot and a reader of it each make the prune that meets them say `Blocked`.
 #[tokio::test]
 async fn contention_is_an_outcome() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let mut other = connect_to(&bench).await;
     for (statement, meets) in [
@@ -428,7 +429,7 @@ async fn contention_is_an_outcome() {
 /// reader's locks are held. The prune then runs exactly the statements that were explained.
 #[tokio::test]
 async fn a_plan_is_told_and_not_executed() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     history(&bench).await;
     let before = bench.picture().await;
     let mut telling = Stepwise::begin(&bench, ExplainPrune::new(prune())).await;

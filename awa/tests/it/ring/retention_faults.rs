@@ -49,7 +49,7 @@ async fn failures(bench: &Bench) -> Vec<String> {
 /// each operation every failure is there exactly once, as it was, and all counts are exact.
 #[tokio::test]
 async fn failures_go_round_among_everything_else() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let jobs = (0..9).map(|n| {
         let job = Job::new("k", &json!({"n": n, "text": "x".repeat(2000)}));
         job.queue("q").metadata("n", json!(n))
@@ -244,7 +244,7 @@ async fn a_receipt_closed_twice_closes_no_other_however_it_is_kept() {
          select 0, batch_id, batch_id + s.place, 0, 1, now() from gone, (values (0), (2)) as s (place)",
     ];
     for again in twice {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.enqueue(2).await;
         let jobs = bench.claim(2).await;
         bench.finish(vec![Finished::completed(&jobs[0])]).await;

@@ -14,7 +14,7 @@ use crate::common::{Bench, job};
 /// a retry appends a fresh row at a new position.
 #[tokio::test]
 async fn a_ready_row_is_immutable() {
-    let mut bench = Bench::alone().await;
+    let mut bench = Bench::new().await;
     bench.enqueue(20).await;
     bench.complete(10).await;
     let jobs = bench.claim(5).await;
@@ -112,7 +112,7 @@ async fn terminal_jobs_shows_every_retained_end() {
 /// pending deltas included, and the permanent rollup takes the count over.
 #[tokio::test]
 async fn a_segment_is_reclaimed_whole() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.fail(3).await;
     bench.enqueue(4).await;
     bench.complete(3).await;
@@ -202,7 +202,7 @@ async fn a_receipt_proves_its_claim_with_each_part() {
 #[tokio::test]
 async fn a_producer_open_for_a_whole_wrap_loses_nothing() {
     let bench = Bench::new().await;
-    let mut slow = common::connect().await;
+    let mut slow = common::connect_to(&bench).await;
     let producing = slow.transaction().await.unwrap();
     let id = bench.client.enqueue_many(vec![job(1)]).tx(&producing).await.unwrap()[0];
     let mut window = Window::default();

@@ -8,9 +8,10 @@ use awa::engine::{LaneId, Refusal, Window, limits};
 use awa::{Client, Job, RunningWorker, Worker};
 use tracing::level_filters::LevelFilter;
 
+use crate::common;
 use crate::common::faults::soon;
 use crate::common::log::Log;
-use crate::common::{Bench, connect, fresh_schema, job, of_database, url};
+use crate::common::{Bench, fresh_schema, job, of_database};
 
 /// A worker of `q` with a schedule.
 async fn work(client: &Client) -> RunningWorker {
@@ -29,7 +30,7 @@ async fn stop(worker: RunningWorker) {
 
 /// An installation in a database of its own, on which a worker has run.
 async fn production() -> Bench {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let worker = work(&bench.client).await;
     bench.until("select count(*) from S.schema_home where database is not null", |n| n == 1).await;
     stop(worker).await;
@@ -38,12 +39,13 @@ async fn production() -> Bench {
 
 /// Copies the database of `bench`, as `createdb --template` does, and connects to the copy. Nobody may be connected to the original meanwhile.
 async fn copy(bench: Bench) -> Client {
-    let (schema, name) = (bench.schema.clone(), fresh_schema());
+    let (original, name) = (bench.database(), fresh_schema());
     drop(bench);
+    let server = common::exclusive().url();
     // PostgreSQL waits 5 s for others to leave.
-    let create = format!("create database {name} template {schema}");
-    connect().await.batch_execute(&create).await.unwrap();
-    Client::connect(&*of_database(url(), &name), &schema).await.unwrap()
+    let create = format!("create database {name} template {original}");
+    awa::connect(server).await.unwrap().batch_execute(&create).await.unwrap();
+    Client::connect(&*of_database(server, &name), common::SCHEMA).await.unwrap()
 }
 
 /// Why a claim takes nothing; `None`: it may.
@@ -83,7 +85,7 @@ async fn a_copy_runs_no_job_before_it_is_accepted() {
             .find(|found| found.problem == awa::Problem::Copy)
     };
     let found = finding().await.unwrap();
-    assert!(found.to_string().contains("was restored, copied or renamed, so no job runs in it"));
+    assert!(found.to_string().contains("was restored, copied or renamed, so its jobs are on hold"));
     assert!(
         found.severity == awa::Severity::Urgent && found.mend.unwrap().ends_with(" accept-copy")
     );
@@ -109,7 +111,7 @@ async fn a_template_for_tests_needs_no_word() {
     completed(&worker, 1).await;
     stop(worker).await;
 
-    let template = Bench::alone().await;
+    let template = Bench::new().await;
     template.enqueue(1).await;
     let client = copy(template).await;
     let worker = work(&client).await;
@@ -156,7 +158,7 @@ async fn has_pg_dump() -> bool {
     let Ok(told) = Command::new("pg_dump").arg("--version").output() else { return false };
     let told = String::from_utf8(told.stdout).unwrap();
     let version = told.split(' ').nth(2).and_then(|v| v.split(['.', '\n']).next());
-    let server = connect().await.query_one("show server_version_num", &[]).await.unwrap();
+    let server = common::connect().await.query_one("show server_version_num", &[]).await.unwrap();
     let server: u32 = server.get::<_, &str>(0).parse().unwrap();
     version.is_some_and(|version| version.parse::<u32>().unwrap() >= server / 10_000)
 }
@@ -164,8 +166,8 @@ async fn has_pg_dump() -> bool {
 /// Dumps the installation of `bench` and restores it in a new database, to which it connects.
 async fn restore(bench: &Bench) -> Client {
     let name = fresh_schema();
-    connect().await.batch_execute(&format!("create database {name}")).await.unwrap();
-    let restored = of_database(url(), &name);
+    bench.sql.batch_execute(&format!("create database {name}")).await.unwrap();
+    let restored = of_database(&bench.url, &name);
     let mut dump = Command::new("pg_dump")
         .args(["--schema", &bench.schema, "--dbname", &bench.url])
         .stdout(Stdio::piped())

@@ -6,7 +6,7 @@ use awa::engine::ops::{PruneOutcome, RotateOutcome};
 use awa::{Client, Damage, Error, Mismatch};
 
 use crate::common;
-use crate::common::{Bench, job, url};
+use crate::common::{Bench, job};
 
 /// Tables of the installation, the list of migrations aside, as TRUNCATE takes them.
 async fn all_tables(bench: &Bench) -> String {
@@ -74,7 +74,7 @@ async fn after_truncate_no_job_is_taken_that_nobody_runs() {
     assert_eq!(refused.as_db_error().unwrap().message(), expected);
     assert_eq!(bench.rows("ready_entries").await, 0);
 
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(
         (done.from, done.applied.len(), done.renewed.len()),
         (Some(common::LATEST), 0, 10),
@@ -82,7 +82,7 @@ async fn after_truncate_no_job_is_taken_that_nobody_runs() {
     );
     // Rows that a transaction from before still writes bear a generation of their own.
     assert!(bench.number("select generation from S.queue_ring_state").await > generation);
-    assert_eq!(awa::migrate(url(), &bench.schema).await.unwrap().renewed, [""; 0]);
+    assert_eq!(awa::migrate(&bench.url, &bench.schema).await.unwrap().renewed, [""; 0]);
     works(&bench).await;
 }
 
@@ -94,7 +94,7 @@ async fn a_client_that_knows_lanes_which_are_gone_finds_the_new_ones() {
     let other = bench.another_client().await;
     other.enqueue(job(0)).await.unwrap();
     truncate_all(&bench).await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     bench.client.declare_queue("first", 1).await.unwrap();
     bench.client.declare_queue("q", 1).await.unwrap();
     // Two at a time: one of them looks the lanes up for both.
@@ -103,7 +103,7 @@ async fn a_client_that_knows_lanes_which_are_gone_finds_the_new_ones() {
     assert_eq!(bench.claim(10).await.len(), 2);
 
     truncate_all(&bench).await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     bench.client.declare_queue("q", 1).await.unwrap();
     let later = job(1).run_in(std::time::Duration::from_secs(3600));
     other.enqueue_many(vec![job(1), later, job(2)]).await.unwrap();
@@ -111,13 +111,13 @@ async fn a_client_that_knows_lanes_which_are_gone_finds_the_new_ones() {
     assert_eq!((counts.available, counts.scheduled), (2, 1));
 
     truncate_all(&bench).await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     bench.client.declare_queue("q", 1).await.unwrap();
     assert_eq!(other.copy(vec![job(1)]).await.unwrap(), 1);
     assert_eq!(bench.claim(10).await.len(), 1);
 
     truncate_all(&bench).await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     let gone = other.enqueue(job(1)).await.unwrap_err();
     assert_eq!(
         gone.as_user_error().map(ToString::to_string),
@@ -144,7 +144,7 @@ async fn without_an_open_slot_no_job_is_moved_to_nowhere() {
     damaged(bench.client.cancel_waiting(later).await, &bench, damage);
     damaged(bench.client.promote_due(10).await, &bench, damage);
 
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(done.renewed, ["the rows of queue_ring_state"]);
     bench.client.retry(failed).await.unwrap();
     bench.client.cancel_waiting(later).await.unwrap();
@@ -159,7 +159,7 @@ async fn a_ring_with_jobs_and_no_slots_is_left_to_an_operator() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
     bench.execute("delete from S.queue_ring_slots; delete from S.queue_ring_state").await;
-    let refused = awa::migrate(url(), &bench.schema).await.unwrap_err();
+    let refused = awa::migrate(&bench.url, &bench.schema).await.unwrap_err();
     let said = format!("{refused:#}");
     let expected = ["queue_ring_slots is empty and", "ready_entries_0 is not", "from a backup"];
     assert!(expected.iter().all(|words| said.contains(words)), "{said}");
@@ -176,7 +176,7 @@ async fn a_renamed_schema_is_repaired() {
     bench.execute(&format!("alter schema {old} rename to {}", bench.schema)).await;
     damaged(Client::connect(&bench.url, &bench.schema).await, &bench, Damage::Functions);
 
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!((done.applied, done.renewed), (vec![], vec!["functions and views".to_owned()]));
     bench.client = bench.another_client().await;
     works(&bench).await;
@@ -198,7 +198,7 @@ async fn a_schema_restored_without_data_is_repaired() {
     );
     bench.execute(&restored).await;
     damaged(Client::connect(&bench.url, &bench.schema).await, &bench, Damage::NoMigrations);
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(
         (done.from, done.applied.len(), done.renewed.len()),
         (Some(common::LATEST), 0, 11),

@@ -47,7 +47,7 @@ async fn a_cancelled_migration_strands_nothing() {
     let watcher = connect().await;
     let waits = "select count(*) from pg_stat_activity where $1 = any (pg_blocking_pids(pid))";
     while watcher.query_one(waits, &[&held_by]).await.unwrap().get::<_, i64>(0) == 0 {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     waiting.abort();
     assert!(waiting.await.unwrap_err().is_cancelled());
@@ -65,10 +65,10 @@ async fn a_newer_schema_is_refused_before_anything_is_written() {
             "insert into S.schema_migrations (version, name, checksum) values (99, 'future', 'x')",
         )
         .await;
-    let connected = Client::connect(url(), &bench.schema).await.unwrap_err();
+    let connected = Client::connect(&bench.url, &bench.schema).await.unwrap_err();
     let newer = Mismatch::SchemaNewer { schema: bench.schema.clone(), found: 99, known: LATEST };
     assert_eq!(connected.as_mismatch(), Some(&newer), "{connected}");
-    let migrated = awa::migrate(url(), &bench.schema).await.unwrap_err();
+    let migrated = awa::migrate(&bench.url, &bench.schema).await.unwrap_err();
     assert_eq!(migrated.as_mismatch(), Some(&newer));
     assert_eq!(
         bench.number("select count(*) from S.schema_migrations").await,
@@ -93,7 +93,10 @@ async fn jobs_and_grants_from_before_are_as_good_as_new() {
     bench.execute(append).await;
     bench.client.rotate(Ring::Queue).await.unwrap();
     bench.execute(append).await;
-    assert_eq!(awa::migrate(url(), &bench.schema).await.unwrap().applied, migrations_after(32));
+    assert_eq!(
+        awa::migrate(&bench.url, &bench.schema).await.unwrap().applied,
+        migrations_after(32)
+    );
 
     let new = bench.enqueue(1).await[0];
     let (sql, connection) =
@@ -131,7 +134,7 @@ async fn a_superusers_migration_leaves_all_tables_to_their_owner() {
 /// H53: a migration meets a rotation that has locked the ring and not yet written it. It waits.
 #[tokio::test]
 async fn a_migration_waits_for_a_rotation() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     back_to_v032(&bench).await;
     let mut rotation = Stepwise::begin(&bench, Rotate::ring(Ring::Queue)).await;
     rotation.until("Rotate").await;
@@ -159,12 +162,12 @@ async fn a_schema_behind_is_said_to_be_and_migrates_additively() {
              alter table S.queue_terminal_rollups drop column pruned_failed_count",
         )
         .await;
-    let behind = Client::connect(url(), &bench.schema).await.unwrap_err();
+    let behind = Client::connect(&bench.url, &bench.schema).await.unwrap_err();
     assert!(
         matches!(behind.as_mismatch(), Some(Mismatch::SchemaOlder { found: 26, .. })),
         "{behind}"
     );
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!((done.from, done.applied), (Some(26), migrations_after(26)));
     assert_eq!(bench.client.counts("q").await.unwrap().failed, 2);
     assert!(bench.client.load(ids[0]).await.unwrap().is_some());
@@ -175,7 +178,7 @@ async fn a_schema_behind_is_said_to_be_and_migrates_additively() {
 async fn an_altered_migration_is_refused() {
     let bench = Bench::new().await;
     bench.execute("update S.schema_migrations set checksum = 'other' where version = 26").await;
-    let refused = awa::migrate(url(), &bench.schema).await.unwrap_err();
+    let refused = awa::migrate(&bench.url, &bench.schema).await.unwrap_err();
     assert!(
         matches!(refused.as_mismatch(), Some(Mismatch::Checksum { version: 26, .. })),
         "{refused}"
@@ -186,11 +189,12 @@ async fn an_altered_migration_is_refused() {
 /// from end to end and knows nothing of the other.
 #[tokio::test]
 async fn any_legal_schema_name_works_and_installations_do_not_meet() {
-    let long = format!("{}é", "x".repeat(61));
-    let names =
-        ["Ünïcode Schema", "we\"ird'; drop schema \"x\" --", "{schema}$awa0$\\", &long, "select"];
+    work_in_schemas(&["we\"ird'; drop schema \"x\" --", "{schema}$awa0$\\"]).await;
+}
+
+async fn work_in_schemas(names: &[&str]) {
     for (i, name) in names.iter().enumerate() {
-        let bench = Bench::in_schema(name).await;
+        let bench = Bench::at(url(), name).await;
         bench.enqueue(3).await;
         bench.complete(2).await;
         let from_sql = bench.number("select S.enqueue('q', 'k', '{}')").await;
@@ -263,4 +267,15 @@ async fn a_schema_without_an_installation_is_not_dropped() {
     awa::drop_installation(url(), &schema).await.unwrap();
     let again = awa::drop_installation(url(), &schema).await.unwrap_err();
     assert_eq!(again.as_user_error(), Some(&unknown), "{again}");
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn long_reserved_and_non_ascii_schema_names_work() {
+        let long = format!("{}é", "x".repeat(61));
+        work_in_schemas(&["Ünïcode Schema", &long, "select"]).await;
+    }
 }

@@ -27,42 +27,6 @@ async fn session(bench: &Bench) -> Session {
     Session::new(link, Sql::new(SchemaName::new(&bench.schema).unwrap()), Statements::Named)
 }
 
-/// H01: the position that a claim reads was drawn. Read as a table, a sequence shows a value that is 32 too high while
-/// another session draws the one that PostgreSQL logs; claims would pass over the next 32 jobs.
-#[tokio::test(flavor = "multi_thread")]
-async fn no_position_is_read_before_it_was_drawn() {
-    let bench = Bench::new().await;
-    let read = Sql::new(SchemaName::new(&bench.schema).unwrap())
-        .render(&Step::ReadPosition { lane: LaneId(1) });
-    let look = format!(
-        "do $look$
-         declare
-           seen bigint;
-         begin
-           for n in 1..150000 loop
-             select p.position into seen from ({}) as p;
-             if nextval('S.position_seq') <= seen then
-               raise exception 'position % was read before it was drawn', seen;
-             end if;
-           end loop;
-         end
-         $look$",
-        read.sql.replace("$1", "1")
-    );
-    let producers = [connect_to(&bench).await, connect_to(&bench).await];
-    let draw = bench.spelled("select nextval('S.position_seq') from generate_series(1, 20000)");
-    let drawing = producers.map(|producer| {
-        let draw = draw.clone();
-        tokio::spawn(async move {
-            loop {
-                producer.batch_execute(&draw).await.unwrap();
-            }
-        })
-    });
-    bench.execute(&look).await;
-    drawing.iter().for_each(tokio::task::JoinHandle::abort);
-}
-
 /// H73: jobs that got positions which count as spent run after the leader's next look, each once; jobs that had run
 /// do not run again; new queues can be declared.
 #[tokio::test(flavor = "multi_thread")]
@@ -212,4 +176,45 @@ async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
     bench.client.rotate(Ring::Queue).await.unwrap();
     let pruned = bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
     assert!(matches!(pruned, PruneOutcome::Faulty { .. }), "{pruned}");
+}
+
+mod slow {
+    use super::*;
+
+    /// H01: the position that a claim reads was drawn. Read as a table, a sequence shows a value that is 32 too high while
+    /// another session draws the one that PostgreSQL logs; claims would pass over the next 32 jobs.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn no_position_is_read_before_it_was_drawn() {
+        let bench = Bench::new().await;
+        let read = Sql::new(SchemaName::new(&bench.schema).unwrap())
+            .render(&Step::ReadPosition { lane: LaneId(1) });
+        let look = format!(
+            "do $look$
+         declare
+           seen bigint;
+         begin
+           for n in 1..150000 loop
+             select p.position into seen from ({}) as p;
+             if nextval('S.position_seq') <= seen then
+               raise exception 'position % was read before it was drawn', seen;
+             end if;
+           end loop;
+         end
+         $look$",
+            read.sql.replace("$1", "1")
+        );
+        let producers = [connect_to(&bench).await, connect_to(&bench).await];
+        let draw = bench.spelled("select nextval('S.position_seq') from generate_series(1, 20000)");
+        let drawing = producers.map(|producer| {
+            let draw = draw.clone();
+            tokio::spawn(async move {
+                loop {
+                    producer.batch_execute(&draw).await.unwrap();
+                }
+            })
+        });
+        bench.execute(&look).await;
+        drawing.iter().for_each(tokio::task::JoinHandle::abort);
+    }
 }

@@ -3,7 +3,7 @@
 use awa::{Client, Mismatch};
 
 use crate::common;
-use crate::common::{Bench, WAIT_MAX, connect_to, job, url};
+use crate::common::{Bench, WAIT_MAX, connect_to, job};
 
 /// Changes the list of migrations as a newer program leaves it. `oldest`: the oldest program that
 /// it admits.
@@ -24,7 +24,7 @@ async fn an_older_program_works_on_a_schema_that_admits_it() {
     client.enqueue(job(1)).await.unwrap();
     bench.complete(1).await;
 
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!((done.from, done.to, done.known), (Some(99), 99, common::LATEST));
     assert_eq!((done.applied, done.renewed), (vec![], vec![]));
     assert_eq!(bench.number("select count(*) from S.queue_lanes where queue = 'default'").await, 0);
@@ -37,9 +37,9 @@ async fn a_program_that_the_schema_does_not_admit_is_refused() {
     migrated_by_a_newer_program(&bench, common::LATEST + 1).await;
     let newer =
         Mismatch::SchemaNewer { schema: bench.schema.clone(), found: 99, known: common::LATEST };
-    let connected = Client::connect(url(), &bench.schema).await.unwrap_err();
+    let connected = Client::connect(&bench.url, &bench.schema).await.unwrap_err();
     assert_eq!(connected.as_mismatch(), Some(&newer), "{connected}");
-    let migrated = awa::migrate(url(), &bench.schema).await.unwrap_err();
+    let migrated = awa::migrate(&bench.url, &bench.schema).await.unwrap_err();
     assert_eq!(migrated.as_mismatch(), Some(&newer), "{migrated}");
     assert_eq!(bench.rows("schema_migrations").await, common::migrations_after(0).len() as i64 + 1);
 }
@@ -68,11 +68,11 @@ async fn functions_are_replaced_by_newer_ones_only() {
     let grants = "select count(*) from pg_class c, aclexplode(c.relacl) a where c.oid = 'S.terminal_jobs'::regclass
                      and a.grantee = 'pg_monitor'::regrole";
     version(99).await;
-    assert_eq!(awa::migrate(url(), &bench.schema).await.unwrap().renewed, [""; 0]);
+    assert_eq!(awa::migrate(&bench.url, &bench.schema).await.unwrap().renewed, [""; 0]);
     assert_eq!(bench.number(comments).await, 1);
 
     version(0).await;
-    let done = awa::migrate(url(), &bench.schema).await.unwrap();
+    let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(done.renewed, ["functions and views"]);
     assert_eq!(bench.number(comments).await, 0);
     assert_eq!(bench.number("select S.functions_version()").await, 9);
@@ -93,7 +93,7 @@ async fn readers_get_the_view_of_live_jobs() {
                   grant select on S.terminal_jobs to pg_monitor;
                   grant select on S.ready_entries, S.deferred_jobs to pg_signal_backend";
     bench.execute(before).await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     for (role, may) in [("pg_signal_backend", 1), ("pg_monitor", 0)] {
         let ask =
             format!("select has_table_privilege('{role}', 'S.live_jobs', 'select')::int::bigint");
@@ -113,17 +113,17 @@ async fn a_role_without_rights_finds_that_nothing_is_to_do() {
 #[tokio::test]
 async fn the_queue_default_is_there() {
     let bench = Bench::new().await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     let by_default = awa::Job::new("k", &1);
     bench.client.enqueue(by_default).await.unwrap();
     assert_eq!(bench.client.counts("default").await.unwrap().available, 1);
     bench.client.declare_queue("default", 3).await.unwrap();
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     let lanes = "select count(*) from S.queue_lanes where queue = 'default'";
     assert_eq!(bench.number(lanes).await, 12);
     assert_eq!(bench.number("select shards from S.queues where queue = 'default'").await, 3);
     bench.execute("truncate S.queues cascade").await;
-    awa::migrate(url(), &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(bench.number(lanes).await, 4);
 }
 
@@ -132,7 +132,7 @@ async fn the_queue_default_is_there() {
 /// that migrate wait, too, and find nothing to do.
 #[tokio::test]
 async fn producers_pass_while_a_migration_waits_for_one_of_them() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.execute(common::BACK_TO_V032).await;
     let mut slow = connect_to(&bench).await;
     let open = slow.transaction().await.unwrap();

@@ -44,7 +44,7 @@ async fn plant() -> String {
     let gone = connect().await;
     let there = "select exists (select from pg_stat_activity where pid = $1)";
     while gone.query_one(there, &[&pid]).await.unwrap().get(0) {
-        tokio::task::yield_now().await;
+        common::pause().await;
     }
     name
 }

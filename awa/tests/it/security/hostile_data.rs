@@ -111,34 +111,6 @@ async fn a_number_that_unfolds_is_refused_at_every_way_in() {
     producer.leave(&bench).await;
 }
 
-/// H86: rows of four kilobytes that are a hundred times as long when read are weighed one after
-/// another: a claim of 512 writes no temporary file for those that it leaves, whether it searches all
-/// segments or one.
-#[tokio::test]
-async fn a_claim_unpacks_no_more_than_it_takes() {
-    let bench = Bench::alone().await;
-    let known = bench.known_window().await;
-    let packed = "insert into S.ready_entries (ready_slot, ready_generation, lane_id, max_attempts, kind, args)
-                  select 0, 1, l.lane_id, 25, 'k', to_jsonb(repeat('x', 340000))
-                    from S.queue_lanes l, generate_series(1, 512) where l.priority = 2";
-    bench.execute(packed).await;
-    let stored = bench.number("select max(pg_column_size(args)) from S.ready_entries").await;
-    assert!(stored <= 4096, "{stored}");
-    // The server keeps 64 MB of text twice, as it finds them and as its answer. All 512 jobs would take 174 MB.
-    let url = common::with_settings(&bench.url, &["temp_file_limit=150MB"]);
-    let bounded = Client::connect(&url, &bench.schema).await.unwrap();
-    let (lane, bytes) = (bench.lane().await, limits::CLAIM_BYTES_MAX);
-    for window in [Window::default(), known] {
-        let claim = Claim::new(lane, window, 512, bytes, None).unwrap();
-        let ClaimOutcome::Claimed { jobs, bounded, .. } =
-            bounded.run(claim).await.unwrap().unwrap()
-        else {
-            panic!()
-        };
-        assert_eq!((jobs.len(), bounded), (bytes as usize / 340_002, true));
-    }
-}
-
 /// H87: a producer can't write where a job has been: its number, position, attempts, leases, times
 /// and state. A number of its own choice could be that of a running job, whose next attempt could
 /// never be stored.
@@ -227,19 +199,6 @@ async fn json_that_would_overflow_the_stack_is_one_failed_job() {
     producer.leave(&bench).await;
 }
 
-/// H90: a job from before the bounds moves to another slot as it is. Its args take 144 kB, and more than PostgreSQL can
-/// write as text.
-#[tokio::test]
-async fn a_job_that_moves_is_not_unpacked() {
-    let bench = Bench::new().await;
-    let args = "(select jsonb_agg(1e131071) from generate_series(1, 9000))";
-    for table in TABLES {
-        let body = ["'k'", args, "null"];
-        bench.execute(&by_hand(table, body, (", created_at", ", '2020-01-01'"))).await;
-        assert_eq!(bench.rows(table).await, 1);
-    }
-}
-
 /// H87: among others stand jobs that no claim can take, because their attempts or leases can't be counted. Some come by
 /// promotion. Each of them fails once, with the server's reason; the others run.
 #[tokio::test(flavor = "multi_thread")]
@@ -297,4 +256,51 @@ async fn a_rescue_goes_on_past_a_job_that_cannot_be_stored() {
     let row = bench.client.load(ids[7]).await.unwrap().unwrap();
     assert_eq!(row.state, JobState::Failed);
     assert!(row.payload.unwrap().contains("duplicate key"));
+}
+
+mod slow {
+    use super::*;
+
+    /// H86: rows of four kilobytes that are a hundred times as long when read are weighed one after
+    /// another: a claim of 512 writes no temporary file for those that it leaves, whether it searches all
+    /// segments or one.
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn a_claim_unpacks_no_more_than_it_takes() {
+        let bench = Bench::new().await;
+        let known = bench.known_window().await;
+        let packed = "insert into S.ready_entries (ready_slot, ready_generation, lane_id, max_attempts, kind, args)
+                  select 0, 1, l.lane_id, 25, 'k', to_jsonb(repeat('x', 340000))
+                    from S.queue_lanes l, generate_series(1, 512) where l.priority = 2";
+        bench.execute(packed).await;
+        let stored = bench.number("select max(pg_column_size(args)) from S.ready_entries").await;
+        assert!(stored <= 4096, "{stored}");
+        // The server keeps 64 MB of text twice, as it finds them and as its answer. All 512 jobs would take 174 MB.
+        let url = common::with_settings(&bench.url, &["temp_file_limit=150MB"]);
+        let bounded = Client::connect(&url, &bench.schema).await.unwrap();
+        let (lane, bytes) = (bench.lane().await, limits::CLAIM_BYTES_MAX);
+        for window in [Window::default(), known] {
+            let claim = Claim::new(lane, window, 512, bytes, None).unwrap();
+            let ClaimOutcome::Claimed { jobs, bounded, .. } =
+                bounded.run(claim).await.unwrap().unwrap()
+            else {
+                panic!()
+            };
+            assert_eq!((jobs.len(), bounded), (bytes as usize / 340_002, true));
+        }
+    }
+
+    /// H90: a job from before the bounds moves to another slot as it is. Its args take 144 kB, and more than PostgreSQL can
+    /// write as text.
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn a_job_that_moves_is_not_unpacked() {
+        let bench = Bench::new().await;
+        let args = "(select jsonb_agg(1e131071) from generate_series(1, 9000))";
+        for table in TABLES {
+            let body = ["'k'", args, "null"];
+            bench.execute(&by_hand(table, body, (", created_at", ", '2020-01-01'"))).await;
+            assert_eq!(bench.rows(table).await, 1);
+        }
+    }
 }

@@ -81,7 +81,7 @@ const OVERDUE: &str = "update S.lease_claim_batches set deadline_at = now() - in
 /// however long their deadline has passed.
 #[tokio::test]
 async fn nothing_that_succeeded_runs_again_after_a_stranger_held_its_fence() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (log, _scope) = Log::start(LevelFilter::WARN);
     let stranger = stranger(&bench).await;
     let held = Held::start(&bench).await;
@@ -118,7 +118,7 @@ async fn nothing_that_succeeded_runs_again_after_a_stranger_held_its_fence() {
 /// claim, too; and when it is free, the worker's ends come before the rescue.
 #[tokio::test(flavor = "multi_thread")]
 async fn successes_are_stored_while_a_retry_waits_for_its_table() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let held = Held::start(&bench).await;
     bench.enqueue(27).await;
     held.begun(27).await;
@@ -156,7 +156,7 @@ async fn successes_are_stored_while_a_retry_waits_for_its_table() {
 /// that is declared meanwhile is found.
 #[tokio::test]
 async fn a_flood_of_notifications_costs_few_questions() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (log, _scope) = Log::start(LevelFilter::TRACE);
     let stranger = stranger(&bench).await;
     let listen = Sql::new(SchemaName::new(&bench.schema).unwrap()).listen();
@@ -193,7 +193,7 @@ async fn a_flood_of_notifications_costs_few_questions() {
 /// H88: a stranger holds the lock of migrations. An installation is migrated all the same.
 #[tokio::test]
 async fn a_stranger_keeps_no_installation_from_being_migrated() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let stranger = stranger(&bench).await;
     let key = format!("hashtextextended('awa migrate {}', 0)", bench.schema);
     stranger.batch_execute(&format!("select pg_advisory_lock({key})")).await.unwrap();

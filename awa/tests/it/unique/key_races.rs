@@ -51,7 +51,7 @@ async fn produce(
 /// after the other, while the producers go on. There is never a second live job, and nobody is told of a job that never was.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_has_one_live_job_while_its_jobs_end() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let mut first = connect_to(&bench).await;
     let transaction = first.transaction().await.unwrap();
     let undone = bench.client.enqueue_keyed(vec![keyed("order-17")]).tx(&transaction).await;

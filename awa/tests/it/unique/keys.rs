@@ -34,7 +34,7 @@ async fn new(bench: &Bench, job: Job) -> JobId {
 /// One job is left, and those that committed know which one it is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_contended_key_has_one_job() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let start = Arc::new(Barrier::new(32));
     let mut producers = tokio::task::JoinSet::new();
     for number in 0..32 {
@@ -74,7 +74,7 @@ async fn a_contended_key_has_one_job() {
 /// H50: a job is found wherever it has gone: for later, promoted, claimed, put back in each way, or moved with a prune.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_holder_is_found_wherever_it_is() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.declare_queue("default", 1).await.unwrap();
     let later = keyed("a").run_in(Duration::from_millis(1));
     let holder = new(&bench, later).await;
@@ -90,7 +90,7 @@ async fn a_holder_is_found_wherever_it_is() {
     };
     let promoted = async || {
         while bench.client.promote_due(10).await.unwrap() == 0 {
-            tokio::task::yield_now().await
+            common::pause().await
         }
     };
     is_held("for later").await;
@@ -218,7 +218,7 @@ async fn a_call_may_repeat_a_key() {
 /// READ COMMITTED nothing is done, and the transaction can go on, as after an unknown queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn waits_are_for_the_same_key_and_have_an_end() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
     let first = one.transaction().await.unwrap();
     bench.client.enqueue_keyed(vec![keyed("a")]).tx(&first).await.unwrap();
@@ -250,7 +250,7 @@ async fn waits_are_for_the_same_key_and_have_an_end() {
 /// half-way leaves the key free, and no job without it.
 #[tokio::test(flavor = "multi_thread")]
 async fn losers_hold_up_nobody() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
     let first = one.transaction().await.unwrap();
     let told = bench.client.enqueue_keyed(vec![keyed("a")]).tx(&first).await.unwrap();
@@ -280,7 +280,7 @@ async fn losers_hold_up_nobody() {
 /// A role that may only enqueue learns who has a key. Its open transaction keeps no table locked that it only looked into.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_locks_no_slot_and_reads_no_job() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let holder = new(&bench, keyed("a")).await;
     let role = "awa tests keyed producer";
     common::make_role(&bench.sql, role).await;
@@ -350,17 +350,27 @@ async fn sql_and_library_agree() {
     bench.execute("rollback").await;
 }
 
-/// 100,000 keys in one call, and again.
+/// Many keys in one call, and again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hundred_thousand_keys_in_one_call() {
-    let bench = Bench::alone().await;
-    let jobs: Vec<_> = (0..100_000).map(|n| keyed(&n.to_string())).collect();
-    let began = std::time::Instant::now();
+async fn thousands_of_keys_in_one_call() {
+    enqueue_twice(5_000).await;
+}
+
+async fn enqueue_twice(keys: u32) {
+    let bench = Bench::new().await;
+    let jobs: Vec<_> = (0..keys).map(|n| keyed(&n.to_string())).collect();
     let told = bench.client.enqueue_keyed(jobs.clone()).await.unwrap();
-    println!("new: {:?}", began.elapsed());
     assert!(told.iter().all(|job| matches!(job, EnqueueOutcome::New(_))));
-    let began = std::time::Instant::now();
     let again = bench.client.enqueue_keyed(jobs).await.unwrap();
-    println!("again: {:?}", began.elapsed());
     assert!(again.iter().zip(&told).all(|(job, first)| *job == EnqueueOutcome::Exists(first.id())));
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn a_hundred_thousand_keys_in_one_call() {
+        enqueue_twice(100_000).await;
+    }
 }

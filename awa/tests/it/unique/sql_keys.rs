@@ -185,7 +185,7 @@ async fn sql_refuses_the_same() {
 /// in vain says for what.
 #[tokio::test(flavor = "multi_thread")]
 async fn producers_wait_for_one_another_in_sql() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let role = "awa tests sql producer";
     common::make_role(&bench.sql, role).await;
     common::grant(&bench.sql, &bench.schema, role, Access::Producer).await;
@@ -215,7 +215,7 @@ async fn producers_wait_for_one_another_in_sql() {
 /// Roles that may call `enqueue` still may when its successor calls functions that are new, and that the database grants to nobody.
 #[tokio::test]
 async fn functions_that_are_called_are_granted_like_their_callers() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let role = "awa tests sql caller";
     common::make_role(&bench.sql, role).await;
     common::grant(&bench.sql, &bench.schema, role, Access::Producer).await;

@@ -9,6 +9,7 @@ use awa::engine::{ClaimedJob, JobKey, Refusal};
 use awa::{EnqueueOutcome, Job, JobId, JobState, RunningWorker, Until, Worker, WorkerStats};
 use tokio::sync::Semaphore;
 
+use crate::common;
 use crate::common::faults::soon;
 use crate::common::{Bench, connect_to, job};
 
@@ -70,7 +71,7 @@ async fn a_successor_waits_for_the_job_that_runs() {
     bench.client.enqueue(job(4)).await.unwrap();
     soon("another job", async {
         while !begun.lock().unwrap().contains(&4) {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -127,7 +128,7 @@ async fn only_the_newest_job_runs() {
 /// rolled back, and not if it committed.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_producer_decides_by_its_end() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let mut producer = connect_to(&bench).await;
     let old = add(&bench, Until::Replaced).await;
     let claimed = bench.claim(1).await.remove(0);

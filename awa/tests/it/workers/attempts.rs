@@ -281,7 +281,7 @@ async fn an_unanswered_commit_has_one_outcome() {
             async move {
                 let mut own = awa::connect(url.as_str()).await?;
                 let transaction = attempt.begin(&mut own).await?;
-                put(&transaction, &attempt, "awa").await;
+                put(&transaction, &attempt, common::SCHEMA).await;
                 let committed = transaction.commit().await;
                 assert!(matches!(committed, Err(CommitError::Unknown(_))), "{committed:?}");
                 Ok(())
@@ -350,7 +350,7 @@ async fn a_commit_in_another_database_ends_nothing_there() {
             assert!(matches!(committed, Err(CommitError::Ended)), "{committed:?}");
             let mut own = awa::connect(url.as_str()).await?;
             let transaction = attempt.begin(&mut own).await?;
-            put(&transaction, &attempt, "awa").await;
+            put(&transaction, &attempt, common::SCHEMA).await;
             let committed = transaction.commit().await;
             assert!(matches!(committed, Err(CommitError::Ended)), "{committed:?}");
             Ok(())

@@ -28,7 +28,7 @@ async fn hasty_leader(bench: &Bench) -> MaintenanceService {
 async fn running(bench: &Bench, jobs: i64) {
     soon("the number of running jobs", async {
         while bench.client.counts("q").await.unwrap().running != jobs {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -122,7 +122,7 @@ async fn works_in_a_process_of_its_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_jobs_of_a_killed_worker_run_again() {
     let cases = [false, true].map(|leads| async move {
-        let bench = Bench::alone().await;
+        let bench = Bench::new().await;
         bench.enqueue(1000).await;
         let killed = Process::start(&bench, leads);
         running(&bench, 1000).await;
@@ -150,7 +150,7 @@ async fn the_jobs_of_a_killed_worker_run_again() {
 /// that changes nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frozen_worker_completes_nothing_late() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(3).await;
     let mut frozen = Process::start(&bench, false);
     running(&bench, 3).await;
@@ -219,7 +219,7 @@ fn heartbeats_go_on_while_a_handler_blocks_all_threads() {
 /// anybody could take the worker for dead. Nothing is claimed until heartbeats are confirmed again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_without_confirmed_heartbeats_stops_its_handlers() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let client = bench.another_client().await.with_heartbeats_every(Duration::from_secs(1));
     let worker = Worker::new(client).queue("q", 4).maintenance(None);
     let (tries, tried) = watch::channel(0);
@@ -254,7 +254,7 @@ async fn a_worker_without_confirmed_heartbeats_stops_its_handlers() {
 fn heartbeats_end_with_the_tasks_that_work() {
     let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (works, observes) = (runtime(), runtime());
-    let bench = observes.block_on(Bench::alone());
+    let bench = observes.block_on(Bench::new());
     let working = works.block_on(async {
         let client = bench.another_client().await.with_heartbeats_every(Duration::from_millis(250));
         let worker = Worker::new(client).queue("q", 1).maintenance(None);
@@ -291,7 +291,7 @@ async fn a_worker_needs_no_other_connection_for_heartbeats() {
 /// H06: while the table of workers is locked, attempts that are past their deadline are ended.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_on_the_workers_keeps_no_overdue_attempt_open() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(1).await;
     assert_eq!(bench.claim(1).await.len(), 1);
     bench.execute("update S.lease_claim_batches set deadline_at = now()").await;
@@ -330,7 +330,7 @@ async fn times_of_jobs_are_reported() {
     assert_eq!(bench.client.promote_due(10).await.unwrap(), 1);
     soon("a report", async {
         while times(&bench.client).await.run.count() == 0 {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -348,7 +348,7 @@ async fn times_of_jobs_are_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_report_without_an_answer_is_counted_once() {
     let faulty = Faulty::new().await;
-    let reports = |m: &Message<'_>| m.transaction_ran("into \"awa\".time_reports");
+    let reports = |m: &Message<'_>| m.transaction_ran("into \"tested_schema\".time_reports");
     let cut = faulty.proxy.on(ToClient, move |m| reports(m) && m.completes("COMMIT"), Cut);
     let worker = lively(faulty.client().await);
     let working = worker.handler_of("k", |_, _: i64| async { Ok(()) }).start().await.unwrap();
@@ -362,7 +362,7 @@ async fn a_report_without_an_answer_is_counted_once() {
 /// Another session has locked the table of reports: jobs and heartbeats go on, and the times come later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_report_holds_nothing_up() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.execute("begin; lock table S.time_reports").await;
     let worker = lively(bench.another_client().await);
     let working = worker.handler_of("k", |_, _: i64| async { Ok(()) }).start().await.unwrap();

@@ -7,6 +7,7 @@ use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
 use tokio::sync::mpsc;
 
+use crate::common;
 use crate::common::faults::{Faulty, soon};
 use crate::common::{Bench, WAIT_MAX};
 
@@ -45,7 +46,7 @@ async fn a_worker_ends_though_the_server_is_gone() {
 async fn until(what: &str, is_so: impl Fn() -> bool) {
     soon(what, async {
         while !is_so() {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;

@@ -22,7 +22,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// and the claim that follows takes it. The worker has one connection, so that what it knows of the lane holds.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_commits_late_is_found_by_a_poll() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let options = ClientOptions { connections: 1, ..ClientOptions::default() };
     let client = Client::connect_with(&bench.granted_url, &bench.schema, options).await.unwrap();
     let worker = Worker::new(client).queue("q", 4).maintenance(None);
@@ -49,7 +49,7 @@ async fn ends_that_have_to_wait_are_stored() {
     // 1,024 ends are held by the batcher, 512 wait for it, 1,024 for those, and 500 for a place among these.
     const JOBS: usize = 4_000;
     const ENDED: usize = 2_400;
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.copy(vec![job(1); JOBS]).await.unwrap();
     bench.execute("begin; lock table S.receipt_completion_batches in share mode").await;
     let ended = Arc::new(AtomicUsize::new(0));
@@ -62,7 +62,7 @@ async fn ends_that_have_to_wait_are_stored() {
     let working = worker.start().await.unwrap();
     soon("many end", async {
         while ended.load(Ordering::Relaxed) < ENDED {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -78,7 +78,7 @@ async fn ends_that_have_to_wait_are_stored() {
 /// H60: a claim that lands after the worker was told to stop is handed back whole.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_jobs_of_a_claim_that_lands_too_late_are_handed_back() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let holder = hold_lane(&bench).await;
     bench.enqueue(3).await;
     let worker = Worker::new(bench.client.clone()).queue("q", 8).maintenance(None);
@@ -109,7 +109,7 @@ async fn hold_lane(bench: &Bench) -> Stepwise<Claim> {
 /// worker by its own clock, and this one must have stopped by then.
 #[tokio::test(flavor = "multi_thread")]
 async fn time_that_a_claim_took_is_no_time_for_the_handler() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let holder = hold_lane(&bench).await;
     bench.enqueue(1).await;
     let (told, mut deadlines) = mpsc::unbounded_channel();

@@ -9,6 +9,7 @@ use awa_devpg::proxy::Direction::ToServer;
 use awa_devpg::proxy::Flow::Pass;
 use awa_devpg::proxy::Message;
 
+use crate::common;
 use crate::common::Bench;
 use crate::common::faults::{Faulty, impatient, soon};
 
@@ -105,8 +106,9 @@ async fn progress_outlives_its_worker() {
 #[tokio::test(flavor = "multi_thread")]
 async fn progress_is_written_once_a_second() {
     let faulty = Faulty::new().await;
-    let is_write =
-        |m: &Message<'_>| m.tag() == 'B' && m.sql().contains("into \"awa\".attempt_progress");
+    let is_write = |m: &Message<'_>| {
+        m.tag() == 'B' && m.sql().contains("into \"tested_schema\".attempt_progress")
+    };
     let writes = faulty.proxy.on_each(ToServer, is_write, Pass);
     let reports = |attempt: Attempt, _: i64| async move {
         let begun = tokio::time::Instant::now();
@@ -135,12 +137,13 @@ async fn progress_is_written_once_a_second() {
 async fn progress_of_short_jobs_leaves_no_work() {
     const JOBS: u64 = 3_000;
     let faulty = Faulty::new().await;
-    let is_write =
-        |m: &Message<'_>| m.tag() == 'B' && m.sql().contains("into \"awa\".attempt_progress");
+    let is_write = |m: &Message<'_>| {
+        m.tag() == 'B' && m.sql().contains("into \"tested_schema\".attempt_progress")
+    };
     let writes = faulty.proxy.on_each(ToServer, is_write, Pass);
     faulty.bench.enqueue(JOBS as usize).await;
     let url = format!("{} application_name=short", faulty.url);
-    let client = Client::connect_with(url.as_str(), "awa", impatient()).await.unwrap();
+    let client = Client::connect_with(url.as_str(), common::SCHEMA, impatient()).await.unwrap();
     let working = Worker::new(client).queue("q", 8);
     let reports = |attempt: Attempt, n: i64| async move { Ok(attempt.progress(&n)?) };
     let working =

@@ -9,6 +9,7 @@ use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, UserError, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use crate::common;
 use crate::common::faults::soon;
 use crate::common::{Bench, job};
 
@@ -31,7 +32,7 @@ async fn start(bench: &Bench, set: impl FnOnce(Worker) -> Worker) -> RunningWork
 async fn until<F: Future<Output = bool>>(holds: impl Fn() -> F) {
     let wait = async {
         while !holds().await {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     };
     soon("the condition", wait).await;

@@ -27,7 +27,7 @@ const QUEUES: [&str; 2] = ["q", "r"];
 
 /// An installation with two queues.
 async fn bench() -> Bench {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.client.declare_queue("r", 1).await.unwrap();
     bench
 }
@@ -315,8 +315,9 @@ async fn a_full_ring_drops_no_more_history_than_it_needs() {
     let client = bench.another_client().await;
     let service = MaintenanceService::start(client, Maintenance::default());
     let mut stats = service.watch();
-    let has_room =
-        |s: &MaintenanceStats| s.rings.get(&Ring::Queue).is_some_and(|r| r.pruned_ahead > 0);
+    let has_room = |s: &MaintenanceStats| {
+        s.rings.get(&Ring::Queue).is_some_and(|r| r.pruned_ahead as i64 >= slots / 8)
+    };
     soon("the ring has room", stats.wait_for(has_room)).await.unwrap();
     service.shutdown().await;
     let kept = bench.client.counts("q").await.unwrap().completed;
@@ -341,7 +342,7 @@ async fn a_rollup_folds_more_than_one_slot() {
 /// takes nothing, and the next claim finds the job by the same window.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claim_that_does_not_wait_takes_nothing_from_a_busy_lane() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     bench.enqueue(1).await;
     let (_, window) = bench.claim_from(Window::default(), 1).await;
     let lane = bench.lane().await;

@@ -10,6 +10,7 @@ use metrics::{
     SharedString, Unit,
 };
 
+use crate::common;
 use crate::common::faults::soon;
 use crate::common::{Bench, job};
 
@@ -127,7 +128,7 @@ async fn recorded(kept: &Kept) {
     soon("all ends", stats.wait_for(|s| s.completed + s.failed + s.snoozed == 5)).await.unwrap();
     soon("a report of the rings", async {
         while !kept.0.lock().unwrap().keys().any(|key| key.starts_with("awa_pruned_slots_total")) {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;
@@ -146,7 +147,7 @@ async fn metrics_say_what_workers_do() {
     recorded(&kept).await;
     soon("gauges of 0", async {
         while kept.last("awa_ring_slots ring=queue state=open") != Some(0.0) {
-            tokio::task::yield_now().await;
+            common::pause().await;
         }
     })
     .await;

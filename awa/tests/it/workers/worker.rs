@@ -244,7 +244,7 @@ async fn what_does_not_end_in_its_grace_is_handed_back() {
 /// told each time; the attempts that fail count as ever, and what succeeds is stored compactly.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_number_of_deployments_uses_up_a_jobs_attempts() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let listen = {
         let working = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
         let listen = listening(&bench).await;
@@ -294,7 +294,7 @@ async fn no_number_of_deployments_uses_up_a_jobs_attempts() {
 /// H60: a claim that was under way when the drain began is handed back without a try.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claim_that_lands_in_the_drain_is_handed_back_untried() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let id = bench.client.enqueue(job(1).max_attempts(1)).await.unwrap();
     let (holding, mut gate) = Staged::stopped(LockLane { lane: bench.lane().await });
     let client = bench.client.clone();
@@ -321,7 +321,7 @@ async fn a_claim_that_lands_in_the_drain_is_handed_back_untried() {
 /// the lane's lock is held, so that its claim can be seen to wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_notification_makes_a_worker_claim() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let (holding, mut gate) = Staged::stopped(LockLane { lane: bench.lane().await });
     let client = bench.client.clone();
     let holding = tokio::spawn(async move { client.run(holding).await });
@@ -339,7 +339,7 @@ async fn a_notification_makes_a_worker_claim() {
 /// An attempt's deadline counts from its claim, not from when its worker began to wait for a connection.
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_for_a_connection_shortens_no_attempt() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let options = ClientOptions { connections: 1, ..ClientOptions::default() };
     let client = Client::connect_with(&bench.granted_url, &bench.schema, options).await.unwrap();
     let (begins, mut begun) = mpsc::unbounded_channel();
@@ -366,7 +366,7 @@ async fn waiting_for_a_connection_shortens_no_attempt() {
 /// transaction is the caller's. One that is rolled back notifies nobody.
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_are_told_after_the_commit() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let working = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
     let listen = listening(&bench).await;
     working.shutdown(GRACE).await.unwrap();
@@ -411,7 +411,7 @@ async fn workers_are_told_after_the_commit() {
 /// H57: behind a transaction pooler a worker listens to nothing, and works by polling.
 #[tokio::test(flavor = "multi_thread")]
 async fn behind_a_pooler_a_worker_polls() {
-    let bench = Bench::alone().await;
+    let bench = Bench::new().await;
     let options = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
     let client = Client::connect_with(&bench.granted_url, &bench.schema, options).await.unwrap();
     let worker = Worker::new(client).queue("q", 8).maintenance(None);

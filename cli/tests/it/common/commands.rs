@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command};
 
-use super::{Bench, Ended};
+use super::{Ended, unique_name};
 
 /// Waits until the worker says that it has heard the first signal.
 pub fn hears(worker: &mut Child) {
@@ -36,8 +36,8 @@ pub struct Marks {
 
 impl Marks {
     /// The file does not exist yet.
-    pub fn new(bench: &Bench) -> Self {
-        let path = std::env::temp_dir().join(format!("awa-test-{}", bench.schema));
+    pub fn new() -> Self {
+        let path = std::env::temp_dir().join(format!("awa-test-{}", unique_name()));
         let marks = Self { path };
         marks.remove();
         marks

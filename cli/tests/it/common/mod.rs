@@ -13,12 +13,17 @@ use serde_json::Value;
 /// Time limit of one wait: generous, since a machine may have a slow day.
 pub const WAIT_MAX: Duration = Duration::from_secs(180);
 
-/// One installation with the queue `q`, made by the command itself.
+/// The schema of [`Bench::new`]. It isn't `awa`, so that a hard-coded name fails.
+const SCHEMA: &str = "tested_schema";
+
+/// One installation with the queue `q`.
 pub struct Bench {
     pub url: String,
     pub schema: String,
     /// Flags for each command.
     pub flags: &'static [&'static str],
+    /// Stopped with the installation.
+    pub _pooler: Option<PgBouncer>,
 }
 
 /// The result of a command.
@@ -75,8 +80,14 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !is_so() {
         assert!(begun.elapsed() < WAIT_MAX, "in vain: {what}");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(20));
     }
+}
+
+/// A name for a schema or a file that no other test uses.
+pub fn unique_name() -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    format!("c{}_{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Sends a signal by its name.
@@ -86,32 +97,39 @@ pub fn signal(child: &Child, name: &str) {
 }
 
 impl Bench {
-    /// `$AWA_TEST_PGBOUNCER` puts PgBouncer between the commands and the server: `told` says so to each command,
-    /// `noticed` leaves it to them.
+    /// An installation in a new database, on a server that no other test is using. `$AWA_TEST_PGBOUNCER` puts
+    /// PgBouncer in front of it: `told` declares the pooler to each command, `noticed` leaves them to detect it.
     pub fn new() -> Self {
-        match std::env::var("AWA_TEST_PGBOUNCER").as_deref() {
-            Ok("told") => Self::pooled(&["--behind-pooler"]),
-            Ok("noticed") => Self::pooled(&[]),
+        let flags = match std::env::var("AWA_TEST_PGBOUNCER").as_deref() {
+            Ok("told") => Some(&["--behind-pooler"][..]),
+            Ok("noticed") => Some(&[][..]),
             Ok(other) => panic!("AWA_TEST_PGBOUNCER={other}: told or noticed"),
-            Err(_) => {
-                let server = Server::shared().unwrap_or_else(|e| panic!("{e}"));
-                Self::at(server.url().to_owned(), &[])
-            }
-        }
+            Err(_) => None,
+        };
+        let server = Server::exclusive().unwrap_or_else(|e| panic!("{e}"));
+        let script = awa::migration_script(&awa::SchemaName::new(SCHEMA).unwrap());
+        let database = server.create_database(&script).unwrap_or_else(|e| panic!("{e}"));
+        let pooler = flags.map(|_| PgBouncer::start(server, 4).unwrap_or_else(|e| panic!("{e}")));
+        let address = pooler.as_ref().map_or_else(|| server.url().to_owned(), PgBouncer::url);
+        let bench = Self {
+            url: format!("{address} dbname={database}"),
+            schema: SCHEMA.to_owned(),
+            flags: flags.unwrap_or_default(),
+            _pooler: pooler,
+        };
+        bench.run(&["declare-queue", "q"]).done();
+        bench
     }
 
-    /// Like [`Bench::new`], behind PgBouncer.
+    /// An installation behind the PgBouncer that all tests share.
     pub fn pooled(flags: &'static [&'static str]) -> Self {
         let pooler = PgBouncer::shared().unwrap_or_else(|e| panic!("{e}"));
         Self::at(pooler.url(), flags)
     }
 
-    /// Like [`Bench::new`], on any server.
+    /// An installation that the command itself migrates, in any database.
     pub fn at(url: String, flags: &'static [&'static str]) -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let schema = format!("c{}_{number}", std::process::id());
-        let bench = Self { url, schema, flags };
+        let bench = Self { url, schema: unique_name(), flags, _pooler: None };
         bench.run(&["migrate"]).done();
         bench.run(&["declare-queue", "q"]).done();
         bench

@@ -150,7 +150,9 @@ impl<C: Connection> OnPostgres<C> {
                and backend_xmin is not null
                and state_change > clock_timestamp() - interval '100 milliseconds'";
         let count = async || -> i64 { self.plain.query_one(young, &[]).await.unwrap().get(0) };
-        while self.runtime.block_on(count()) > 0 {}
+        while self.runtime.block_on(count()) > 0 {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
     }
 
     fn producer(&mut self, producer: u8) -> &mut C {

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use awa_model_tests::history::random::{Clock, as_text, history};
-use awa_model_tests::history::scenario::{all, check_all};
+use awa_model_tests::history::scenario::{Scenario, all, check_all};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Storage, Wrong, comparable};
 use awa_model_tests::random_tests;
 use awa_model_tests::world::{Mutation, World};
@@ -83,10 +83,22 @@ pub(crate) fn scenarios<C: Connection>() {
     let mut scenarios = all().unwrap();
     scenarios.retain(|scenario| !scenario.only_world);
     assert!(scenarios.len() >= 14, "{} scenarios", scenarios.len());
+    play::<C>(&scenarios);
+}
+
+/// Runs the scenario files of these names.
+pub(crate) fn named_scenarios<C: Connection>(names: &[&str]) {
+    let mut scenarios = all().unwrap();
+    scenarios.retain(|scenario| names.iter().any(|name| scenario.path.ends_with(name)));
+    assert_eq!(scenarios.len(), names.len(), "{names:?}");
+    play::<C>(&scenarios);
+}
+
+fn play<C: Connection>(scenarios: &[Scenario]) {
     let fresh = |mut postgres: OnPostgres<C>, rings| {
         postgres.reset(rings);
         postgres
     };
-    let checked = check_all(&scenarios, OnPostgres::migrated("scenarios"), fresh);
+    let checked = check_all(scenarios, OnPostgres::migrated("scenarios"), fresh);
     checked.unwrap_or_else(|wrong| panic!("{wrong}"));
 }

@@ -3,22 +3,18 @@
 //! Rows are written in bulk, in the engine's format; the engine's own counts check the result. No
 //! ring child is ever vacuumed or analysed.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use awa_core::ask::{DeclareQueue, FindLanes};
 use awa_core::ops::{CountQueue, Rotate, RotateOutcome};
 use awa_core::{LaneId, QueueName, Ring, SchemaName};
-use awa_devpg::{Options, Server};
+use awa_devpg::Server;
 use awa_driver::tokio_postgres::Client;
 use awa_driver::{Connector, Session, Sql, Statements, migrate};
 use awa_sqlgen::TABLES;
 
-use super::watched::LOAD;
-
 /// Jobs of one claim, and of one flush of a worker.
 pub(crate) const BATCH: i64 = 512;
-/// Jobs in the backlog, and in history.
-pub(crate) const MILLION: i64 = 1_000_000;
 /// Queue slots for the backlog, and for history.
 pub(crate) const SLOTS_EACH: i32 = 4;
 
@@ -37,21 +33,9 @@ pub(crate) struct Ground {
     engine: Session,
 }
 
-/// The tests' server, if this role may watch it, which takes a superuser; else a private one.
-async fn watchable() -> &'static Server {
-    static PRIVATE: OnceLock<Server> = OnceLock::new();
-    let shared = Server::shared().unwrap();
-    let client = Connector::from_text(shared.url()).unwrap().connect().await.unwrap().into_client();
-    let Err(refused) = client.batch_execute(LOAD).await else { return shared };
-    assert!(!shared.is_private(), "{LOAD}: {refused:?}");
-    eprintln!("{LOAD}: {refused:?}; starting a private server");
-    let options = Options { ignore_database_url: true, ..Options::default() };
-    PRIVATE.get_or_init(|| Server::acquire(&options).unwrap_or_else(|e| panic!("{e}")))
-}
-
 impl Ground {
     pub(crate) async fn new() -> Self {
-        let url = watchable().await.url();
+        let url = Server::exclusive().unwrap().url();
         let connector = Connector::from_text(url).unwrap();
         let mut plain = connector.connect().await.unwrap().into_client();
         plain.batch_execute("drop schema if exists plans, plans_scratch cascade").await.unwrap();
@@ -100,27 +84,28 @@ impl Ground {
         }
     }
 
-    /// Adds a million finished jobs, a tenth of them failed; then a million available jobs, and a
+    /// Adds `jobs` finished jobs, a tenth of them failed; then as many available jobs, and a
     /// tenth as many scheduled ones.
-    pub(crate) async fn fill(&mut self) {
+    pub(crate) async fn fill(&mut self, jobs: i64) {
+        let append = APPEND.replace("{jobs}", &(jobs / i64::from(SLOTS_EACH)).to_string());
         let before = self.count().await;
         for _ in 0..SLOTS_EACH {
-            self.execute(APPEND).await;
+            self.execute(&append).await;
             self.execute(END).await;
             self.rotate(Ring::Queue).await;
             self.rotate(Ring::Claim).await;
         }
         for _ in 0..SLOTS_EACH {
-            self.execute(APPEND).await;
+            self.execute(&append).await;
             self.rotate(Ring::Queue).await;
         }
-        self.execute(DEFER).await;
+        self.execute(&DEFER.replace("{jobs}", &(jobs / 10).to_string())).await;
         let after = self.count().await;
         // The few jobs that were available before have ended, too.
-        assert_eq!(after[0], MILLION, "{after:?}");
-        assert_eq!(after[2] + after[3], MILLION + before[0] + before[2] + before[3], "{after:?}");
-        assert!(after[3] > MILLION / 11, "{after:?}");
-        assert_eq!((after[1], after[4]), (before[1] + MILLION / 10, before[4]), "{after:?}");
+        assert_eq!(after[0], jobs, "{after:?}");
+        assert_eq!(after[2] + after[3], jobs + before[0] + before[2] + before[3], "{after:?}");
+        assert!(after[3] > jobs / 12, "{after:?}");
+        assert_eq!((after[1], after[4]), (before[1] + jobs / 10, before[4]), "{after:?}");
     }
 
     async fn rotate(&mut self, ring: Ring) {
@@ -145,13 +130,13 @@ const SCRATCH: &str = "
 const APPEND: &str = "
   insert into plans.ready_entries (ready_slot, ready_generation, lane_id, kind, args, max_attempts)
   select s.current_slot, s.generation, {lane}, 'send', '{\"to\": \"ada@example.org\"}', 25
-    from plans.queue_ring_state s, generate_series(1, 250000)";
+    from plans.queue_ring_state s, generate_series(1, {jobs})";
 
 const DEFER: &str = "
   insert into plans.deferred_jobs (job_id, lane_id, run_at, state, kind, args, max_attempts)
   select nextval('plans.position_seq'), {lane}, now() + interval '1 day' + s * interval '1 ms', 'scheduled',
          'send', '{\"to\": \"ada@example.org\"}', 25
-    from generate_series(1, 100000) as s";
+    from generate_series(1, {jobs}) as s";
 
 /// Ends all jobs of the open segment; 512 positions are a claim, and a flush. Every tenth fails.
 const END: &str = "

@@ -15,7 +15,7 @@ use super::watched::{Seen, Watched};
 pub(crate) enum Rows {
     /// Freshly truncated ring children, with only the flows' own rows.
     Few,
-    /// A million jobs waiting and a million in history.
+    /// A million jobs waiting and a million in history; a tenth of that in the default tier.
     Millions,
 }
 
@@ -100,14 +100,16 @@ impl fmt::Display for Run<'_> {
 }
 
 impl Record {
-    /// The one record of this process.
+    /// The record of the calling test's tier, which is made once. Rust names a test's thread after it.
     pub(crate) fn get() -> &'static Self {
-        // Made only once, even if that fails.
-        static RECORD: LazyLock<Record> = LazyLock::new(|| {
+        fn made(jobs: i64) -> Record {
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-            runtime.unwrap().block_on(record())
-        });
-        &RECORD
+            runtime.unwrap().block_on(record(jobs))
+        }
+        static SMALL: LazyLock<Record> = LazyLock::new(|| made(100_000));
+        static LARGE: LazyLock<Record> = LazyLock::new(|| made(1_000_000));
+        let is_slow = std::thread::current().name().is_some_and(|test| test.contains("::slow::"));
+        if is_slow { &LARGE } else { &SMALL }
     }
 
     /// Every statement of every flow.
@@ -125,7 +127,7 @@ impl Record {
     }
 }
 
-async fn record() -> Record {
+async fn record(jobs: i64) -> Record {
     let mut on = Ground::new().await;
     let mut at = Vec::new();
     let mut kept = Vec::new();
@@ -146,7 +148,7 @@ async fn record() -> Record {
     for (_, session) in &mut kept {
         plan(&on, session).await;
     }
-    on.fill().await;
+    on.fill(jobs).await;
     let mut claims_planned = 0;
     for planned in [Planned::Empty, Planned::Again] {
         for (mode, session) in &mut kept {

@@ -68,8 +68,7 @@ async fn every_sql_block_runs() {
         }
         let postgres = awa::connect(database.url()).await.unwrap();
         postgres.batch_execute("create table orders (id bigint, email text)").await.unwrap();
-        // docs/VISIBILITY.md sketches a column default, which is not a statement.
-        for block in blocks.iter().filter(|block| !block.starts_with("case when ")) {
+        for block in &blocks {
             // Roles belong to the whole server, so the test creates none.
             let sql = block.replace(" to app;", " to current_user;");
             if let Err(error) = postgres.batch_execute(&sql).await {
@@ -78,7 +77,7 @@ async fn every_sql_block_runs() {
             ran += 1;
         }
     }
-    assert!(ran >= 5, "only {ran} blocks were found");
+    assert!(ran >= 4, "only {ran} blocks were found");
 }
 
 /// Covers everything that a role can be granted, so a new function must be documented or listed

@@ -101,3 +101,5 @@ fn a_retried_job_is_not_cancelled_by_an_old_request() {
     };
     exhausts("an old request", &scene);
 }
+
+large!(a_cancel_races_a_claim);

@@ -52,3 +52,5 @@ fn a_completed_job_is_kept_or_deleted() {
     };
     exhausts("completed jobs that are kept", &scene);
 }
+
+large!(a_dead_letter_is_retried_while_its_slot_is_pruned);

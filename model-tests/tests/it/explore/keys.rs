@@ -118,3 +118,5 @@ fn jobs_of_a_key_run_in_turn() {
         }
     }
 }
+
+large!(jobs_of_a_key_run_in_turn);

@@ -143,3 +143,5 @@ fn a_deferred_job_is_run_now() {
     };
     exhausts("a job is run now", &scene);
 }
+
+large!(waiting_jobs_go_along_with_a_prune, a_queue_is_paused_and_resumed);

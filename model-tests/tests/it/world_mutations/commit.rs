@@ -5,8 +5,8 @@ use awa_core::{Exit, Span};
 use awa_model_tests::drive::{Driving, Progress};
 use awa_model_tests::world::World;
 
-use super::world_common::*;
 use super::{Verdict, checked};
+use crate::world_common::*;
 
 /// A handler's transaction has ended its attempt and isn't committed yet when another end comes.
 fn committing(w: &mut World, other: impl FnOnce(&mut World, &awa_core::ClaimedJob)) -> Verdict {

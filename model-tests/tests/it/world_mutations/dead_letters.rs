@@ -4,8 +4,8 @@ use awa_core::ops::PruneOutcome;
 use awa_core::{Ring, Slot, Step};
 use awa_model_tests::world::{Mutation, World, invariant};
 
-use super::world_common::*;
 use super::{History, Verdict, checked, completed, failed};
+use crate::world_common::*;
 
 pub(super) const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::DeadLetterNarrow, dead, &[invariant::TERMINAL_HAS_RETAINED_READY_BODY]),

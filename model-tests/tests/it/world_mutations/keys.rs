@@ -11,8 +11,8 @@ use awa_core::{
 use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::world::{Mutation, SessionId, World};
 
-use super::world_common::*;
 use super::{History, Verdict};
+use crate::world_common::*;
 
 pub(super) const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::KeyWinnerBelieved, winner_dies, &["NoSuchJob"]),

@@ -5,8 +5,8 @@ use awa_core::ops::{Claim, EnqueueAll, MoveJob, MoveOutcome};
 use awa_model_tests::drive::run;
 use awa_model_tests::world::World;
 
-use super::world_common::*;
 use super::{Verdict, checked};
+use crate::world_common::*;
 
 /// A job is moved to a lane of which a claimer has seen all that was there.
 pub(super) fn moved(w: &mut World) -> Verdict {

@@ -7,8 +7,8 @@ use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::samples::one_of_each;
 use awa_model_tests::world::World;
 
-use super::world_common::*;
 use super::{Verdict, checked};
+use crate::world_common::*;
 
 /// A silent worker sends a heartbeat when its rescue has begun.
 pub(super) fn beats_while_rescued(w: &mut World) -> Verdict {

@@ -102,7 +102,7 @@ impl Browser {
     pub async fn until(&self, expression: &str) {
         let is_so = async {
             while self.run(&format!("return !!({expression})")).await != json!(true) {
-                tokio::task::yield_now().await;
+                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             }
         };
         let within = tokio::time::timeout(crate::common::WAIT_MAX, is_so).await;

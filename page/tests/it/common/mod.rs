@@ -1,18 +1,24 @@
 //! A server with an installation of its own for each test, the page on it, and HTTP as a browser sends it.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, Failure, Job, JobId, RoleName, SchemaName, Worker};
-use awa_devpg::Server;
+use awa_devpg::{Options, Server};
 use awa_page::Settings;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Time limit of one wait: generous, since a machine may have a slow day.
 pub const WAIT_MAX: Duration = Duration::from_secs(180);
+
+/// One server is enough, since no test here depends on the others' transactions.
+static SERVER: LazyLock<Server> = LazyLock::new(|| {
+    let options = Options { ignore_database_url: true, ..Options::default() };
+    Server::acquire(&options).unwrap_or_else(|e| panic!("{e}"))
+});
 
 /// A kind and an error that would run a script if they were not escaped.
 pub const HOSTILE: &str = "<script>alert(1)</script>\"'&amp;";
@@ -27,21 +33,20 @@ pub struct Bench {
 
 impl Bench {
     pub async fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let schema = format!("page{}_{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let url = Server::shared().unwrap_or_else(|e| panic!("{e}")).url();
-        awa::migrate(url, &schema).await.unwrap();
+        let schema = "tested_schema".to_owned();
+        let (role, at) =
+            (RoleName::new("awa_page_reader").unwrap(), SchemaName::new(&schema).unwrap());
+        let grants = awa::grants_script(&at, &role, Access::Reader);
+        let script =
+            format!("{} create role awa_page_reader; {grants}", awa::migration_script(&at));
+        let database = SERVER.create_database(&script).unwrap_or_else(|e| panic!("{e}"));
+        let url = &format!("{} dbname={database}", SERVER.url());
         let client = Client::connect(url, &schema).await.unwrap();
         for queue in ["mail", "images"] {
             client.declare_queue(queue, 1).await.unwrap();
         }
         let (sql, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
         tokio::spawn(connection);
-        let (role, at) =
-            (RoleName::new("awa_page_reader").unwrap(), SchemaName::new(&schema).unwrap());
-        let make = "do $$ begin create role awa_page_reader; exception when duplicate_object or unique_violation then null; end $$";
-        sql.batch_execute(make).await.unwrap();
-        sql.batch_execute(&awa::grants_script(&at, &role, Access::Reader)).await.unwrap();
         let mut config: tokio_postgres::Config = url.parse().unwrap();
         config.options("-c role=awa_page_reader");
         let reader = Client::connect(awa::Connector::new(config, NoTls), &schema).await.unwrap();
@@ -78,6 +83,7 @@ impl Bench {
         let release = async {
             while self.sql.query(waited, &[]).await.unwrap().is_empty() {
                 self.sql.batch_execute("select pg_stat_clear_snapshot()").await.unwrap();
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
             self.sql.batch_execute("rollback").await.unwrap();
         };
