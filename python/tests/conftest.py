@@ -15,7 +15,7 @@ _numbers = itertools.count()
 
 def pytest_configure() -> None:
     if "AWA" not in os.environ:
-        pytest.exit("run these tests by `cargo test -p awa-cli --test python -- --ignored`", returncode=1)
+        pytest.exit("run these tests by `cargo test -p awa-cli --test it -- --ignored python::`", returncode=1)
 
 
 def run(*command: str) -> str:

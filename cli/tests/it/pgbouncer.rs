@@ -1,6 +1,6 @@
 //! Several processes of Awa share the server connections of a PgBouncer in transaction mode.
 //!
-//! Run it with `cargo test -p awa-cli --test pgbouncer -- --ignored`. It needs PgBouncer.
+//! Run it with `cargo test -p awa-cli --test it -- --ignored pgbouncer::`. It needs PgBouncer.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

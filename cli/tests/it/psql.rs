@@ -1,7 +1,7 @@
 //! Compares Awa with `psql`: each connection string and environment below is tried with both, on servers
 //! that require TLS, offer it, refuse it and lack it.
 //!
-//! Run it with `cargo test -p awa-cli --test psql -- --ignored --exact compare`. It needs `psql` 14 or newer.
+//! Run it with `cargo test -p awa-cli --test it -- --ignored --exact psql::compare`. It needs `psql` 14 or newer.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt as _;

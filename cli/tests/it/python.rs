@@ -1,6 +1,6 @@
 //! Runs the tests of the Python package in `python/`, and the examples beside it, with the built command as their worker.
 //!
-//! Run it with `cargo test -p awa-cli --test python -- --ignored`, after `.ci/run` has made the environment in `target/python`.
+//! Run it with `cargo test -p awa-cli --test it -- --ignored python::`, after `.ci/run` has made the environment in `target/python`.
 
 use std::path::Path;
 use std::process::Command;

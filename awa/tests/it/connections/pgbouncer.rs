@@ -1,6 +1,6 @@
 //! The library behind a PgBouncer in transaction mode.
 //!
-//! Run it with `cargo test -p awa --test pgbouncer -- --ignored`. It needs PgBouncer.
+//! Run it with `cargo test -p awa --test it -- --ignored pgbouncer::`. It needs PgBouncer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
