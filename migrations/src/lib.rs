@@ -297,16 +297,16 @@ pub fn script(schema: &str) -> String {
     })
 }
 
-/// Rights that a role can be given. Only the schema's owner migrates.
+/// A set of privileges for a role. Only the schema's owner can migrate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Access {
-    /// Looks at jobs and counts them.
+    /// Can read and count jobs.
     Reader,
-    /// Enqueues, and can read no job.
+    /// Can enqueue jobs, but not read them.
     Producer,
-    /// Claims jobs and ends their attempts; declares queues, enqueues, cancels, retries, discards; reads.
+    /// Can read, enqueue, run, cancel, retry and discard jobs, and declare queues.
     Worker,
-    /// A worker that does maintenance, as one does unless it is told not to.
+    /// A worker that can also run maintenance, as workers do by default.
     Maintainer,
 }
 
