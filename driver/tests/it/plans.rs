@@ -80,9 +80,8 @@ const BLOCKS: &[(&str, &str, i64)] = &[
     ("poll", "PollLanes", 100),
 ];
 
-/// H46.
-#[test]
-fn each_statement_comes_to_its_rows_as_approved() {
+/// The snapshots show the plans for a million jobs, so only the slow tier compares them.
+fn compare_with_snapshots() {
     for (step, text) in approved::accesses(Record::get().runs()) {
         insta::assert_snapshot!(step, text);
     }
@@ -90,7 +89,12 @@ fn each_statement_comes_to_its_rows_as_approved() {
 
 #[test]
 fn nothing_that_may_grow_is_read_whole() {
-    let mut excused: BTreeSet<(&str, &str, &str)> = BTreeSet::new();
+    assert!(!excused_scans().is_empty(), "no scan was recorded");
+}
+
+/// Checks that `READ_WHOLE` lists every sequential scan, and returns the entries that were needed.
+fn excused_scans() -> BTreeSet<(&'static str, &'static str, &'static str)> {
+    let mut excused = BTreeSet::new();
     for run in Record::get().runs() {
         let step = run.statement.step.as_str();
         for (access, did) in run.statement.accesses() {
@@ -104,9 +108,7 @@ fn nothing_that_may_grow_is_read_whole() {
             excused.extend(excuse);
         }
     }
-    for known in READ_WHOLE.iter() {
-        assert!(excused.contains(known), "not so any more: {known:?}");
-    }
+    excused
 }
 
 #[test]
@@ -239,16 +241,20 @@ fn locks_are_those_that_were_approved() {
 
 /// The same checks with a million jobs.
 mod slow {
+    /// H46.
     #[test]
     #[ignore = "slow tier"]
     fn each_statement_comes_to_its_rows_as_approved() {
-        super::each_statement_comes_to_its_rows_as_approved();
+        super::compare_with_snapshots();
     }
 
     #[test]
     #[ignore = "slow tier"]
     fn nothing_that_may_grow_is_read_whole() {
-        super::nothing_that_may_grow_is_read_whole();
+        let excused = super::excused_scans();
+        for known in super::READ_WHOLE {
+            assert!(excused.contains(known), "not so any more: {known:?}");
+        }
     }
 
     #[test]
