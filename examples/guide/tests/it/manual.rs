@@ -195,3 +195,33 @@ fn the_configuration_reference_has_the_defaults_of_the_library() {
         assert!(page.contains(&row), "docs/reference/configuration.md lacks {row}");
     }
 }
+
+/// Running them would take too long, so this checks the packages, targets, profiles and test modules that they name.
+#[test]
+fn cargo_commands_name_what_exists() {
+    let arguments = ["metadata", "--format-version=1", "--no-deps", "--offline"];
+    let metadata = std::process::Command::new(env!("CARGO")).args(arguments).output().unwrap();
+    let (metadata, manifest) = (String::from_utf8(metadata.stdout).unwrap(), read("Cargo.toml"));
+    let tests = ["awa", "core", "driver", "model-tests", "sqlx"];
+    let tests = tests.iter().flat_map(|name| files(format!("{name}/tests"), "rs"));
+    let tests: String = tests.map(read).collect();
+    let is_module =
+        |name| tests.lines().any(|line| line.starts_with("mod ") && line.contains(name));
+    let others = ["README.md", "ARCHITECTURE.md", "model-tests/README.md", "python/README.md"];
+    let pages = files("docs", "md").into_iter().chain(others.map(PathBuf::from));
+    let text: String = pages.map(read).collect();
+    let commands: Vec<_> = text.split("cargo ").skip(1).collect();
+    assert!(commands.len() > 10);
+    for command in commands.iter().filter_map(|rest| rest.split(['`', '#', '\n']).next()) {
+        let words: Vec<_> = command.split_whitespace().collect();
+        for (&before, &word) in words.iter().zip(words.iter().skip(1)) {
+            let exists = match before {
+                "-p" | "--test" | "--bin" => metadata.contains(&format!("\"name\":\"{word}\"")),
+                "--path" => root().join(word).join("Cargo.toml").exists(),
+                "--profile" => manifest.contains(&format!("[profile.{word}]")),
+                _ => !word.ends_with("::") || word.split_terminator("::").all(is_module),
+            };
+            assert!(exists, "`cargo {command}` names {word}, which doesn't exist");
+        }
+    }
+}
