@@ -54,7 +54,11 @@ async fn the_server_undoes_what_a_vanished_client_began() {
                 // Nobody can tell the server that the client is gone.
                 faulty.proxy.set(Connections::Open, ToServer, Swallow);
                 faulty.proxy.set(Connections::Open, ToClient, Swallow);
-                bench.until(idle, |n| n == 0).await;
+                // Not `idle`: the session is active again while it runs statements that were sent before COMMIT.
+                let open = "select count(*) from pg_stat_activity
+                             where xact_start is not null and backend_type = 'client backend'
+                               and datname = current_database() and pid <> pg_backend_pid()";
+                bench.until(open, |n| n == 0).await;
             })
         })
         .await;
