@@ -53,6 +53,38 @@ impl Times {
     }
 }
 
+/// Unambiguous spellings of an expression that Vixie cron reads differently.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Ambiguity {
+    /// Awa's meaning: due when either day field matches.
+    pub(crate) either: String,
+    /// Vixie cron's meaning: due when both match.
+    pub(crate) both: String,
+}
+
+/// Vixie cron requires both day fields to match if one starts with `*`, even with a step. Awa
+/// counts a step as a restriction, and requires only one of two restricted fields to match.
+pub(crate) fn ambiguity(expression: &str) -> Option<Ambiguity> {
+    let fields: Vec<_> = expression.split_whitespace().collect();
+    let [minute, hour, day, month, weekday] = fields[..] else { return None };
+    let is_any = |field: &str| matches!(field.split(',').next(), Some("*" | "?"));
+    let has_step = day.starts_with("*/") || weekday.starts_with("*/");
+    let is_explicit = is_any(day) || is_any(weekday) || weekday.starts_with('+');
+    if !has_step || is_explicit || (day, weekday) == ("*/1", "*/1") {
+        return None;
+    }
+    let with = |day: &str, weekday: &str| format!("{minute} {hour} {day} {month} {weekday}");
+    let (either, both) = match (day, weekday) {
+        ("*/1", _) => (with("*", "*"), with("*", weekday)),
+        (_, "*/1") => (with("*", "*"), with(day, "*")),
+        _ => (
+            with(&day.replace('*', "1-31"), &weekday.replace('*', "0-7")),
+            with(day, &format!("+{weekday}")),
+        ),
+    };
+    Some(Ambiguity { either, both })
+}
+
 fn instant(at: &ZonedDateTime) -> Instant {
     Instant::from_unix_us(at.timestamp().as_microsecond())
 }
@@ -124,6 +156,34 @@ mod tests {
         // 02:00 twice, then 04:00.
         let next = ["2026-10-25T00:00:00Z", "2026-10-25T01:00:00Z", "2026-10-25T03:00:00Z"];
         check("0 */2 * * *", "Europe/Berlin", "2026-10-24T23:00:00Z", &next);
+    }
+
+    #[test]
+    fn a_step_in_a_day_field_gets_suggestions_with_both_meanings() {
+        let days = |expression: &str| {
+            let times = Times::new(expression, "UTC").unwrap();
+            let all = successors(times.after(at("2026-01-01T00:00:00Z")), |at| times.after(*at));
+            all.take_while(|due| *due < at("2026-07-01T00:00:00Z")).collect::<Vec<_>>()
+        };
+        for (day, weekday, either, both) in [
+            ("*/1", "1", "0 0 * * *", "0 0 * * 1"),
+            ("13", "*/1", "0 0 * * *", "0 0 13 * *"),
+            ("*/2", "MON", "0 0 1-31/2 * MON", "0 0 */2 * +MON"),
+            ("1-7", "*/3", "0 0 1-7 * 0-7/3", "0 0 1-7 * +*/3"),
+        ] {
+            let expression = format!("0 0 {day} * {weekday}");
+            let expected = Ambiguity { either: either.to_owned(), both: both.to_owned() };
+            assert_eq!(ambiguity(&expression), Some(expected));
+            assert_eq!([either, both].map(ambiguity), [None, None]);
+            assert_eq!(days(either), days(&expression), "{expression}");
+            let (mut common, weekdays) =
+                (days(&format!("0 0 {day} * *")), days(&format!("0 0 * * {weekday}")));
+            common.retain(|day| weekdays.contains(day));
+            assert_eq!(days(both), common, "{expression}");
+        }
+        for plain in ["@daily", "*/5 */2 * */3 1", "0 0 */2 * *", "0 0 */2 * ?", "0 0 1 * 1"] {
+            assert_eq!(ambiguity(plain), None, "{plain}");
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use awa_driver::core::{
 
 use super::Worker;
 use crate::client::Client;
-use crate::cron::Times;
+use crate::cron::{Ambiguity, Times, ambiguity};
 use crate::job::{Due, Job};
 use crate::worker::copies::Copies;
 
@@ -37,6 +37,11 @@ impl Worker {
     /// A new schedule starts at its next occurrence. If workers declare different definitions, the
     /// most recently started worker wins. A schedule that is no longer declared keeps running as
     /// long as any worker has schedules; remove it with [`Client::remove_schedule`].
+    ///
+    /// If neither the day nor the weekday is `*`, the schedule is due when either matches; prefix
+    /// the weekday with `+` to require both. Vixie cron also requires both if one is a step, as in
+    /// `0 0 */2 * 1`, so [`Worker::start`] warns about such an expression and suggests an
+    /// unambiguous one.
     ///
     /// # Daylight saving time
     /// Expressions always match local clock time. The hour field determines what happens when the
@@ -69,6 +74,16 @@ impl Worker {
     pub fn catch_up(mut self, name: &str, times: i64) -> Self {
         let set = self.schedules.catch_up(name, times);
         self.noting(set)
+    }
+}
+
+fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
+    if let Some(Ambiguity { either, both }) = ambiguity(expression) {
+        tracing::warn!(
+            schedule = name.as_str(),
+            expression = expression.as_str(),
+            "this schedule is due when either day field matches, but Vixie cron requires both: write {either:?} to keep this meaning, or {both:?} to require both"
+        );
     }
 }
 
@@ -151,6 +166,7 @@ impl Schedules {
     ) -> Result<Self, Error> {
         for own in &mut self.own {
             own.0.worker = worker;
+            warn_if_ambiguous(&own.0);
             client.lanes(&own.0.job.queue).await?;
             store(client, own).await?;
         }
