@@ -2,5 +2,6 @@
 
 mod changed_by_hand;
 mod counts;
+mod discards;
 mod random_history;
 mod rollup;
