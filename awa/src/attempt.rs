@@ -1,6 +1,7 @@
 //! Transactions in which a handler stores its own rows together with the end of its attempt.
 
 mod progress;
+pub(crate) mod stopping;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
@@ -17,6 +18,7 @@ use crate::handler::typed::States;
 use crate::job::Job;
 use progress::Progress;
 pub(crate) use progress::ProgressStore;
+use stopping::{StopSignal, Stopping};
 
 /// State that all clones of an attempt share.
 #[derive(Debug)]
@@ -25,6 +27,7 @@ pub(crate) struct Shared {
     states: States,
     own_end: Mutex<OwnEnd>,
     progress: Progress,
+    stopping: Stopping,
 }
 
 /// How far a handler has stored the end of its attempt itself.
@@ -47,7 +50,13 @@ pub(crate) enum OwnEnd {
 
 impl Shared {
     pub(crate) fn new(store: Arc<ProgressStore>, states: States) -> Self {
-        Self { store, states, own_end: Mutex::default(), progress: Progress::default() }
+        let (progress, stopping) = Default::default();
+        Self { store, states, own_end: Mutex::default(), progress, stopping }
+    }
+
+    pub(crate) fn stopped_by(mut self, signal: StopSignal) -> Self {
+        self.stopping.signal = Some(signal);
+        self
     }
 
     pub(crate) fn states(&self) -> &States {

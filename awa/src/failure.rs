@@ -16,6 +16,9 @@ use awa_driver::core::{Field, json, limits, span_in_range};
 ///
 /// A [`Handler`](crate::Handler) can also return other error types, which cause a retry. To choose
 /// a different outcome in a function that returns `anyhow::Result`, use [`Failure::into_error`].
+///
+/// A failure displays as its [message](Failure::message). It is not itself a
+/// [`std::error::Error`], because that would conflict with the conversion that `?` uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub(crate) error: String,
@@ -30,6 +33,12 @@ pub(crate) enum By {
     Handler,
     /// The worker: the handler gave no result.
     Worker,
+    /// The worker: the handler panicked.
+    Panic,
+    /// The worker: the handler was stopped at its deadline.
+    Deadline,
+    /// The handler, which stopped when asked: the reason for the stop decides the outcome.
+    Stop,
 }
 
 /// Whether a failed attempt is followed by another.
@@ -82,6 +91,18 @@ impl Failure {
     #[must_use]
     pub fn cancelled() -> Self {
         Self::retry("its handler stopped because the job was cancelled")
+    }
+
+    /// Reports that the handler left its work unfinished because the attempt is
+    /// [stopping](crate::Attempt::stopping).
+    ///
+    /// The attempt ends as if the handler had been aborted. After a shutdown or a lost lease, the
+    /// job is released and the attempt is not counted; after a cancellation, the job is cancelled;
+    /// and at the deadline, the attempt fails. If the attempt is not stopping, this behaves like
+    /// [`Failure::retry`].
+    #[must_use]
+    pub fn stopped() -> Self {
+        Self::retry("the handler stopped before finishing").by(By::Stop)
     }
 
     /// Snoozes the job for `delay`, without counting the attempt or recording an error.
@@ -148,7 +169,54 @@ impl Failure {
 
     /// Marks the failure as reported by the worker.
     pub(crate) fn by_worker(self) -> Self {
-        Self { by: By::Worker, ..self }
+        self.by(By::Worker)
+    }
+
+    pub(crate) fn by(self, by: By) -> Self {
+        Self { by, ..self }
+    }
+}
+
+/// Inspect a failure, for example in a [layer](crate::Worker::layer).
+impl Failure {
+    /// The error message, including its chain of causes.
+    #[must_use]
+    pub fn message(&self) -> &str {
+        &self.error
+    }
+
+    /// Whether this is a [`Failure::permanent`]. A retryable failure also fails the job on its last
+    /// attempt.
+    #[must_use]
+    pub const fn is_permanent(&self) -> bool {
+        matches!(self.how, Again::Never)
+    }
+
+    /// Whether this is a [`Failure::snooze`].
+    #[must_use]
+    pub const fn is_snooze(&self) -> bool {
+        matches!(self.how, Again::Snooze(_))
+    }
+
+    /// Whether this is a [`Failure::unsupported`].
+    #[must_use]
+    pub const fn is_unsupported(&self) -> bool {
+        matches!(self.how, Again::Elsewhere)
+    }
+
+    /// The delay of a snooze, or of a retry that does not use the default backoff.
+    #[must_use]
+    pub const fn delay(&self) -> Option<Duration> {
+        match self.how {
+            Again::After(delay) | Again::Snooze(delay) => Some(delay),
+            Again::Backoff | Again::Elsewhere | Again::Never => None,
+        }
+    }
+}
+
+impl Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.error)
     }
 }
 

@@ -19,6 +19,7 @@ use crate::handler::layer::Layers;
 use crate::handler::typed::{Handler, States};
 use crate::job::JobArgs;
 use crate::worker::cancels::Cancels;
+use crate::worker::observer::Observers;
 
 /// One attempt to run a job, as seen by its handler.
 #[derive(Clone, Debug)]
@@ -44,6 +45,10 @@ impl Attempt {
     }
 
     pub(crate) fn claimed(&self) -> &ClaimedJob {
+        &self.claimed
+    }
+
+    pub(crate) fn claimed_shared(&self) -> &Arc<ClaimedJob> {
         &self.claimed
     }
 
@@ -131,6 +136,7 @@ pub(crate) struct Handlers {
     other: Option<Run>,
     pub(crate) states: States,
     pub(crate) layers: Layers,
+    pub(crate) observers: Observers,
     /// For each typed handler its kind, and a function that names a state which it needs and which is missing.
     needs: Vec<(&'static str, Missing)>,
 }

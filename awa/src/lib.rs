@@ -94,8 +94,8 @@
 //! ```
 //!
 //! A handler can also take the [`Attempt`], to commit its writes atomically with the job's
-//! completion ([`Attempt::begin`]), save a checkpoint ([`Attempt::progress`]), or watch for
-//! cancellation ([`Attempt::cancelled`]).
+//! completion ([`Attempt::begin`]), save a checkpoint ([`Attempt::progress`]), or learn
+//! that it should stop ([`Attempt::stopping`]).
 //!
 //! # Schedule
 //!
@@ -133,7 +133,8 @@
 //! ```
 //!
 //! Workers log through `tracing`, and run each handler in a span named `attempt`. See also
-//! [`Client::queues`], [`RunningWorker::health`] and [`Client::with_trace_parents`].
+//! [`Worker::observe`], [`Client::queues`], [`RunningWorker::health`] and
+//! [`Client::with_trace_parents`].
 //!
 //! # Cargo features
 //!
@@ -167,6 +168,7 @@ mod maintenance;
 pub mod testing;
 mod worker;
 
+pub use attempt::stopping::StopReason;
 pub use attempt::{AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{
     CancelOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict, MoveOutcome,
@@ -196,6 +198,7 @@ pub use job::digest::key_digest;
 pub use job::time::system_time;
 pub use job::{Job, JobArgs};
 pub use maintenance::{Maintenance, MaintenanceService, MaintenanceStats};
+pub use worker::observer::{AttemptOutcome, OutcomeKind};
 pub use worker::{Health, RunningWorker, ShutdownError, Worker, WorkerStats};
 
 /// The README's example is a test.

@@ -1,6 +1,7 @@
 //! Claims jobs, runs handlers and stores how they ended. `awa-core`'s scheduler and batcher decide;
 //! this module owns tasks and timers.
 
+mod blocking;
 pub(crate) mod cancels;
 mod claims;
 mod completions;
@@ -13,6 +14,7 @@ mod health;
 mod heartbeat;
 mod listen;
 mod measure;
+pub(crate) mod observer;
 mod run;
 #[cfg(feature = "cron")]
 mod schedules;
@@ -208,7 +210,8 @@ impl Worker {
     /// attempts count as failed and other workers retry the jobs. To avoid running a job twice at
     /// once, the worker aborts its handlers and releases their jobs after 20 s without a confirmed
     /// heartbeat. A handler that blocks its thread cannot be aborted and may overlap the next
-    /// attempt; its result is rejected.
+    /// attempt; its result is rejected, and the worker logs a warning. See
+    /// [`Attempt::stopping`](crate::Attempt::stopping).
     ///
     /// These environment variables control how attempt outcomes are batched:
     ///

@@ -36,7 +36,6 @@ impl Cancels {
         Self(Arc::new(Shared { worker, requests, notified }))
     }
 
-    #[cfg(feature = "testing")]
     pub(crate) fn worker(&self) -> WorkerId {
         self.0.worker
     }

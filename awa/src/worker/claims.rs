@@ -19,6 +19,7 @@ use awa_driver::{Era, Error, Session};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
+use crate::attempt::stopping::{StopReason, StopSignal};
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
@@ -101,7 +102,7 @@ pub(crate) async fn start(
         talking: JoinSet::new(),
         running: JoinSet::new(),
         clock,
-        stop: watch::channel(false).0,
+        stop: watch::channel(None).0,
     };
     Ok(tokio::spawn(claimer.run(inbox, wakes, draining)))
 }
@@ -111,8 +112,8 @@ fn spec(lane: &Lane) -> LaneSpec {
 }
 
 /// A stop signal that is set already: the runner hands the job back without a try.
-fn stopped() -> watch::Receiver<bool> {
-    watch::channel(true).1
+fn stopped() -> StopSignal {
+    watch::channel(Some(StopReason::Shutdown)).1
 }
 
 /// Logs which session kept a claim waiting, and ends that session if its client is frozen.
@@ -170,8 +171,8 @@ struct Claimer {
     talking: JoinSet<Done>,
     running: JoinSet<()>,
     clock: HostClock,
-    /// Turns true when handlers must stop.
-    stop: watch::Sender<bool>,
+    /// Holds a reason when handlers must stop.
+    stop: watch::Sender<Option<StopReason>>,
 }
 
 impl Claimer {
@@ -249,9 +250,10 @@ impl Claimer {
 
     /// Stops the handlers that run now, because the worker's lease is over.
     fn stop_handlers(&mut self) {
-        let is_for_good = self.stop.send_replace(true);
-        if !is_for_good {
-            self.stop = watch::channel(false).0;
+        // A shutdown's stop is permanent.
+        if self.stop.borrow().is_none() {
+            self.stop.send_replace(Some(StopReason::LeaseLost));
+            self.stop = watch::channel(None).0;
         }
     }
 
@@ -342,7 +344,7 @@ impl Claimer {
                 }
                 SchedulerAction::Stop { running } => {
                     tracing::info!(running, "the grace is over: handing jobs back");
-                    self.stop.send_replace(true);
+                    self.stop.send_replace(Some(StopReason::Shutdown));
                 }
                 SchedulerAction::Drained => return true,
             }
@@ -429,7 +431,7 @@ impl Claimer {
 
     /// Starts this many of the waiting jobs, oldest first. Those that were claimed under an earlier lease are handed
     /// back: other workers may run them.
-    fn begin(&mut self, queue: QueueNo, jobs: u32, stop: &watch::Receiver<bool>) {
+    fn begin(&mut self, queue: QueueNo, jobs: u32, stop: &StopSignal) {
         let is_covered = self.plan.lease.covers(tokio::time::Instant::now());
         for _ in 0..jobs {
             let Some((job, begun)) = self.waiting[queue.0].pop_front() else { break };

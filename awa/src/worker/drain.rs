@@ -58,7 +58,7 @@ impl Worker {
         let mut jobs = Vec::new();
         while let Some((queue, job)) = next(&client, &lanes, worker).await? {
             let id = job.receipt.job;
-            let (_stop, stopping) = watch::channel(false);
+            let (_stop, stopping) = watch::channel(None);
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
             beats.send_during(running).await?;
             // Nothing: the handler stored the end of its attempt itself.

@@ -46,7 +46,7 @@ impl Worker {
 
     /// Adds middleware that wraps every attempt, for example to add a span, a metric or a timeout.
     /// The layer either calls [`Next::run`] or returns its own outcome. The first layer added is
-    /// the outermost.
+    /// the outermost. Layers do not see panics, deadlines or shutdowns; [`Worker::observe`] does.
     ///
     /// ```
     /// # fn add(worker: awa::Worker) -> awa::Worker {

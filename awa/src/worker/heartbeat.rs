@@ -17,10 +17,12 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tracing::instrument::WithSubscriber as _;
 
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
+use crate::worker::blocking;
 use crate::worker::cancels::Cancels;
 use crate::worker::times::Times;
 
@@ -91,9 +93,11 @@ pub(crate) async fn start(
         confirmed: confirm,
         cancels: cancels.clone(),
     };
+    let blocked = blocking::watch(worker).with_current_subscriber();
     let run = move || {
         match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
+                runtime.spawn(blocked);
                 let sent = async {
                     sender.run(starting).await;
                     Ok(())

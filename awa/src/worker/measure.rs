@@ -8,17 +8,14 @@ use awa_driver::core::{Ending, Instant};
 /// The outcome of an attempt, as a label.
 pub(super) fn outcome_of(end: &Finished) -> &'static str {
     match &end.ending {
-        _ if end.interrupted => HANDED_BACK,
-        Ending::Completed => COMPLETED,
+        _ if end.interrupted => "handed_back",
+        Ending::Completed => "completed",
         Ending::Failed { .. } => "failed",
         Ending::Retry { .. } => "retried",
         Ending::Snooze { .. } => "snoozed",
         Ending::Cancelled { .. } => "cancelled",
     }
 }
-
-pub(super) const COMPLETED: &str = "completed";
-pub(super) const HANDED_BACK: &str = "handed_back";
 
 #[cfg(feature = "metrics")]
 mod reported {

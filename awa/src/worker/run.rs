@@ -1,6 +1,7 @@
 //! One attempt: the handler's future, watched for panics, the deadline and the drain.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use serde::Deserialize;
 use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;
 
+use crate::attempt::stopping::{StopOnDrop, StopReason, StopSignal};
 use crate::attempt::{OwnEnd, ProgressStore, Shared};
 use crate::catch_panic::{attempted, caught};
 use crate::client::Client;
@@ -23,8 +25,9 @@ use crate::worker::cancels::Cancels;
 use crate::worker::claims::PlaceFreed;
 use crate::worker::completions::Ends;
 use crate::worker::deadlines::Deadlines;
+use crate::worker::observer::Ran;
 use crate::worker::times::Times;
-use crate::worker::{measure, turns};
+use crate::worker::{blocking, measure, turns};
 
 /// Time that a handler has to return after its deadline, or after a shutdown's limit for handlers,
 /// if the event that it waited for came in time. A command may have ended, or an answer come,
@@ -56,41 +59,38 @@ pub(crate) struct Runner {
 }
 
 impl Runner {
-    /// Runs one claimed job to its end and reports it. `stop` turns true when the drain is over; if
-    /// it is true at the start, or the deadline long past, the job is handed back without a try.
+    /// Runs one claimed job to its end and reports it. `stop` holds a reason when handlers must stop; if
+    /// it has one at the start, or the deadline long past, the job is handed back without a try.
     pub(crate) async fn run(
         self: Arc<Self>,
         queue: QueueNo,
         job: Arc<ClaimedJob>,
         claimed_at: tokio::time::Instant,
-        stop: watch::Receiver<bool>,
+        stop: StopSignal,
     ) {
-        let is_over = *stop.borrow() || self.cancels.has(job.receipt.id());
+        let is_over = stop.borrow().is_some() || self.cancels.has(job.receipt.id());
         if !is_over
             && let Some(turn) = Turn::of(&job)
             // Few jobs have one, and the future of each attempt would have room for it.
             && let Some(finished) = Box::pin(turns::refused(&self.client, &job, turn)).await
         {
-            if self.ends.send(finished).await {
-                let _ = self.events.send(PlaceFreed { queue, ran: None });
-            }
-            return;
+            return self.skip(queue, &job, finished).await;
         }
         let now = tokio::time::Instant::now();
         let of_claim = self.deadlines.of_claims().and_then(|span| claimed_at.checked_add(span));
         let late = of_claim.map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
         let deadline = self.deadlines.end(&job, claimed_at, now);
         let receipt = job.receipt.id();
-        let may_begin = !*stop.borrow() && may_begin(late.into()) && !self.cancels.has(receipt);
+        let may_begin =
+            stop.borrow().is_none() && may_begin(late.into()) && !self.cancels.has(receipt);
         let tried_at = may_begin.then_some(now);
         let over = || PlaceFreed { queue, ran: tried_at.map(|at| at.elapsed()) };
-        let shared = Shared::new(Arc::clone(&self.progress), self.handlers.states.clone());
-        let attempt = Attempt::new(Arc::clone(&job), deadline, shared, self.cancels.clone());
+        let attempt = self.attempt(&job, deadline, self.shared().stopped_by(stop.clone()));
         // `None`: the job is handed back.
         let mut handled = match tried_at {
             Some(began) => {
                 let span = self.span(queue, &attempt);
-                let handled = self.watched(attempt.clone(), stop).instrument(span).await;
+                let handled = self.watched(&attempt, stop).instrument(span).await;
                 self.time(queue, &job.kind, began.elapsed(), handled.as_ref());
                 handled
             }
@@ -102,8 +102,13 @@ impl Runner {
                 self.progress.forget(job.receipt);
             }
             let is_completed = attempt.shared().own_end() == OwnEnd::Committed;
-            let outcome = if is_completed { measure::COMPLETED } else { measure::HANDED_BACK };
-            self.measure(queue, &job, outcome, Some(now.elapsed()));
+            let stored = if is_completed {
+                Finished::completed(&job)
+            } else {
+                Finished::handed_back(&job, "")
+            };
+            // Whatever the handler did afterwards, the stored outcome stands.
+            self.report(queue, &attempt, &stored, Some((Some(&Ok(())), now.elapsed())));
             let _ = self.events.send(over());
             return;
         }
@@ -112,14 +117,39 @@ impl Runner {
             Some(handled) => finished(&job, handled, self.unsupported_limit),
             None => Finished::handed_back(&job, "its worker stopped before the handler finished"),
         };
-        let (outcome, ran) = (measure::outcome_of(&finished), tried_at.map(|at| at.elapsed()));
-        self.measure(queue, &job, outcome, ran);
+        self.report(
+            queue,
+            &attempt,
+            &finished,
+            tried_at.map(|at| (handled.as_ref(), at.elapsed())),
+        );
         if let Some(Err(failure)) = &handled {
             self.tell(queue, &job, failure, &finished.ending);
         }
         if self.ends.send(Finished { progress, ..finished }).await {
             let _ = self.events.send(over());
         }
+    }
+
+    /// Ends the attempt of a job whose handler must not be called.
+    async fn skip(&self, queue: QueueNo, job: &Arc<ClaimedJob>, finished: Finished) {
+        self.observe(queue, &self.attempt(job, None, self.shared()), &finished, None);
+        if self.ends.send(finished).await {
+            let _ = self.events.send(PlaceFreed { queue, ran: None });
+        }
+    }
+
+    fn shared(&self) -> Shared {
+        Shared::new(Arc::clone(&self.progress), self.handlers.states.clone())
+    }
+
+    fn attempt(
+        &self,
+        job: &Arc<ClaimedJob>,
+        deadline: Option<tokio::time::Instant>,
+        shared: Shared,
+    ) -> Attempt {
+        Attempt::new(Arc::clone(job), deadline, shared, self.cancels.clone())
     }
 
     /// The span of a handler.
@@ -153,14 +183,18 @@ impl Runner {
         }
     }
 
-    fn measure(
-        &self,
-        queue: QueueNo,
-        job: &ClaimedJob,
-        outcome: &'static str,
-        ran: Option<Duration>,
-    ) {
-        measure::ended(self.queue_name(queue), self.handlers.label(&job.kind), outcome, ran);
+    /// Reports an outcome to the metrics and the observers.
+    fn report(&self, queue: QueueNo, attempt: &Attempt, end: &Finished, ran: Option<Ran>) {
+        let (kind, duration) = (self.handlers.label(attempt.kind()), ran.map(|(_, ran)| ran));
+        measure::ended(self.queue_name(queue), kind, measure::outcome_of(end), duration);
+        self.observe(queue, attempt, end, ran);
+    }
+
+    fn observe(&self, queue: QueueNo, attempt: &Attempt, end: &Finished, ran: Option<Ran>) {
+        let observers = &self.handlers.observers;
+        if !observers.is_empty() {
+            observers.notify(attempt, self.queue_name(queue).unwrap_or_default(), end, ran);
+        }
     }
 
     fn queue_name(&self, queue: QueueNo) -> Option<&str> {
@@ -211,26 +245,31 @@ impl Runner {
     /// A handler that returns a moment later has ended in time: it must neither fail for its deadline nor be run again.
     async fn watched(
         &self,
-        attempt: Attempt,
-        mut stop: watch::Receiver<bool>,
+        attempt: &Attempt,
+        mut stop: StopSignal,
     ) -> Option<Result<(), Failure>> {
-        let deadline = attempt.deadline();
         let receipt = attempt.claimed().receipt.id();
-        let handled = self.handle(attempt);
+        let handled = self.handle(attempt.clone());
         tokio::pin!(handled);
-        let why = tokio::select! {
+        let _dropped = StopOnDrop(attempt);
+        let mut handled = poll_fn(|context| {
+            let poll = || handled.as_mut().poll(context);
+            blocking::published(self.cancels.worker(), attempt.claimed_shared(), poll)
+        });
+        let reason = tokio::select! {
             biased;
-            handled = &mut handled => return Some(handled),
-            _ = stop.wait_for(|stop| *stop) => None,
-            () = until(deadline) => Some("the handler did not finish by its deadline"),
-            () = self.cancels.grace_over(receipt) => {
-                Some("the job was cancelled, and the handler did not finish within the grace")
+            handled = &mut handled => return returned(attempt, handled),
+            reason = stop.wait_for(Option::is_some) => {
+                reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
             }
+            () = until(attempt.deadline()) => StopReason::Deadline,
+            () = self.cancels.grace_over(receipt) => StopReason::Cancelled,
         };
-        if let Ok(handled) = tokio::time::timeout(RETURN_WITHIN, handled).await {
-            return Some(handled);
+        attempt.stop(reason);
+        match tokio::time::timeout(RETURN_WITHIN, handled).await {
+            Ok(handled) => returned(attempt, handled),
+            Err(_) => aborted(reason),
         }
-        why.map(|why| Err(Failure::retry(why).by_worker()))
     }
 
     /// Logs a failed attempt. The failure is also in the job's errors and in the counts.
@@ -267,7 +306,7 @@ impl Runner {
             tell!(warn, "a job failed permanently");
         } else if unsupported && self.is_first_unsupported(&job.kind) {
             tell!(warn, "this worker can't run jobs of this kind; more of them are logged at info");
-        } else if unsupported || failure.by == By::Handler {
+        } else if unsupported || matches!(failure.by, By::Handler | By::Stop) {
             tell!(info, "an attempt failed");
         } else {
             tell!(warn, "an attempt failed");
@@ -289,9 +328,32 @@ impl Runner {
             Err(said) => Err(said),
         };
         handled.unwrap_or_else(|said| {
-            Err(Failure::retry(format!("the handler panicked: {said}")).by_worker())
+            Err(Failure::retry(format!("the handler panicked: {said}")).by(By::Panic))
         })
     }
+}
+
+/// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.
+fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Option<Result<(), Failure>> {
+    let has_stopped = matches!(handled, Err(Failure { by: By::Stop, .. }));
+    let reason = has_stopped.then(|| attempt.stop_reason()).flatten();
+    attempt.stop(StopReason::Ended);
+    match reason {
+        None | Some(StopReason::Cancelled) => Some(handled),
+        Some(reason) => aborted(reason),
+    }
+}
+
+/// The result of a handler that was stopped. `None`: its job is released.
+fn aborted(reason: StopReason) -> Option<Result<(), Failure>> {
+    let (why, by) = match reason {
+        StopReason::Shutdown | StopReason::LeaseLost | StopReason::Ended => return None,
+        StopReason::Deadline => ("the handler did not finish by its deadline", By::Deadline),
+        StopReason::Cancelled => {
+            ("the job was cancelled, and the handler did not finish within the grace", By::Worker)
+        }
+    };
+    Some(Err(Failure::retry(why).by(by)))
 }
 
 fn finished(job: &ClaimedJob, handled: &Result<(), Failure>, unsupported_limit: Span) -> Finished {

@@ -149,7 +149,7 @@ async fn said_once(
         // With a single subscriber, another test's thread could decide that nobody wants an event.
         let _second = tracing::Dispatch::new(tracing_subscriber::registry());
         let _scope = tracing::subscriber::set_default(log);
-        let (_stop, stopping) = watch::channel(stopped);
+        let (_stop, stopping) = watch::channel(stopped.then_some(StopReason::Shutdown));
         Arc::new(runner).run(QueueNo(1), job, tokio::time::Instant::now(), stopping).await;
     }
     let bytes = paper.0.lock().unwrap().clone();
@@ -246,7 +246,7 @@ async fn a_job_that_nobody_can_run_fails_after_a_day() {
 #[tokio::test]
 async fn a_handler_that_returns_a_moment_late_has_ended_in_time() {
     for stopped in [false, true] {
-        let (stop, stopping) = watch::channel(false);
+        let (stop, stopping) = watch::channel(None);
         let begun = Arc::new(tokio::sync::Notify::new());
         let mut handlers = Handlers::default();
         let begins = Arc::clone(&begun);
@@ -270,7 +270,7 @@ async fn a_handler_that_returns_a_moment_late_has_ended_in_time() {
         let stops = async {
             begun.notified().await;
             if stopped {
-                stop.send_replace(true);
+                stop.send_replace(Some(StopReason::Shutdown));
             }
         };
         tokio::join!(running, stops);
@@ -286,7 +286,7 @@ async fn a_job_that_a_rescue_may_have_taken_does_not_begin() {
     for (late, begins) in [(0, true), (60, false)] {
         let (runner, mut stored) = runner(handlers(), Some(Duration::from_millis(1)));
         let claimed_at = tokio::time::Instant::now() - Duration::from_secs(late);
-        let (_stop, stopping) = watch::channel(false);
+        let (_stop, stopping) = watch::channel(None);
         Arc::new(runner).run(QueueNo(0), job("fine", 1), claimed_at, stopping).await;
         assert_eq!(stored.recv().await.unwrap().interrupted, !begins, "{late} s");
     }
@@ -327,7 +327,7 @@ async fn a_handler_runs_in_a_span_of_its_attempt() {
 #[test]
 fn an_attempt_takes_little_memory() {
     let (runner, _stored) = runner(handlers(), None);
-    let (_stop, stopping) = watch::channel(false);
+    let (_stop, stopping) = watch::channel(None);
     let run =
         Arc::new(runner).run(QueueNo(0), job("fine", 1), tokio::time::Instant::now(), stopping);
     let bytes = size_of_val(&run);

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod backup;
+mod blocking;
 mod bulk;
 mod manual;
 mod orders;

@@ -1,0 +1,132 @@
+//! Tells an attempt's work when and why to stop, even after the handler's future is dropped.
+
+use std::fmt;
+use std::sync::OnceLock;
+
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::handler::Attempt;
+
+/// Why an attempt's work should stop. See [`Attempt::stopping`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// The attempt has reached its deadline.
+    Deadline,
+    /// A shutdown's grace period for handlers is over, or the worker was dropped.
+    Shutdown,
+    /// The job was cancelled.
+    Cancelled,
+    /// The worker has lost its heartbeat lease or its claim, so another worker may run the job.
+    LeaseLost,
+    /// The handler has returned or panicked, and left this work running.
+    Ended,
+}
+
+impl fmt::Display for StopReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Deadline => "the attempt has reached its deadline",
+            Self::Shutdown => "the worker is shutting down",
+            Self::Cancelled => "the job was cancelled",
+            Self::LeaseLost => "the worker has lost its lease on the job",
+            Self::Ended => "the attempt has ended",
+        })
+    }
+}
+
+/// A worker's order to stop its running handlers, once it holds a reason.
+pub(crate) type StopSignal = watch::Receiver<Option<StopReason>>;
+
+/// The stop state that all clones of an attempt share.
+#[derive(Debug, Default)]
+pub(super) struct Stopping {
+    reason: OnceLock<StopReason>,
+    recorded: Notify,
+    pub(super) signal: Option<StopSignal>,
+}
+
+/// Stops the attempt if its task is dropped with the worker.
+pub(crate) struct StopOnDrop<'a>(pub(crate) &'a Attempt);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.stop(StopReason::Shutdown);
+    }
+}
+
+impl Attempt {
+    /// Resolves when the attempt's work should stop, with the reason.
+    ///
+    /// Awa aborts a handler by dropping its future, which does not stop the threads, tasks or
+    /// processes that it started. Give that work a clone of the attempt, or this future: both keep
+    /// working after the handler is gone.
+    ///
+    /// The handler is aborted half a second later, or after the caller's grace period if the job
+    /// was cancelled. If it returns before then with its work unfinished, it should return
+    /// [`Failure::stopped`](crate::Failure::stopped). A shutdown resolves this future when the
+    /// handlers' grace period ends, not when it begins.
+    pub fn stopping(&self) -> impl Future<Output = StopReason> + Send + use<> {
+        let attempt = self.clone();
+        async move {
+            loop {
+                // Created before the check, so that a reason recorded in between wakes it.
+                let recorded = attempt.shared().stopping.recorded.notified();
+                if let Some(reason) = attempt.stop_reason() {
+                    return reason;
+                }
+                tokio::select! {
+                    () = recorded => {}
+                    () = attempt.cancelled() => return attempt.stop(StopReason::Cancelled),
+                }
+            }
+        }
+    }
+
+    /// Returns whether the attempt's work should stop ([`Attempt::stopping`]). It is cheap and
+    /// works on any thread, so blocking work can check it between steps.
+    ///
+    /// ```
+    /// # fn resize(_: &str) {}
+    /// async fn thumbnails(attempt: awa::Attempt, files: Vec<String>) -> Result<(), awa::Failure> {
+    ///     let work = move || {
+    ///         for file in &files {
+    ///             if attempt.is_stopping() {
+    ///                 return Err(awa::Failure::stopped());
+    ///             }
+    ///             resize(file);
+    ///         }
+    ///         Ok(())
+    ///     };
+    ///     tokio::task::spawn_blocking(work).await?
+    /// }
+    /// ```
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.stop_reason().is_some()
+    }
+
+    /// Returns why the attempt's work should stop, if it should. Once there is a reason, it never
+    /// changes.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<StopReason> {
+        let Stopping { reason, signal, .. } = &self.shared().stopping;
+        reason.get().copied().or_else(|| {
+            // The attempt's task cannot record a reason while the handler blocks its thread.
+            let cancelled = self.is_cancelled().then_some(StopReason::Cancelled);
+            let signalled = || *signal.as_ref()?.borrow();
+            let overdue = || (self.deadline()? <= Instant::now()).then_some(StopReason::Deadline);
+            Some(self.stop(cancelled.or_else(signalled).or_else(overdue)?))
+        })
+    }
+
+    /// Records a reason unless there is one already, and returns the recorded reason.
+    pub(crate) fn stop(&self, reason: StopReason) -> StopReason {
+        let stopping = &self.shared().stopping;
+        if stopping.reason.set(reason).is_ok() {
+            stopping.recorded.notify_waiters();
+        }
+        stopping.reason.get().copied().unwrap_or(reason)
+    }
+}
