@@ -13,6 +13,8 @@ spec:
     spec:
       # Longer than --grace-s: after that the worker is killed.
       terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
       containers:
         - name: worker
           image: registry.example.org/awa-with-handler
