@@ -281,6 +281,14 @@ pub(crate) struct Work {
     /// Send many jobs to each command process in turn, for programs that start slowly.
     #[arg(long)]
     pub(crate) reuse: bool,
+    /// With --reuse, replace each process after this many jobs, for programs that leak memory.
+    #[arg(
+        long,
+        value_name = "JOBS",
+        requires = "reuse",
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
+    pub(crate) max_jobs_per_process: Option<u64>,
     /// Concurrent jobs per queue, 1 to 10000.
     #[arg(
         long,

@@ -24,7 +24,7 @@ use crate::options::Work;
 use crate::output::Failed;
 use crate::progress::Unit;
 use exec_pool::{ExecPool, Summary};
-use reuse::Idle;
+use reuse::{Processes, SharedOutput};
 
 /// Interval at which `--drain` checks whether jobs are left.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -72,15 +72,16 @@ impl Started {
         } else {
             None
         };
+        let bar = place.progress.bar("Working", backlog, Unit::Jobs);
         let pool = Arc::new(ExecPool {
             exec: options.exec.clone(),
-            idle: options.reuse.then(Idle::default),
+            reused: options.reuse.then(|| processes(options, &bar)),
             passes_output: options.pass_output,
             client: client.clone(),
             not_run: AtomicU64::new(0),
             stopping: watch::channel(false).0,
             hurry: watch::channel(false).0,
-            bar: place.progress.bar("Working", backlog, Unit::Jobs),
+            bar,
             said_short: AtomicBool::new(false),
         });
         let working = worker(&client, options, &pool)?.start().await?;
@@ -113,13 +114,30 @@ impl Started {
                 Ok(())
             }
         };
+        let limit = tokio::time::Instant::now() + grace;
         let stats = shut_down(working, grace, &pool, signals, told).await;
+        if let Some(reused) = pool.reused.as_ref().filter(|_| !*pool.hurry.borrow()) {
+            tokio::select! {
+                () = reused.close() => {}
+                () = signals.next() => {}
+                () = tokio::time::sleep_until(limit) => {
+                    pool.say("killing idle commands that did not exit within --grace-s");
+                }
+            }
+        }
         watching.abort();
         pool.bar.finish_and_clear();
         // Check both only now: the claimed jobs are back in their lanes even if the drain failed.
         let (stats, ()) = (stats?, ended?);
         Ok(Summary { stats, not_run: pool.not_run.load(Ordering::Relaxed) })
     }
+}
+
+fn processes(options: &Work, bar: &ProgressBar) -> Processes {
+    let bar = bar.clone();
+    let output: SharedOutput = Arc::new(move |lines| exec_pool::pass_on(&bar, lines));
+    let grace = Duration::from_secs(options.grace_s);
+    Processes::new(options.max_jobs_per_process, grace, options.pass_output.then_some(output))
 }
 
 fn worker(client: &Client, options: &Work, pool: &Arc<ExecPool>) -> Result<Worker, Failed> {

@@ -14,6 +14,7 @@ mod psql;
 mod python;
 mod recipes;
 mod reuse;
+mod reuse_protocol;
 mod roles;
 mod secrets;
 mod serve;

@@ -171,7 +171,7 @@ pub(super) struct Said {
 }
 
 impl Said {
-    fn add(&mut self, piece: &[u8]) {
+    pub(super) fn add(&mut self, piece: &[u8]) {
         self.kept.extend_from_slice(piece);
         if self.kept.len() > 2 * STDERR_BYTES_MAX {
             self.kept.drain(..self.kept.len() - STDERR_BYTES_MAX);
@@ -204,13 +204,13 @@ async fn feed(stdin: Option<ChildStdin>, args: &str) {
 
 /// Reads a stream to its end. `output` gets whole lines, so that those of several commands don't
 /// mix.
-pub(super) async fn listen(
+async fn listen(
     stream: Option<impl AsyncRead + Unpin>,
     mut said: Option<&mut Said>,
     output: Option<Output<'_>>,
 ) {
     let Some(mut stream) = stream else { return };
-    let mut lines = Lines { open: Vec::new(), output };
+    let mut lines = Lines::new(output);
     let mut piece = [0; 8 << 10];
     while let Ok(n @ 1..) = stream.read(&mut piece).await {
         if let Some(said) = &mut said {
@@ -222,15 +222,19 @@ pub(super) async fn listen(
 
 /// Passes on whole lines. A line that is too long is passed on in pieces, and an unfinished last
 /// line gets a line feed.
-struct Lines<'a> {
+pub(super) struct Lines<'a> {
     open: Vec<u8>,
     output: Option<Output<'a>>,
 }
 
-impl Lines<'_> {
+impl<'a> Lines<'a> {
     const BYTES_MAX: usize = 64 << 10;
 
-    fn add(&mut self, piece: &[u8]) {
+    pub(super) const fn new(output: Option<Output<'a>>) -> Self {
+        Self { open: Vec::new(), output }
+    }
+
+    pub(super) fn add(&mut self, piece: &[u8]) {
         let Some(output) = self.output else { return };
         self.open.extend_from_slice(piece);
         if let Some(end) = self.open.iter().rposition(|byte| *byte == b'\n') {

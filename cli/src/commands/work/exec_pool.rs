@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::exec::{self, Verdict};
-use super::reuse::Idle;
+use super::reuse::Processes;
 use crate::draw::shown_lines;
 use crate::wording::counted;
 
@@ -27,8 +27,8 @@ const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct ExecPool {
     pub(super) exec: String,
-    /// Commands that wait for their next job, if they take more than one.
-    pub(super) idle: Option<Idle>,
+    /// The commands' processes, if they take more than one job.
+    pub(super) reused: Option<Processes>,
     /// Whether the commands' output is passed on.
     pub(super) passes_output: bool,
     pub(super) client: Client,
@@ -85,12 +85,12 @@ impl ExecPool {
     /// Runs the command. If the host is short of resources, the job loses no attempt: it waits
     /// until other commands have ended, or for its deadline.
     async fn run(&self, attempt: &Attempt) -> Verdict {
-        let pass_on = |lines: &[u8]| self.pass_on(lines);
+        let pass_on = |lines: &[u8]| pass_on(&self.bar, lines);
         let output: Option<exec::Output<'_>> = self.passes_output.then_some(&pass_on);
         loop {
-            let error = if let Some(idle) = &self.idle {
-                match idle.take(&self.exec) {
-                    Ok(command) => return idle.hand(command, attempt, output).await,
+            let error = if let Some(reused) = &self.reused {
+                match reused.run(&self.exec, attempt).await {
+                    Ok(verdict) => return verdict,
                     Err(error) => error,
                 }
             } else {
@@ -127,16 +127,16 @@ impl ExecPool {
         }
     }
 
-    /// Writes a command's lines to standard error, at once, above the bar if there is one.
-    fn pass_on(&self, lines: &[u8]) {
-        // Standard error may be closed: then nobody reads the lines.
-        let _ = self.bar.suspend(|| std::io::stderr().lock().write_all(lines));
-    }
-
     /// Prints a line to standard error, above the bar if there is one.
     pub(super) fn say(&self, text: &str) {
         self.bar.suspend(|| eprintln!("awa: {}", shown_lines(text)));
     }
+}
+
+/// Writes a command's lines to standard error, at once, above the bar if there is one.
+pub(super) fn pass_on(bar: &ProgressBar, lines: &[u8]) {
+    // Standard error may be closed: then nobody reads the lines.
+    let _ = bar.suspend(|| std::io::stderr().lock().write_all(lines));
 }
 
 /// The numbers of a worker: how the attempts ended that it claimed.

@@ -1,131 +1,93 @@
-//! Commands that take many jobs, one after another: a line of JSON for each.
+//! `awa work --reuse`: a pool of processes that each run many jobs in turn.
+
+mod pipes;
+mod process;
+mod response;
 
 use std::io;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use awa::Attempt;
-use rustix::process::Pid;
-use serde::Deserialize;
-use serde_json::json;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
+use tokio::task::JoinSet;
 
-use super::exec::{self, Group, LAST_WORDS, Output, Said, Verdict, listen};
+use super::exec::{self, Verdict};
+use process::{Ending, Process};
 
-/// Running commands that have no job.
-#[derive(Default)]
-pub(super) struct Idle(Mutex<Vec<Reused>>);
+/// Receives whole lines of the processes' output.
+pub(super) type SharedOutput = Arc<dyn Fn(&[u8]) + Send + Sync>;
 
-/// A command that is killed, with what it started, when this is dropped.
-pub(super) struct Reused {
-    group: Group,
-    child: Child,
-    jobs: ChildStdin,
-    answers: BufReader<ChildStdout>,
-    stderr: ChildStderr,
+/// The processes that have no job. Dropping the pool kills them.
+pub(super) struct Processes {
+    idle: Mutex<Vec<Process>>,
+    /// One task for each process whose input was closed.
+    exiting: Mutex<JoinSet<()>>,
+    max_jobs: Option<u64>,
+    /// How long a process may take to exit.
+    grace: Duration,
+    output: Option<SharedOutput>,
 }
 
-/// A command's answer to a job.
-#[derive(Deserialize)]
-struct Answer {
-    exit: i32,
-    #[serde(default)]
-    error: String,
-}
-
-impl Idle {
-    /// Takes an idle command, or starts one.
-    pub(super) fn take(&self, exec: &str) -> io::Result<Reused> {
-        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        while let Some(mut command) = idle.pop() {
-            // One that has ended meanwhile is dropped.
-            if command.child.try_wait()?.is_none() {
-                return Ok(command);
-            }
-        }
-        drop(idle);
-        Reused::start(exec)
+impl Processes {
+    pub(super) fn new(
+        max_jobs: Option<u64>,
+        grace: Duration,
+        output: Option<SharedOutput>,
+    ) -> Self {
+        Self { idle: Mutex::default(), exiting: Mutex::default(), max_jobs, grace, output }
     }
 
-    /// Hands one job to a command, which is idle again once it has answered. Otherwise it is killed, and so it is if
-    /// the future is dropped. If the job is cancelled, the command gets SIGTERM, and no other job.
-    pub(super) async fn hand(
-        &self,
-        mut command: Reused,
-        attempt: &Attempt,
-        output: Option<Output<'_>>,
-    ) -> Verdict {
-        let mut said = Said::default();
-        let group = command.group.0;
-        let asked = command.ask(attempt, &mut said, output);
-        let (asked, is_terminated) = exec::terminated_if_cancelled(group, attempt, asked).await;
-        match asked {
-            Ok(answer) => {
-                if !is_terminated {
-                    self.0.lock().unwrap_or_else(PoisonError::into_inner).push(command);
+    /// Runs a job in an idle process, or in a new one. Dropping the future kills the process.
+    ///
+    /// # Errors
+    /// No process could be started.
+    pub(super) async fn run(&self, exec: &str, attempt: &Attempt) -> io::Result<Verdict> {
+        loop {
+            let idle = lock(&self.idle).pop();
+            let mut process = idle.map_or_else(|| Process::start(exec), Ok)?;
+            let group = process.group();
+            let running = process.run(attempt, self.output.as_deref().map(|output| output as _));
+            match exec::terminated_if_cancelled(group, attempt, running).await {
+                (Ending::Responded(verdict), false) => {
+                    if self.max_jobs.is_some_and(|max| process.jobs_run() >= max) {
+                        self.retire(process);
+                    } else {
+                        lock(&self.idle).push(process);
+                    }
+                    return Ok(verdict);
                 }
-                exec::verdict_of(answer.exit, answer.error)
+                (Ending::ExitedWhileIdle(_), false) => {}
+                // A process that received SIGTERM gets no further job.
+                (Ending::Responded(verdict) | Ending::ExitedWhileIdle(verdict), true)
+                | (Ending::Broken(verdict), _) => return Ok(verdict),
             }
-            Err(error) => command.end(&error, said, output).await,
         }
+    }
+
+    /// Closes the input of all idle processes and waits until they exit. Dropping the future kills
+    /// those that remain.
+    pub(super) async fn close(&self) {
+        let idle = std::mem::take(&mut *lock(&self.idle));
+        for process in idle {
+            self.retire(process);
+        }
+        let exiting = std::mem::take(&mut *lock(&self.exiting));
+        exiting.join_all().await;
+    }
+
+    fn retire(&self, process: Process) {
+        let (grace, output) = (self.grace, self.output.clone());
+        let mut exiting = lock(&self.exiting);
+        while exiting.try_join_next().is_some() {}
+        exiting.spawn(async move {
+            let exit = process.close(output.as_deref().map(|output| output as _));
+            if tokio::time::timeout(grace, exit).await.is_err() {
+                tracing::warn!("killed a command that did not exit at the end of its input");
+            }
+        });
     }
 }
 
-impl Reused {
-    fn start(exec: &str) -> io::Result<Self> {
-        let mut child = exec::command(exec).stdout(std::process::Stdio::piped()).spawn()?;
-        let group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
-        match (child.stdin.take(), child.stdout.take(), child.stderr.take()) {
-            (Some(jobs), Some(answers), Some(stderr)) => {
-                Ok(Self { group, child, jobs, answers: BufReader::new(answers), stderr })
-            }
-            _ => Err(io::Error::other("a command has no pipes")),
-        }
-    }
-
-    /// Hands over a job and waits for the answer.
-    async fn ask(
-        &mut self,
-        attempt: &Attempt,
-        said: &mut Said,
-        output: Option<Output<'_>>,
-    ) -> io::Result<Answer> {
-        let (job, kind, number) = (attempt.job().0, json!(attempt.kind()), attempt.number());
-        let args = attempt.args();
-        let line =
-            format!("{{\"job\":{job},\"kind\":{kind},\"attempt\":{number},\"args\":{args}}}\n");
-        let (jobs, answers) = (&mut self.jobs, &mut self.answers);
-        let asked = async {
-            jobs.write_all(line.as_bytes()).await?;
-            let mut answer = String::new();
-            answers.read_line(&mut answer).await?;
-            Ok(serde_json::from_str(&answer)?)
-        };
-        tokio::pin!(asked);
-        tokio::select! {
-            answer = &mut asked => answer,
-            // It may close its standard error and go on.
-            () = listen(Some(&mut self.stderr), Some(said), output) => asked.await,
-        }
-    }
-
-    /// The verdict on a job whose command has ended, or has given an answer that can't be read.
-    async fn end(
-        mut self,
-        error: &io::Error,
-        mut said: Said,
-        output: Option<Output<'_>>,
-    ) -> Verdict {
-        let ended = async {
-            listen(Some(&mut self.stderr), Some(&mut said), output).await;
-            self.child.wait().await
-        };
-        match tokio::time::timeout(LAST_WORDS, ended).await {
-            Ok(Ok(status)) if !status.success() => exec::verdict(status, &said.text()),
-            Ok(_) | Err(_) => Verdict::TryAgain(format!(
-                "the command gave no answer that can be read ({error}): {}",
-                said.text()
-            )),
-        }
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
