@@ -1,11 +1,9 @@
-"""The connections of Django and SQLAlchemy, as README.md names them."""
+"""Passing the psycopg connection beneath Django or a SQLAlchemy session still works."""
 
-import django
+import drivers  # noqa: F401 (configures Django)
 import psycopg
 from conftest import URL
-from django.conf import settings
 from django.db import connection, transaction
-from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import create_engine, text
 from sqlalchemy.orm import Session
 
@@ -13,11 +11,6 @@ import awa
 
 
 def test_django(queue: str) -> None:
-    parts = conninfo_to_dict(URL)
-    names = {"NAME": "dbname", "HOST": "host", "PORT": "port", "USER": "user", "PASSWORD": "password"}
-    database = {name: str(parts.get(part) or "") for name, part in names.items()}
-    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **database}})
-    django.setup()
     with transaction.atomic():
         awa.enqueue(connection.connection, queue, "k")
         transaction.set_rollback(True)

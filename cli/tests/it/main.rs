@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod bulk;
+mod cases;
 mod command;
 mod common;
 mod damage;

@@ -27,6 +27,7 @@ fn systemd_waits_for_longer_than_the_worker_takes() {
     let killed_after: u32 = value(&unit, "TimeoutStopSec=").parse().unwrap();
     assert!(grace_s(&command) < killed_after);
     assert_eq!(value(&unit, "KillMode="), "mixed", "the programs of jobs may finish");
+    assert_eq!(value(&unit, "OOMPolicy="), "continue", "one killed program stops no other");
 }
 
 #[test]
@@ -41,6 +42,7 @@ fn kubernetes_waits_for_longer_than_the_worker_takes() {
 fn the_image_begins_with_the_worker() {
     let image = recipe("Dockerfile");
     assert_eq!(value(&image, "ENTRYPOINT "), r#"["awa"]"#, "a shell would pass no signal on");
+    assert!(value(&image, "USER ").split(':').all(|id| id.parse::<u32>().is_ok_and(|id| id > 0)));
     let command: Vec<String> = serde_json::from_str(value(&image, "CMD ")).unwrap();
     assert_eq!(grace_s(&command.iter().map(String::as_str).collect::<Vec<_>>()), 25);
 }

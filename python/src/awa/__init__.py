@@ -1,7 +1,7 @@
 """Enqueue PostgreSQL-backed jobs in your own transaction.
 
-Every function takes a psycopg 3 connection as its first argument. With an ``AsyncConnection``, it
-returns a coroutine.
+Every function takes a connection of psycopg, psycopg2, asyncpg, Django or SQLAlchemy, or a SQLAlchemy
+session, as its first argument. With an async connection or session, it returns a coroutine.
 
     with psycopg.connect(url) as connection:
         connection.execute("insert into orders (id) values (17)")

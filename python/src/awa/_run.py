@@ -1,17 +1,14 @@
-"""Runs one description of a call on either kind of psycopg's connections, and translates the server's errors."""
+"""Runs one description of a call on any supported connection, and translates the server's errors."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Coroutine, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
-import psycopg
-from psycopg import errors
-from psycopg.rows import tuple_row
-from psycopg.sql import Composed
+from ._drivers import Rows, Statement, async_driver, sync_driver
 
 Arguments = ParamSpec("Arguments")
 Answer = TypeVar("Answer")
@@ -21,8 +18,8 @@ Answer_co = TypeVar("Answer_co", covariant=True)
 class Error(Exception):
     """Awa rejected a call.
 
-    ``__cause__`` is the psycopg error, and any open transaction must be rolled back. Other
-    failures, such as a lost connection, raise psycopg's own exceptions.
+    ``__cause__`` is the error of the driver or framework, if any, and an open transaction must be
+    rolled back. Other failures, such as a lost connection, raise that library's own exceptions.
     """
 
 
@@ -46,53 +43,86 @@ class NotReady(Error):
 
 _MIGRATE = "run `awa migrate` with your newest Awa version, or select the right schema with awa.Schema(name)"
 _GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query jobs"
-# The meaning of psycopg's errors, and advice for messages that have none.
-_MEANINGS: list[tuple[type[psycopg.Error], type[Error], str]] = [
-    (psycopg.DataError, Refused, ""),
-    (errors.ActiveSqlTransaction, Refused, ""),
-    (errors.LockNotAvailable, Busy, ""),
-    (errors.DeadlockDetected, Busy, "roll back, and try again"),
-    (errors.ObjectNotInPrerequisiteState, NotReady, ""),
-    (errors.UndefinedFunction, NotReady, _MIGRATE),
-    (errors.InvalidSchemaName, NotReady, _MIGRATE),
-    (errors.InsufficientPrivilege, NotReady, _GRANT),
-]
+# The meaning of SQLSTATEs and their classes, and advice for messages that have none.
+_MEANINGS: dict[str, tuple[type[Error], str]] = {
+    "22": (Refused, ""),  # data_exception
+    "25001": (Refused, ""),  # active_sql_transaction
+    "55P03": (Busy, ""),  # lock_not_available
+    "40P01": (Busy, "roll back, and try again"),  # deadlock_detected
+    "55000": (NotReady, ""),  # object_not_in_prerequisite_state
+    "42883": (NotReady, _MIGRATE),  # undefined_function
+    "3F000": (NotReady, _MIGRATE),  # invalid_schema_name
+    "42501": (NotReady, _GRANT),  # insufficient_privilege
+}
+
+
+def _sqlstate(error: BaseException) -> str:
+    state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+    # A driver that rejects a value itself raises the DB-API's DataError, without an SQLSTATE.
+    return str(state or ("22000" if type(error).__name__ == "DataError" else ""))
+
+
+def _driver_error(error: BaseException) -> BaseException | None:
+    """Return the innermost cause with an SQLSTATE: frameworks wrap their driver's errors."""
+    inner = _driver_error(error.__cause__) if error.__cause__ else None
+    return inner or (error if _sqlstate(error) else None)
 
 
 @contextmanager
 def _translated() -> Iterator[None]:
     try:
         yield
-    except psycopg.Error as error:
-        for cause, meaning, advice in _MEANINGS:
-            if isinstance(error, cause):
-                said = error.diag.message_primary or str(error)
-                if "run `awa " in said:
-                    advice = ""
-                raise meaning(": ".join(filter(None, [said, error.diag.message_detail, advice]))) from error
-        raise
+    except Exception as error:
+        cause = _driver_error(error)
+        state = _sqlstate(cause) if cause else ""
+        known = _MEANINGS.get(state) or _MEANINGS.get(state[:2])
+        if known is None:
+            raise
+        meaning, advice = known
+        if diag := getattr(cause, "diag", None):
+            said, detail = diag.message_primary, diag.message_detail
+        else:
+            said, detail = getattr(cause, "message", None), getattr(cause, "detail", None)
+        said = said or str(cause)
+        if "run `awa " in said:
+            advice = ""
+        raise meaning(": ".join(filter(None, [said, detail, advice]))) from error
 
 
 @dataclass(frozen=True)
 class Query(Generic[Answer]):
-    """One statement, its parameters, and the function that makes the answer of its rows."""
+    """One statement, and the function that makes the answer of its rows."""
 
-    text: Composed
-    parameters: Mapping[str, object]
-    read: Callable[[list[tuple[Any, ...]]], Answer]
-
-
-def _run(connection: psycopg.Connection[Any], query: Query[Answer]) -> Answer:
-    # Not `connection.cursor()`, which makes cursors and rows of the caller's own classes.
-    with _translated(), psycopg.Cursor(connection, row_factory=tuple_row) as cursor:
-        return query.read(cursor.execute(query.text, query.parameters).fetchall())
+    statement: Statement
+    read: Callable[[Rows], Answer]
 
 
-async def _run_async(connection: psycopg.AsyncConnection[Any], query: Query[Answer]) -> Answer:
+def _checked(statement: Statement) -> Statement:
+    """Reject NUL characters, for which each driver raises a different error."""
+    for name, value in statement.parameters.items():
+        if any(isinstance(text, str) and "\0" in text for text in (value if isinstance(value, list) else [value])):
+            raise Refused(f"{name} holds a control character: PostgreSQL cannot store NUL")
+    return statement
+
+
+def _run(connection: object, query: Query[Answer]) -> Answer:
+    send = sync_driver(connection)
     with _translated():
-        async with psycopg.AsyncCursor(connection, row_factory=tuple_row) as cursor:
-            await cursor.execute(query.text, query.parameters)
-            return query.read(await cursor.fetchall())
+        return query.read(send(connection, _checked(query.statement)))
+
+
+async def _run_async(send: Callable[[Any, Statement], Awaitable[Rows]], connection: object, query: Query[Answer]) -> Answer:
+    with _translated():
+        return query.read(await send(connection, _checked(query.statement)))
+
+
+# These match by shape, so that type checking needs none of the supported libraries.
+class _AsyncConnection(Protocol):
+    async def close(self) -> None: ...
+
+
+class _Connection(Protocol):
+    def close(self) -> None: ...
 
 
 class Call(Protocol[Arguments, Answer_co]):
@@ -100,12 +130,10 @@ class Call(Protocol[Arguments, Answer_co]):
 
     @overload
     def __call__(
-        self, connection: psycopg.Connection[Any], /, *args: Arguments.args, **kwargs: Arguments.kwargs
-    ) -> Answer_co: ...
-    @overload
-    def __call__(
-        self, connection: psycopg.AsyncConnection[Any], /, *args: Arguments.args, **kwargs: Arguments.kwargs
+        self, connection: _AsyncConnection, /, *args: Arguments.args, **kwargs: Arguments.kwargs
     ) -> Coroutine[Any, Any, Answer_co]: ...
+    @overload
+    def __call__(self, connection: _Connection, /, *args: Arguments.args, **kwargs: Arguments.kwargs) -> Answer_co: ...
 
 
 class call(Generic[Arguments, Answer]):
@@ -122,8 +150,8 @@ class call(Generic[Arguments, Answer]):
     def __get__(self, schema: object, _: type) -> Call[Arguments, Answer]:
         def run(connection: Any, /, *args: Arguments.args, **kwargs: Arguments.kwargs) -> Any:
             query = self._describe(schema, *args, **kwargs)
-            is_async = isinstance(connection, psycopg.AsyncConnection)
-            return _run_async(connection, query) if is_async else _run(connection, query)
+            send = async_driver(connection)
+            return _run_async(send, connection, query) if send else _run(connection, query)
 
         run.__name__ = run.__qualname__ = self._describe.__name__
         run.__doc__ = self._describe.__doc__

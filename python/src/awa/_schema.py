@@ -8,10 +8,9 @@ from datetime import datetime, timedelta
 from functools import wraps
 from inspect import signature
 from typing import Any, Concatenate, Literal, ParamSpec, cast
+from uuid import UUID
 
-from psycopg.sql import SQL, Composed, Identifier
-from psycopg.types.json import Jsonb
-
+from ._drivers import Json, Statement
 from ._run import Query, call
 
 OfJob = ParamSpec("OfJob")
@@ -23,7 +22,7 @@ class Job:
 
     - ``queue``: a declared queue (``awa declare-queue mail``).
     - ``kind``: selects the handler that runs the job.
-    - ``args``: any value that ``json.dumps`` (or psycopg's ``set_json_dumps`` function) accepts.
+    - ``args``: any value that ``json.dumps`` (or, on psycopg 3, its ``set_json_dumps`` function) accepts.
     - ``key``: a unique key, such as ``"order-17"``. While it is held, no other job of this kind is
       enqueued with it. Requires a READ COMMITTED transaction, PostgreSQL's default.
     - ``until``: how long the key is held: until the job has ``"started"``, until it is ``"done"``
@@ -95,23 +94,25 @@ class Counts:
 
 
 # The function stands in the columns of a query with ORDER BY below it, so it runs once for each job, in this order: two
-# transactions that enqueue the same keys don't wait for each other crosswise.
-_ENQUEUE = SQL("""
+# transactions that enqueue the same keys don't wait for each other crosswise. Jobs without a key keep their order.
+# JSON is sent as text, which bypasses any codec that the caller has registered for jsonb.
+_ENQUEUE = """
 select (e.told).job_id, (e.told).outcome
   from (select j.place,
                {schema}.enqueue_job(
-                 j.queue, j.kind, j.args, j.key, j.until, j.period, j.deadline, j.priority, j.run_at, j.max_attempts, j.shard,
-                 j.metadata, array(select pg_catalog.jsonb_array_elements_text(j.tags)), %(token)s::text) as told
+                 j.queue, j.kind, j.args::jsonb, j.key, j.until, j.period, j.deadline, j.priority, j.run_at,
+                 j.max_attempts, j.shard, j.metadata::jsonb,
+                 array(select pg_catalog.jsonb_array_elements_text(j.tags::jsonb)), {token}::text) as told
           from (select *
-                  from unnest(%(queue)s::text[], %(kind)s::text[], %(args)s::jsonb[], %(key)s::text[], %(until)s::text[],
-                              %(period)s::interval[], %(deadline)s::interval[], %(priority)s::int[],
-                              %(run_at)s::timestamptz[], %(max_attempts)s::int[], %(shard)s::int[], %(metadata)s::jsonb[],
-                              %(tags)s::jsonb[])
+                  from unnest({queue}::text[], {kind}::text[], {args}::text[], {key}::text[], {until}::text[],
+                              {period}::interval[], {deadline}::interval[], {priority}::int[],
+                              {run_at}::timestamptz[], {max_attempts}::int[], {shard}::int[], {metadata}::text[],
+                              {tags}::text[])
                        with ordinality as j (queue, kind, args, key, until, period, deadline, priority, run_at, max_attempts,
                                              shard, metadata, tags, place)
-                 order by j.kind, j.key, j.place) as j) as e
+                 order by case when j.key is not null then j.kind end nulls first, j.key, j.place) as j) as e
  order by e.place
-""")
+"""
 
 
 def _arguments_of(
@@ -138,8 +139,13 @@ def _number(rows: list[tuple[Any, ...]]) -> int:
     return int(rows[0][0])
 
 
+def _text(value: object) -> object:
+    """Convert an id that serves as a key or token. Only some drivers would do so themselves."""
+    return str(value) if isinstance(value, UUID) or type(value) is int else value
+
+
 def _first(query: Query[list[Enqueued]]) -> Query[Enqueued]:
-    return Query(query.text, query.parameters, lambda rows: query.read(rows)[0])
+    return Query(query.statement, lambda rows: query.read(rows)[0])
 
 
 class Schema:
@@ -148,24 +154,24 @@ class Schema:
     def __init__(self, name: str) -> None:
         self.name = name
 
-    def _query(self, text: SQL) -> Composed:
-        return text.format(schema=Identifier(self.name))
+    def _statement(self, template: str, **parameters: object) -> Statement:
+        return Statement(template, self.name, parameters)
 
     def _enqueue(self, jobs: Iterable[Job], token: str | None = None) -> Query[list[Enqueued]]:
         rows = [
             {
                 **vars(job),
-                "args": Jsonb(job.args),
-                "metadata": None if job.metadata is None else Jsonb(job.metadata),
+                "args": Json(job.args),
+                "key": _text(job.key),
+                "metadata": None if job.metadata is None else Json(job.metadata),
                 # PostgreSQL has no arrays of arrays.
-                "tags": Jsonb(job.tags or []),
+                "tags": Json(job.tags or []),
             }
             for job in jobs
         ]
         arrays = {column.name: [row[column.name] for row in rows] for column in fields(Job)}
-        return Query(
-            self._query(_ENQUEUE), {**arrays, "token": token}, lambda told: [Enqueued(*row) for row in told]
-        )
+        statement = self._statement(_ENQUEUE, **arrays, token=_text(token))
+        return Query(statement, lambda told: [Enqueued(*row) for row in told])
 
     @call
     @_arguments_of(Job)
@@ -179,7 +185,11 @@ class Schema:
 
     @call
     def enqueue_many(self, jobs: Iterable[Job]) -> Query[list[Enqueued]]:
-        """Enqueue jobs atomically in one statement. Results are in the same order as ``jobs``."""
+        """Enqueue jobs atomically in one statement. Results are in the same order as ``jobs``.
+
+        Jobs without a unique key enter their queues in that order too. Jobs with a key follow them,
+        sorted by kind and key to avoid deadlocks.
+        """
         return self._enqueue(jobs)
 
     @call
@@ -199,11 +209,11 @@ class Schema:
 
         Requires ``reader`` privileges and a READ COMMITTED transaction.
         """
-        query = self._query(SQL("""
+        query = """
             select available, scheduled, retryable, running, waiting_external, completed, failed, cancelled,
                    pruned_other, pruned_failed
-              from {schema}.counts(%(queue)s)"""))
-        return Query(query, {"queue": queue}, lambda rows: Counts(*rows[0]))
+              from {schema}.counts({queue}::text)"""
+        return Query(self._statement(query, queue=queue), lambda rows: Counts(*rows[0]))
 
     @call
     def notify_workers(self, queue: str) -> Query[None]:
@@ -211,8 +221,7 @@ class Schema:
 
         Call this after committing the jobs: notifying inside the transaction serializes commits.
         """
-        query = self._query(SQL("select {schema}.notify_workers(%(queue)s)"))
-        return Query(query, {"queue": queue}, lambda _: None)
+        return Query(self._statement("select {schema}.notify_workers({queue}::text)", queue=queue), lambda _: None)
 
     @call
     def cancel(self, job: int, grace: timedelta = timedelta(seconds=10)) -> Query[int]:
@@ -221,8 +230,8 @@ class Schema:
         A worker applies the request after the commit. A waiting job will not start, and a running
         job has the ``grace`` period to stop.
         """
-        query = self._query(SQL("select {schema}.cancel(%(job)s::bigint, %(grace)s)"))
-        return Query(query, {"job": job, "grace": grace}, _number)
+        statement = self._statement("select {schema}.cancel({job}::bigint, {grace}::interval)", job=job, grace=grace)
+        return Query(statement, _number)
 
     @call
     def retry(self, job: int) -> Query[int]:
@@ -230,7 +239,7 @@ class Schema:
 
         The request is part of the connection's transaction.
         """
-        return Query(self._query(SQL("select {schema}.retry(%(job)s::bigint)")), {"job": job}, _number)
+        return Query(self._statement("select {schema}.retry({job}::bigint)", job=job), _number)
 
     @call
     def request_outcome(self, request: int) -> Query[str | None]:
@@ -245,8 +254,8 @@ class Schema:
         - ``refused``: PostgreSQL rejected the request.
         - ``unknown``: outcomes are kept for only a day.
         """
-        query = self._query(SQL("select {schema}.request_outcome(%(request)s::bigint)"))
-        return Query(query, {"request": request}, lambda rows: cast("str | None", rows[0][0]))
+        statement = self._statement("select {schema}.request_outcome({request}::bigint)", request=request)
+        return Query(statement, lambda rows: cast("str | None", rows[0][0]))
 
     @call
     def job_state(self, job: int) -> Query[str | None]:
@@ -256,5 +265,5 @@ class Schema:
         ``waiting_external``, ``completed``, ``failed`` and ``cancelled``. Requires a READ COMMITTED
         transaction.
         """
-        query = self._query(SQL("select {schema}.job_state(%(job)s::bigint)"))
-        return Query(query, {"job": job}, lambda rows: cast("str | None", rows[0][0]))
+        statement = self._statement("select {schema}.job_state({job}::bigint)", job=job)
+        return Query(statement, lambda rows: cast("str | None", rows[0][0]))

@@ -1,0 +1,57 @@
+"""Finishes the work that a handler's return value stands for."""
+
+import asyncio
+import concurrent.futures
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Generator
+
+
+class EventLoop:
+    """The process's event loop. It is created on first use, and runs only while there is something to await."""
+
+    def __init__(self) -> None:
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def run(self, awaitable: Awaitable[object]) -> object:
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+        return self._loop.run_until_complete(awaitable)
+
+    def close(self) -> None:
+        """Cancel the remaining tasks and let them clean up, as ``asyncio.run`` does."""
+        if self._loop is None or self._loop.is_closed():
+            return
+        tasks = asyncio.all_tasks(self._loop)
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            self.run(asyncio.wait(tasks))
+        self.run(self._loop.shutdown_asyncgens())
+        self.run(self._loop.shutdown_default_executor())
+        self._loop.close()
+
+
+def complete(result: object, loop: EventLoop) -> None:
+    """Wait for a handler's result if it is an awaitable or a future, and raise if it is a generator.
+
+    This inspects the result instead of the handler, because partials, decorators and callable objects
+    hide what kind of function they call.
+    """
+    while True:
+        if inspect.isawaitable(result):
+            inner = loop.run(result)
+        elif isinstance(result, concurrent.futures.Future):
+            inner = result.result()
+        else:
+            break
+        # Some awaitables, such as connection pools, resolve to themselves.
+        if inner is result:
+            break
+        result = inner
+    # `contextlib.contextmanager` wraps a generator and keeps it in `gen`.
+    lazy = getattr(result, "gen", None) if type(result).__module__ == "contextlib" else result
+    if isinstance(lazy, (Generator, AsyncGenerator, map, filter)):
+        raise TypeError(
+            f"the handler returned a lazy {type(lazy).__name__} object, whose code has not run: "
+            "use a function or coroutine without `yield`"
+        )

@@ -1,0 +1,173 @@
+"""Sends a statement through the caller's connection.
+
+A framework's statements go through the framework, never to the driver's connection beneath it:
+otherwise the framework would not know of the transaction or of a lost connection. No library is
+imported before the caller has passed one of its objects.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+Rows = list[tuple[Any, ...]]
+
+
+@dataclass(frozen=True)
+class Json:
+    """An element of an array parameter that is sent as JSON text."""
+
+    value: object
+
+
+@dataclass(frozen=True)
+class Statement:
+    """SQL in which ``{schema}`` stands for the schema and ``{name}`` for a parameter."""
+
+    template: str
+    schema: str
+    parameters: Mapping[str, object]
+
+    def named(self, driver_connection: object) -> tuple[str, dict[str, object]]:
+        """Return the text and parameters for psycopg and psycopg2."""
+        placeholders = {name: f"%({name})s" for name in self.parameters}
+        text = self.template.format(schema=self._quoted_schema().replace("%", "%%"), **placeholders)
+        return text, self._values(_json_encoder(driver_connection))
+
+    def numbered(self) -> tuple[str, tuple[object, ...]]:
+        """Return the text and parameters for asyncpg."""
+        placeholders = {name: f"${number}" for number, name in enumerate(self.parameters, 1)}
+        text = self.template.format(schema=self._quoted_schema(), **placeholders)
+        return text, tuple(self._values(json.dumps).values())
+
+    def _quoted_schema(self) -> str:
+        return '"' + self.schema.replace('"', '""') + '"'
+
+    def _values(self, dumps: Callable[[object], str]) -> dict[str, object]:
+        def encode(value: object) -> object:
+            if isinstance(value, list):
+                return [encode(element) for element in value]
+            return dumps(value.value) if isinstance(value, Json) else value
+
+        return {name: encode(value) for name, value in self.parameters.items()}
+
+
+def _json_encoder(driver_connection: Any) -> Callable[[object], str]:
+    """Return the function that psycopg's ``set_json_dumps`` configured, or ``json.dumps`` for other drivers."""
+    if not _is_psycopg(driver_connection):
+        return json.dumps
+    from psycopg.adapt import PyFormat, Transformer
+    from psycopg.types.json import Jsonb
+
+    dumper = Transformer(driver_connection).get_dumper(Jsonb(None), PyFormat.TEXT)
+    return lambda value: str(dumper.dump(Jsonb(value)) or b"", "utf-8")
+
+
+def _is_a(value: object, module: str, *classes: str) -> bool:
+    loaded = sys.modules.get(module)
+    return any(isinstance(value, getattr(loaded, name, ())) for name in classes)
+
+
+def _is_psycopg(connection: object) -> bool:
+    # Also true for proxies, such as those of connection pools.
+    return hasattr(connection, "pgconn")
+
+
+def _psycopg(connection: Any, statement: Statement) -> Rows:
+    from psycopg import Cursor
+    from psycopg.rows import tuple_row
+
+    text, values = statement.named(connection)
+    # `connection.cursor()` would use the caller's cursor and row classes.
+    with Cursor(connection, row_factory=tuple_row) as cursor:
+        return cursor.execute(text, values).fetchall()
+
+
+async def _psycopg_async(connection: Any, statement: Statement) -> Rows:
+    from psycopg import AsyncCursor
+    from psycopg.rows import tuple_row
+
+    text, values = statement.named(connection)
+    async with AsyncCursor(connection, row_factory=tuple_row) as cursor:
+        await cursor.execute(text, values)
+        return await cursor.fetchall()
+
+
+def _psycopg2(connection: Any, statement: Statement) -> Rows:
+    with connection.cursor(cursor_factory=sys.modules["psycopg2.extensions"].cursor) as cursor:
+        cursor.execute(*statement.named(connection))
+        return list(cursor.fetchall())
+
+
+async def _asyncpg(connection: Any, statement: Statement) -> Rows:
+    text, values = statement.numbered()
+    return [tuple(record) for record in await connection.fetch(text, *values)]
+
+
+def _django(connection: Any, statement: Statement) -> Rows:
+    if connection.vendor != "postgresql":
+        raise TypeError(f"Awa needs a PostgreSQL connection, but Django's {connection.alias!r} is {connection.vendor}")
+    with connection.cursor() as cursor:
+        cursor.execute(*statement.named(connection.connection))
+        return list(cursor.fetchall())
+
+
+def _sqlalchemy(connection: Any, statement: Statement) -> Rows:
+    driver = connection.dialect.driver
+    if driver == "asyncpg":
+        result = connection.exec_driver_sql(*statement.numbered())
+    elif driver in ("psycopg", "psycopg2"):
+        result = connection.exec_driver_sql(*statement.named(connection.connection.driver_connection))
+    else:
+        raise TypeError(f"Awa supports SQLAlchemy with psycopg, psycopg2 or asyncpg, not with {driver}")
+    return [tuple(row) for row in result]
+
+
+def _sqlalchemy_session(session: Any, statement: Statement) -> Rows:
+    return _sqlalchemy(session.connection(), statement)
+
+
+async def _sqlalchemy_async(connection: Any, statement: Statement) -> Rows:
+    rows: Rows = await connection.run_sync(_sqlalchemy, statement)
+    return rows
+
+
+async def _sqlalchemy_async_session(session: Any, statement: Statement) -> Rows:
+    return await _sqlalchemy_async(await session.connection(), statement)
+
+
+def async_driver(connection: object) -> Callable[[Any, Statement], Awaitable[Rows]] | None:
+    """Return the function that runs statements on this connection, or ``None`` if it is not async."""
+    if _is_a(connection, "psycopg", "AsyncConnection"):
+        return _psycopg_async
+    if _is_a(connection, "asyncpg", "Connection"):
+        return _asyncpg
+    if _is_a(connection, "sqlalchemy.ext.asyncio", "AsyncConnection"):
+        return _sqlalchemy_async
+    if _is_a(connection, "sqlalchemy.ext.asyncio", "AsyncSession", "async_scoped_session"):
+        return _sqlalchemy_async_session
+    return None
+
+
+def sync_driver(connection: object) -> Callable[[Any, Statement], Rows]:
+    """Return the function that runs statements on this connection."""
+    if _is_a(connection, "sqlalchemy.engine", "Connection"):
+        return _sqlalchemy
+    if _is_a(connection, "sqlalchemy.orm", "Session", "scoped_session"):
+        return _sqlalchemy_session
+    if _is_a(connection, "django.db.backends.base.base", "BaseDatabaseWrapper"):
+        return _django
+    if _is_a(connection, "django.utils.connection", "ConnectionProxy"):
+        return _django
+    if _is_a(connection, "psycopg2.extensions", "connection"):
+        return _psycopg2
+    if _is_psycopg(connection):
+        return _psycopg
+    raise TypeError(
+        "expected a connection of psycopg, psycopg2, asyncpg, Django or SQLAlchemy, or a SQLAlchemy session, "
+        f"but got {type(connection).__module__}.{type(connection).__qualname__}; "
+        "pools, engines and cursors are not accepted"
+    )
