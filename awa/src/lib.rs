@@ -145,6 +145,13 @@
 //! | `testing` | the `testing` module: an in-memory queue and per-test databases |
 //! | `tls` | TLS connections from a connection string |
 //!
+//! # Cancellation safety
+//!
+//! You can drop any call of a [`Client`] or an [`AttemptTransaction`], for example with a timeout.
+//! Its outcome is then unknown, but its change happens completely or not at all; calls that process
+//! jobs in batches, such as [`Bulk`], keep the batches that committed. The pool stays within its
+//! size, and your own transaction keeps its settings.
+//!
 //! # Compatibility
 //!
 //! Errors such as [`UserError`] and counters such as [`WorkerStats`] are `#[non_exhaustive]` and

@@ -149,7 +149,9 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
 
     async fn list(&mut self, jobs: ListJobs) -> Result<Vec<JobRow>, Error> {
         let page = match &mut self.transaction {
-            Some(transaction) => self.client.embedded()?.drive(transaction, jobs).await?,
+            Some(transaction) => {
+                self.client.embedded()?.keeping_search_path().drive(transaction, jobs).await?
+            }
             None => self.client.run_settled(jobs).await?,
         };
         Ok(page.into_iter().flatten().collect())
@@ -157,7 +159,9 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
 
     async fn load(&mut self, job: LoadJob) -> Result<Option<JobRow>, Error> {
         match &mut self.transaction {
-            Some(transaction) => self.client.embedded()?.drive(transaction, job).await,
+            Some(transaction) => {
+                self.client.embedded()?.keeping_search_path().drive(transaction, job).await
+            }
             None => self.client.run_settled(job).await,
         }
     }

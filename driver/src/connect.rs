@@ -194,7 +194,11 @@ impl Connector {
     ) -> Result<T, Error> {
         let mut link = self.connect().await?;
         let watch = link.watch(self.clone(), ANSWER_WITHIN);
-        watch.answered(true, work(&mut link)).await
+        // If this future is dropped, the server must not keep a backend waiting for it.
+        let mut unfinished = CloseOnDrop(watch.backend.is_direct.then(|| watch.closer.clone()));
+        let done = watch.answered(true, work(&mut link)).await;
+        unfinished.0 = None;
+        done
     }
 
     fn plan(&self) -> Result<Plan, Unusable> {
@@ -320,7 +324,7 @@ impl Connector {
     }
 }
 
-/// Closes a connection that is dropped before it is handed out, even if the server never answers.
+/// Closes a connection that is dropped before its work is done, even if the server never answers.
 struct CloseOnDrop(Option<Closer>);
 
 impl Drop for CloseOnDrop {

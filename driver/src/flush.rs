@@ -12,8 +12,8 @@ use crate::executor::{Answers, Executor};
 pub(crate) enum Within {
     /// One of the engine's own. The flush sends BEGIN and COMMIT if asked to.
     Own { begin: bool, commit: bool },
-    /// One of the caller's, which has the caller's search path.
-    Callers,
+    /// One of the caller's, whose search path is emptied for the flush if asked to.
+    Callers { clears_path: bool },
     /// One of the caller's that nothing of the caller's follows in. Its first flush ends the caller's part.
     Ending { first: bool },
 }
@@ -45,6 +45,20 @@ pub(crate) async fn flush<E: Executor>(
     steps: &[Step],
     within: Within,
 ) -> Result<Flushed, Broken> {
+    if let Within::Callers { .. } = within
+        && let [Step::EnqueueReady { jobs: ready }, Step::EnqueueDeferred { jobs: deferred }] =
+            steps
+    {
+        // One statement: a call dropped between two would leave half a batch in the transaction.
+        let mut answers = executor.execute(vec![sql.enqueue_mixed(ready, deferred)]).await;
+        if let [Answer::Rows(rows)] = &mut answers.given[..]
+            && rows.len() >= ready.len()
+        {
+            let of_deferred = rows.split_off(ready.len());
+            answers.given.push(Answer::Rows(of_deferred));
+        }
+        return read_answers(steps, answers, false, None);
+    }
     let mut statements = Vec::with_capacity(steps.len() + 2);
     statements.extend(steps.iter().map(|step| sql.render(step)));
     let fits_any = steps.iter().all(Step::fits_any_snapshot);
@@ -61,8 +75,8 @@ pub(crate) async fn flush<E: Executor>(
             (begin.then(|| Sql::begin(upload_bytes)), commit.then_some("commit"))
         }
         Within::Ending { first } => (first.then(|| Sql::end_own().into()), None),
-        Within::Callers if fits_any => (None, None),
-        Within::Callers => {
+        Within::Callers { clears_path: false } => (None, None),
+        Within::Callers { clears_path: true } => {
             (Some(Sql::clear_search_path().into()), Some(Sql::restore_search_path()))
         }
     };

@@ -1,15 +1,16 @@
 //! A connection pool for one installation.
 
 use std::ops::{Deref, DerefMut};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_core::limits::CONNECTIONS_MAX;
 use awa_core::{Field, UserError, in_range};
 use awa_sqlgen::Sql;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::connect::Connector;
@@ -31,16 +32,75 @@ pub struct SessionOptions {
 }
 
 /// A bounded pool of sessions. Each is used by one caller at a time; a broken or interrupted one is not reused.
+///
+/// A connection counts against the limit from the start of connecting until the server has closed
+/// it, even if its caller's future is dropped.
 pub struct Sessions {
     connector: Connector,
     sql: Sql,
     options: SessionOptions,
+    shared: Arc<Shared>,
+    permits: Arc<Semaphore>,
+}
+
+/// State that connection attempts need after their callers have gone.
+#[derive(Default)]
+struct Shared {
     idle: Mutex<Vec<Session>>,
     /// A session came back.
     returned: Notify,
-    permits: Semaphore,
     /// Connections made so far.
     made: AtomicU64,
+}
+
+impl Shared {
+    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn put(&self, session: Session) {
+        self.idle().push(session);
+        self.returned.notify_one();
+    }
+}
+
+/// `None` would mean that the semaphore was closed, which never happens.
+type Permit = Option<OwnedSemaphorePermit>;
+
+type Connecting = Pin<Box<dyn Future<Output = Result<Session, Error>> + Send>>;
+
+/// A connection attempt that continues in the background if it is dropped. Otherwise callers with a
+/// timeout shorter than the connection time would start one backend after another and use none.
+struct Attempt<'a> {
+    shared: &'a Arc<Shared>,
+    connecting: Option<Connecting>,
+    permit: &'a mut Permit,
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        // A future that panicked must not be polled again.
+        let Some(connecting) = self.connecting.take().filter(|_| !std::thread::panicking()) else {
+            return;
+        };
+        let shared = Arc::clone(self.shared);
+        in_background(self.permit.take(), async move {
+            match connecting.await {
+                Ok(session) => shared.put(session),
+                Err(error) => tracing::debug!(%error, "an abandoned connection attempt failed"),
+            }
+        });
+    }
+}
+
+/// Holds `permit` until `work` has ended. Outside a runtime, both are dropped at once.
+fn in_background(permit: Permit, work: impl Future<Output = ()> + Send + 'static) {
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn(async move {
+            work.await;
+            drop(permit);
+        });
+    }
 }
 
 impl Sessions {
@@ -52,9 +112,8 @@ impl Sessions {
         // Numbers too large for `i64` become its largest, which is out of range as well.
         let asked = i64::try_from(options.connections).unwrap_or(i64::MAX);
         in_range(Field::Connections, asked, 1, CONNECTIONS_MAX.into())?;
-        let permits = Semaphore::new(options.connections);
-        let (idle, returned, made) = (Mutex::default(), Notify::new(), AtomicU64::new(0));
-        Ok(Self { connector, sql, options, idle, returned, permits, made })
+        let permits = Arc::new(Semaphore::new(options.connections));
+        Ok(Self { connector, sql, options, shared: Arc::default(), permits })
     }
 
     /// The statements of the installation.
@@ -77,21 +136,30 @@ impl Sessions {
     /// # Errors
     /// No session became free in time, or a new connection was needed and failed.
     pub async fn take(&self, patience: Duration) -> Result<Taken<'_>, Error> {
-        let permit = timeout(FREE_WITHIN, self.permits.acquire()).await;
-        // The semaphore is never closed: an error would mean that it was.
-        let permit =
+        let permit = timeout(FREE_WITHIN, Arc::clone(&self.permits).acquire_owned()).await;
+        let mut permit =
             permit.map_err(|_| Error::overdue("wait for a free connection", FREE_WITHIN))?.ok();
         let session = match self.idle_within(patience).await {
             Some(session) => session,
-            None => {
-                // Boxed, because it is seldom needed and would enlarge every caller's future.
-                let link = Box::pin(self.connector.connect()).await?;
-                self.made.fetch_add(1, Ordering::AcqRel);
-                Session::watched(link, self.connector.clone(), self.sql.clone(), self.options)
-            }
+            None => self.connect(&mut permit).await?,
         };
-        let era = session.is_direct().then(|| Era(self.made.load(Ordering::Acquire)));
-        Ok(Taken { home: self, session: Some(session), era, _permit: permit })
+        let era = session.is_direct().then(|| Era(self.shared.made.load(Ordering::Acquire)));
+        Ok(Taken { home: self, session: Some(session), era, permit })
+    }
+
+    /// Opens a session. If the future is dropped, the attempt takes the permit with it.
+    async fn connect(&self, permit: &mut Permit) -> Result<Session, Error> {
+        let (connector, sql, options) = (self.connector.clone(), self.sql.clone(), self.options);
+        let shared = Arc::clone(&self.shared);
+        let mut attempt = Attempt { shared: &self.shared, connecting: None, permit };
+        let connecting = attempt.connecting.insert(Box::pin(async move {
+            let link = connector.connect().await?;
+            shared.made.fetch_add(1, Ordering::AcqRel);
+            Ok(Session::watched(link, connector, sql, options))
+        }));
+        let connected = connecting.await;
+        attempt.connecting = None;
+        connected
     }
 
     /// An idle session, or one that comes back within `patience`.
@@ -99,7 +167,7 @@ impl Sessions {
         let deadline = Instant::now() + patience;
         loop {
             // Before the look, so that no session comes back unnoticed after it.
-            let mut returned = pin!(self.returned.notified());
+            let mut returned = pin!(self.shared.returned.notified());
             returned.as_mut().enable();
             let idle = self.idle();
             let others = self.options.connections - self.permits.available_permits() - 1;
@@ -113,7 +181,7 @@ impl Sessions {
 
     /// The idle session that was used last. After a failover, sessions to the old server are dropped.
     fn idle(&self) -> Option<Session> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.shared.idle();
         while let Some(session) = idle.pop() {
             if session.is_reusable() {
                 return Some(session);
@@ -140,7 +208,7 @@ pub struct Taken<'a> {
     home: &'a Sessions,
     session: Option<Session>,
     era: Option<Era>,
-    _permit: Option<SemaphorePermit<'a>>,
+    permit: Permit,
 }
 
 impl Taken<'_> {
@@ -170,14 +238,14 @@ impl DerefMut for Taken<'_> {
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
         let Some(session) = self.session.take() else { return };
-        let mut idle = self.home.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if session.is_read_only() {
             // The other idle connections lead to the same server.
-            idle.clear();
+            self.home.shared.idle().clear();
         }
         if session.is_reusable() {
-            idle.push(session);
-            self.home.returned.notify_one();
+            self.home.shared.put(session);
+        } else if session.is_interrupted() {
+            in_background(self.permit.take(), session.close());
         }
     }
 }

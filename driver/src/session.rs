@@ -1,6 +1,7 @@
 //! Runs operations on one connection, one after another.
 
 mod guarded;
+mod interrupted;
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use crate::executor::{Executor, Pipeline, Prepared};
 use crate::flush::{Broken, Flushed, Within, flush};
 use crate::pool::SessionOptions;
 use crate::watch::Watch;
+use interrupted::Exchanges;
 
 /// Time after a refusal in which further locks are likely to be refused.
 const CONTENDED_FOR: Duration = Duration::from_secs(60);
@@ -43,6 +45,7 @@ pub struct Session {
     refused_at: Option<Instant>,
     /// An operation is running. Still set after one was dropped half-way: its transaction may be open.
     under_way: bool,
+    exchanges: Exchanges,
 }
 
 impl Session {
@@ -50,8 +53,18 @@ impl Session {
     #[must_use]
     pub fn new(client: impl Into<Client>, sql: Sql, statements: Statements) -> Self {
         let (client, named, watch, refused_at) = (client.into(), Prepared::default(), None, None);
-        let (is_read_only, under_way) = (false, false);
-        Self { client, sql, statements, named, watch, is_read_only, refused_at, under_way }
+        let (is_read_only, under_way, exchanges) = (false, false, Exchanges::default());
+        Self {
+            client,
+            sql,
+            statements,
+            named,
+            watch,
+            is_read_only,
+            refused_at,
+            under_way,
+            exchanges,
+        }
     }
 
     /// Creates a session that detects and closes a lost connection. Statements are named if no pooler is in between.
@@ -94,7 +107,7 @@ impl Session {
     #[must_use]
     pub fn is_reusable(&self) -> bool {
         let superseded = self.watch.as_ref().is_some_and(|watch| watch.backend.is_superseded());
-        !self.under_way && !self.is_read_only && !superseded && !self.client.is_closed()
+        !self.is_interrupted() && !self.is_read_only && !superseded && !self.client.is_closed()
     }
 
     /// Runs an operation to its end in its own transaction. A refusal rolled it back: it can be tried again.
@@ -112,9 +125,10 @@ impl Session {
     }
 
     async fn begin_run(&mut self) -> Result<(), Error> {
-        if self.under_way {
+        if self.is_interrupted() {
             // The last operation's future was dropped before its end: its transaction may still be open.
             self.rollback(Progress::Open).await?;
+            self.exchanges = Exchanges::default();
         }
         self.under_way = true;
         Ok(())
@@ -141,10 +155,13 @@ impl Session {
 
     /// Waits for an answer for as long as the server works on it.
     pub(crate) async fn answered<T>(&self, is_long: bool, exchange: impl Future<Output = T>) -> T {
-        match &self.watch {
+        self.exchanges.begin();
+        let answer = match &self.watch {
             Some(watch) => watch.answered(is_long, exchange).await,
             None => exchange.await,
-        }
+        };
+        self.exchanges.end();
+        answer
     }
 
     async fn drive<O: Operation>(
@@ -335,13 +352,21 @@ impl Broken {
 #[derive(Debug)]
 pub struct Embedded {
     pub(crate) sql: Sql,
+    clears_path: bool,
 }
 
 impl Embedded {
     /// Creates one for the installation of `sql`.
     #[must_use]
     pub fn new(sql: Sql) -> Self {
-        Self { sql }
+        Self { sql, clears_path: true }
+    }
+
+    /// Returns a copy that runs every step under the caller's search path, so that a dropped call
+    /// cannot leave the path changed. Functions in that path may shadow PostgreSQL's own (H85).
+    #[must_use]
+    pub fn keeping_search_path(&self) -> Self {
+        Self { sql: self.sql.clone(), clears_path: false }
     }
 
     /// Reads the server's clock on the caller's transaction.
@@ -377,6 +402,9 @@ impl Embedded {
     /// Enqueuing is correct at every isolation level. Any other step needs READ COMMITTED, where each
     /// statement has its own snapshot; the level is checked before such a step is sent (law 16).
     ///
+    /// Steps that `Client` doesn't offer in a caller's transaction run with an empty search path,
+    /// which is restored afterwards. Roll back if you drop such a call.
+    ///
     /// # Errors
     /// [`Error::as_isolation`] for a step that needs a newer snapshot than the transaction may have.
     /// PostgreSQL's error, or a refusal: the caller's transaction can then only be rolled back.
@@ -388,7 +416,9 @@ impl Embedded {
         if let Some(step) = steps.iter().find(|step| !step.fits_any_snapshot()) {
             fresh_snapshots(&mut transaction, step).await?;
         }
-        let flushed = flush(&mut transaction, &self.sql, steps, Within::Callers).await;
+        let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
+        let within = Within::Callers { clears_path };
+        let flushed = flush(&mut transaction, &self.sql, steps, within).await;
         let replies = flushed.map_err(|broken| broken.into_error(&self.sql))?.replies;
         if let Some(Reply::Refused(refusal)) = replies.last() {
             let at = steps.get(replies.len() - 1).map_or_else(String::new, Step::to_string);

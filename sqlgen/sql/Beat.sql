@@ -1,7 +1,9 @@
 -- Records a heartbeat of a worker process, and enters the process if it isn't there: at its start, or after a failover
 -- that lost the row. Finds the requests to cancel its attempts.
 --
--- Commits without waiting for the disk or for a standby: the next heartbeat makes up for one that is lost.
+-- Commits to this server's disk, whatever the role's synchronous_commit is: the response extends the lease under which
+-- handlers start, and if a crash undid the write, the leader could rescue their jobs before that lease ends. Never waits
+-- for a standby, whose absence would stop every handler.
 --
 -- $1 bigint: the worker. $2 text: its host. $3 bigint: its process id. $4 text: its version. $5 text[]: its queues. $6
 -- text[]: its kinds. Columns: silent_us bigint, microseconds since the last heartbeat, NULL if the worker wasn't there;
@@ -22,7 +24,7 @@ entered as (
 )
 select (select greatest(extract(epoch from clock_timestamp() - b.beat_at) * 1000000, 0)::bigint from before b) as silent_us,
        c.cancelled, c.graces_us,
-       set_config('synchronous_commit', 'off', true)
+       set_config('synchronous_commit', 'local', true)
   from (select array_agg(r.receipt_id order by r.receipt_id) as cancelled,
                array_agg(r.grace_us order by r.receipt_id) as graces_us
           from {schema}.cancel_requests r

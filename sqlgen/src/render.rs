@@ -18,6 +18,7 @@ use awa_core::limits::{
 use awa_core::{Gate, QueueName, Ring, SchemaName, Slot, Step};
 
 pub(crate) use attempts::fence_key;
+pub(crate) use jobs::enqueue_mixed;
 
 use crate::encode::{Json, Values};
 use crate::template::{Template, Words};

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use awa_core::{BatchId, LaneId, SchemaName, Slot, WorkerId};
+use awa_core::{BatchId, Instant, LaneId, NewJob, SchemaName, Slot, Step, WorkerId};
 
-use crate::Sql;
-use crate::render::fence_key;
+use crate::render::{enqueue_mixed, fence_key};
 use crate::template::{Words, quoted, template};
+use crate::{Sql, Statement};
 
 /// The channel that notifies workers of new jobs. Its name has a fixed length, because a schema's
 /// name may be longer than PostgreSQL allows for a channel.
@@ -102,7 +102,7 @@ impl Sql {
 
     /// Asks the server process for its identity; `announced` is the process id that the client was given. One row: id,
     /// start in seconds since 1970, age in seconds, start of the server, whether it is a standby, whether it refuses
-    /// writes, a setting.
+    /// writes, two settings.
     #[must_use]
     pub fn introduce(announced: Option<i32>) -> String {
         let announced = announced.map_or_else(|| "null".to_owned(), |pid| pid.to_string());
@@ -175,6 +175,20 @@ impl Sql {
     #[must_use]
     pub fn end_backend(pid: i32) -> String {
         question(&template!("session/EndBackend").spell_alone(&[("pid", &pid)]))
+    }
+
+    /// Does the work of [`Step::EnqueueReady`] and [`Step::EnqueueDeferred`] in one statement, which
+    /// returns the rows of the first and then those of the second.
+    #[must_use]
+    pub fn enqueue_mixed(&self, ready: &[NewJob], deferred: &[(NewJob, Instant)]) -> Statement {
+        enqueue_mixed(&self.texts, ready, deferred)
+    }
+
+    /// Whether the step's statement qualifies all names, and so is safe under any search path (H85).
+    #[must_use]
+    pub const fn ignores_search_path(step: &Step) -> bool {
+        step.fits_any_snapshot()
+            || matches!(step, Step::PauseQueue { .. } | Step::ResumeQueue { .. })
     }
 
     /// Makes names resolve in `pg_catalog` alone, in a caller's transaction, until

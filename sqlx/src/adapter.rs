@@ -12,7 +12,6 @@ macro_rules! adapter {
                 ServerError, Statement,
             };
             use $core::column::Column as _;
-            use $core::connection::Connection as _;
             use $core::encode::{Encode, IsNull};
             use $core::executor::Executor as _;
             use $core::row::Row as _;
@@ -26,7 +25,8 @@ macro_rules! adapter {
                 PgTypeInfo, Postgres,
             };
 
-            use crate::{BEGIN, Sqlx, SqlxRow, SqlxTransaction};
+            use crate::begin::$module::{on_connection, on_pool};
+            use crate::{Sqlx, SqlxRow, SqlxTransaction};
 
             type Cause = Box<dyn StdError + Send + Sync>;
 
@@ -88,7 +88,7 @@ macro_rules! adapter {
                 type Transaction = SqlxTransaction<Transaction<'a, Postgres>>;
 
                 async fn begin(self) -> Result<Self::Transaction, AwaError> {
-                    begun(self.0.begin_with(BEGIN).await)
+                    begun(on_connection(self.0).await)
                 }
             }
 
@@ -96,7 +96,7 @@ macro_rules! adapter {
                 type Transaction = SqlxTransaction<Transaction<'static, Postgres>>;
 
                 async fn begin(self) -> Result<Self::Transaction, AwaError> {
-                    begun(self.0.begin_with(BEGIN).await)
+                    begun(on_pool(self.0).await)
                 }
             }
 

@@ -36,6 +36,7 @@
 //! trips instead of one.
 
 mod adapter;
+mod begin;
 
 /// Adapts a `sqlx` connection for Awa. Use `Sqlx(&mut *transaction)` with `awa::Enqueue::tx`, and
 /// `Sqlx(&pool)` or `Sqlx(&mut connection)` with `awa::Attempt::begin`.
@@ -45,9 +46,6 @@ pub struct Sqlx<C>(pub C);
 /// A `sqlx` transaction started by `awa::Attempt::begin`.
 #[derive(Debug)]
 pub struct SqlxTransaction<T>(T);
-
-/// Given as text, it is refused inside another transaction, where `sqlx` would make a savepoint otherwise.
-const BEGIN: &str = "begin isolation level read committed";
 
 /// A row returned by `sqlx`.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! Lets concurrent enqueues share transactions; [`awa_driver::core::runtime::enqueue_groups`] says which.
 //!
 //! A group runs in a task of its own, so that a caller who drops its future doesn't take the others
-//! down. If its transaction fails for a reason that may lie in one call, each call runs by itself and gets
-//! its own error.
+//! down; it is dropped with its last caller. If its transaction fails for a reason that may lie in one call,
+//! each call runs by itself and gets its own error.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -180,7 +180,16 @@ impl Client {
         }
         let jobs = calls.iter().flat_map(|call| call.jobs.iter().cloned()).collect();
         let enqueue = async { self.run(EnqueueAll::new(jobs, Vec::new())?).await };
-        let enqueued = operate("enqueue", enqueue).await;
+        let abandoned = async {
+            for call in &mut calls {
+                call.caller.closed().await;
+            }
+        };
+        let enqueued = tokio::select! {
+            biased;
+            enqueued = operate("enqueue", enqueue) => enqueued,
+            () = abandoned => return,
+        };
         match enqueued {
             Ok(Ok(done)) => {
                 self.wake(done.ready.lanes);

@@ -1,5 +1,6 @@
 //! Connections: pooling, timeouts, failover, poolers and server settings.
 
+mod durability;
 mod lost_clients;
 mod lost_servers;
 mod pgbouncer;

@@ -7,6 +7,7 @@ mod common;
 mod connections;
 mod counting;
 mod doctor;
+mod drops;
 mod enqueue;
 mod load;
 mod outcomes;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc::{Receiver, Sender, channel, error::TrySendError};
+use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio_postgres::{AsyncMessage, Client, Connection, Notification};
 
@@ -44,9 +45,30 @@ struct Notified {
 pub(crate) struct Closer {
     task: AbortHandle,
     traffic: Arc<Traffic>,
+    /// Tells the task to stop sending requests.
+    hang_up: Arc<Notify>,
+    /// Its sender is dropped when the task ends.
+    running: watch::Receiver<()>,
 }
 
 impl Closer {
+    /// Drops `client`, whose requests may be unanswered, and waits until the peer has closed the
+    /// connection.
+    ///
+    /// With `interrupts`, the socket is half-closed at once. A server that is still busy notices
+    /// within a second (`session/Introduce.sql`), rolls back and exits. A cancel request would be
+    /// unsafe: if it hit BEGIN, the statements pipelined after it would each commit separately, and
+    /// if it hit COMMIT, the transaction would become visible before a synchronous standby has it.
+    pub(crate) async fn retire(&self, client: Client, interrupts: bool) {
+        self.traffic.keep_socket();
+        if interrupts {
+            self.hang_up.notify_one();
+        }
+        drop(client);
+        // No value is ever sent: the error is the signal.
+        let _ = self.running.clone().changed().await;
+    }
+
     /// Closes the socket at once, with a reset: a pooler then drops requests that it has not forwarded,
     /// and would run them otherwise. Requests that wait for an answer fail as on a lost connection.
     pub(crate) fn close(&self) {
@@ -81,8 +103,21 @@ impl Opened {
         let (sender, kept) = channel(NOTIFICATIONS_KEPT);
         let notified = Notified { kept, missed: Arc::default() };
         let missed = Arc::clone(&notified.missed);
-        let task = tokio::spawn(drive(connection, sender, missed)).abort_handle();
-        Self { client, notified, closer: Closer { task, traffic } }
+        let (hang_up, (runs, running)) = (Arc::new(Notify::new()), watch::channel(()));
+        let (hung_up, socket) = (Arc::clone(&hang_up), Arc::clone(&traffic));
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = hung_up.notified() => {}
+                () = drive(connection, sender, missed) => {}
+            }
+            if let Err(error) = socket.close_kept().await {
+                tracing::debug!(%error, "a retired connection ended with an error");
+            }
+            drop(runs);
+        });
+        let closer = Closer { task: task.abort_handle(), traffic, hang_up, running };
+        Self { client, notified, closer }
     }
 
     pub(super) fn admitted(self, backend: Backend) -> Link {

@@ -2,13 +2,13 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 #[cfg(unix)]
 use tokio::net::UnixStream;
@@ -22,7 +22,8 @@ use super::settings::DEFAULT_PORT;
 /// A TCP or Unix socket to a server.
 #[derive(Debug)]
 pub struct Stream {
-    socket: Socket,
+    /// `None` only while the stream is being dropped.
+    socket: Option<Socket>,
     traffic: Arc<Traffic>,
 }
 
@@ -33,7 +34,19 @@ enum Socket {
     Unix(UnixStream),
 }
 
+trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
 impl Socket {
+    fn io(&mut self) -> &mut dyn Io {
+        match self {
+            Self::Tcp(stream) => stream,
+            #[cfg(unix)]
+            Self::Unix(stream) => stream,
+        }
+    }
+
     fn as_tcp(&self) -> Option<&TcpStream> {
         match self {
             Self::Tcp(stream) => Some(stream),
@@ -48,6 +61,9 @@ impl Socket {
 pub(crate) struct Traffic {
     bytes: AtomicU64,
     reset: AtomicBool,
+    /// Whether a dropped stream leaves its socket in `kept` instead of closing it.
+    keeps: AtomicBool,
+    kept: Mutex<Option<Socket>>,
 }
 
 impl Traffic {
@@ -60,6 +76,20 @@ impl Traffic {
     /// later.
     pub(crate) fn end_with_reset(&self) {
         self.reset.store(true, Ordering::Relaxed);
+    }
+
+    /// Keeps the socket open after its stream is dropped, for [`Traffic::close_kept`].
+    pub(super) fn keep_socket(&self) {
+        self.keeps.store(true, Ordering::Release);
+    }
+
+    /// Closes the sending half of a kept socket, and discards data until the peer closes the other
+    /// half. PostgreSQL does that only when the backend exits.
+    pub(super) async fn close_kept(&self) -> io::Result<()> {
+        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(mut socket) = kept else { return Ok(()) };
+        socket.io().shutdown().await?;
+        tokio::io::copy(socket.io(), &mut tokio::io::sink()).await.map(drop)
     }
 
     fn count(&self, bytes: usize) {
@@ -86,11 +116,15 @@ impl Stream {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, "no host is given"));
             }
         };
-        Ok(Self { socket, traffic: Arc::default() })
+        Ok(Self { socket: Some(socket), traffic: Arc::default() })
     }
 
     pub(super) fn traffic(&self) -> Arc<Traffic> {
         Arc::clone(&self.traffic)
+    }
+
+    fn io(&mut self) -> io::Result<Pin<&mut dyn Io>> {
+        Ok(Pin::new(self.socket.as_mut().ok_or(io::ErrorKind::NotConnected)?.io()))
     }
 }
 
@@ -115,11 +149,15 @@ fn tcp(stream: TcpStream, config: &Config) -> io::Result<TcpStream> {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        if let Some(stream) = self.socket.as_tcp()
-            && self.traffic.reset.load(Ordering::Relaxed)
-            && let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO))
-        {
-            tracing::debug!(%error, "a lost connection is closed without a reset");
+        let Self { socket, traffic } = self;
+        if traffic.reset.load(Ordering::Relaxed) {
+            if let Some(stream) = socket.as_ref().and_then(Socket::as_tcp)
+                && let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO))
+            {
+                tracing::debug!(%error, "a lost connection is closed without a reset");
+            }
+        } else if traffic.keeps.load(Ordering::Acquire) {
+            *traffic.kept.lock().unwrap_or_else(PoisonError::into_inner) = socket.take();
         }
     }
 }
@@ -132,11 +170,7 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let before = buffer.filled().len();
-        let read = match &mut this.socket {
-            Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
-            #[cfg(unix)]
-            Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
-        };
+        let read = this.io()?.poll_read(cx, buffer);
         this.traffic.count(buffer.filled().len() - before);
         read
     }
@@ -149,11 +183,7 @@ impl AsyncWrite for Stream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        let written = match &mut this.socket {
-            Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
-            #[cfg(unix)]
-            Socket::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
-        };
+        let written = this.io()?.poll_write(cx, bytes);
         if let Poll::Ready(Ok(count)) = &written {
             this.traffic.count(*count);
         }
@@ -161,18 +191,10 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.get_mut().socket {
-            Socket::Tcp(stream) => Pin::new(stream).poll_flush(cx),
-            #[cfg(unix)]
-            Socket::Unix(stream) => Pin::new(stream).poll_flush(cx),
-        }
+        self.get_mut().io()?.poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.get_mut().socket {
-            Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            #[cfg(unix)]
-            Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
-        }
+        self.get_mut().io()?.poll_shutdown(cx)
     }
 }

@@ -25,6 +25,17 @@ pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> State
     sql.bind(sql!("EnqueueDeferred"), values)
 }
 
+pub(crate) fn enqueue_mixed(
+    sql: &Texts,
+    ready: &[NewJob],
+    deferred: &[(NewJob, Instant)],
+) -> Statement {
+    let jobs = ready.iter().map(|job| (job, None));
+    let jobs: Vec<_> = jobs.chain(deferred.iter().map(|(job, at)| (job, Some(*at)))).collect();
+    let values = columns(jobs.iter().map(|(job, _)| *job)).many(jobs.iter().map(|(_, at)| *at));
+    sql.bind(sql!("session/EnqueueMixed"), values)
+}
+
 /// Jobs by column: lanes, kinds, args, attempts given, payloads.
 pub(super) fn columns<'a>(jobs: impl Iterator<Item = &'a NewJob> + Clone) -> Values {
     Values::default()

@@ -3,6 +3,7 @@
 
 mod common;
 mod conformance;
+mod drops;
 mod enqueue;
 #[path = "../../../driver/tests/it/on_postgres/mod.rs"]
 #[allow(dead_code, reason = "the driver's tests use the rest")]

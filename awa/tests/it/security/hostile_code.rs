@@ -131,6 +131,8 @@ async fn a_producers_transaction_runs_no_foreign_code() {
     let before = path().await;
     let jobs = vec![job(1), job(2).run_in(Duration::from_secs(60))];
     bench.client.enqueue_many(jobs).tx(&transaction).await.unwrap();
+    bench.client.pause(Some("q"), "ops", "test", None).tx(&transaction).await.unwrap();
+    bench.client.resume(Some("q")).tx(&transaction).await.unwrap();
     transaction.query_one("select awa.enqueue('q', 'k', '1')", &[]).await.unwrap();
     assert_eq!(path().await, before);
     transaction.commit().await.unwrap();

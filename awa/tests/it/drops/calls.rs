@@ -1,0 +1,195 @@
+//! Calls that use a client's pool or open their own connection.
+
+use std::time::Duration;
+
+use awa::engine::ask::ReadPauses;
+use awa::engine::{Ring, installations, lock_schema_name};
+use awa::{
+    Client, ClientOptions, DiagnoseOptions, JobFilter, JobState, ListFilter, Maintenance,
+    MaintenanceService, QueueName, SchemaName, TerminalFilter, testing,
+};
+
+use super::harness::Effect::{Atomic, Nothing, Stepwise};
+use super::stage::Needs::{
+    Any, Completed, Due, Failed, Keyed, Overdue, Paused, Running, Schedule, Scheduled, Sealed, Sql,
+    Waiting,
+};
+use super::stage::{Case, HOUR, Stage, drop_all, idle_worker};
+use super::transactions::mixed;
+use crate::common::{SCHEMA, job};
+
+/// Each line: the functions covered, the state needed, the effect, and a call that returns a `Result`.
+macro_rules! cases {
+    (|$stage:ident| $($names:literal, $needs:expr, $effect:expr => $call:expr;)+) => {
+        &[$(Case {
+            names: $names,
+            needs: $needs,
+            effect: $effect,
+            call: |$stage| Box::pin(async move { assert_ok($call.await) }),
+        }),+]
+    };
+}
+
+fn assert_ok<T, E: std::fmt::Debug>(result: Result<T, E>) {
+    result.unwrap();
+}
+
+pub const ALL: &[&[Case]] = &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION];
+
+/// One call for each way in which a session is used.
+const COMMON: &[Case] = cases! { |s|
+    "Client::enqueue", Any, Atomic => s.client.enqueue(job(1));
+    "Client::enqueue_many", Any, Atomic => s.client.enqueue_many(mixed());
+    "Client::copy", Any, Atomic => s.client.copy(vec![job(1), job(2)]);
+    "Client::pause", Any, Atomic => s.client.pause(Some("q"), "ops", "test", None);
+    "Client::accept_copies_in_advance", Any, Atomic => s.client.accept_copies_in_advance();
+};
+
+const ENQUEUES: &[Case] = cases! { |s|
+    "Client::enqueue_keyed", Any, Atomic => s.client.enqueue_keyed([job(1).key(&s.fresh()), job(2)]);
+    "Client::enqueue_once", Any, Atomic => s.client.enqueue_once(&s.fresh(), mixed());
+    "Client::notify_workers Client::flush_notifications", Any, Nothing => s.client.notify_workers("q");
+    "Client::find_by_key", Keyed, Nothing => s.client.find_by_key("k", &s.key());
+    "Client::free_key", Keyed, Atomic => s.client.free_key("k", &s.key());
+    "Client::cancel_by_key", Keyed, Atomic => s.client.cancel_by_key("k", &s.key(), HOUR);
+};
+
+const READS: &[Case] = cases! { |s|
+    "Client::run", Any, Nothing => s.client.run(ReadPauses);
+    "Client::pauses", Any, Nothing => s.client.pauses();
+    "Client::counts", Any, Nothing => s.client.counts("q");
+    "Client::load", Waiting, Nothing => s.client.load(s.job);
+    "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);
+    "Client::list", Waiting, Nothing => s.client.list(available());
+    "Client::search Search::advance", Waiting, Nothing => search(s);
+    "Client::queues", Any, Nothing => s.client.queues();
+    "Client::workers", Any, Nothing => s.client.workers();
+    "Client::schedules", Any, Nothing => s.client.schedules();
+    "Client::database_time Client::ring", Any, Nothing => s.client.database_time();
+    "Client::measure_ring", Any, Nothing => s.client.measure_ring(Ring::Queue, HOUR);
+    "Client::unsupported_kinds", Any, Nothing => s.client.unsupported_kinds();
+    "Client::ring_outlook", Any, Nothing => s.client.ring_outlook();
+    "Client::diagnose Client::diagnose_with", Any, Nothing => s.client.diagnose();
+    "testing::enqueued", Any, Nothing => testing::enqueued::<Unused>(&s.client);
+};
+
+const REPAIRS: &[Case] = cases! { |s|
+    "Client::cancel", Waiting, Atomic => s.client.cancel(&[s.job], HOUR);
+    "Client::cancel_waiting", Waiting, Atomic => s.client.cancel_waiting(s.job);
+    "Client::cancel_all", Waiting, Stepwise => s.client.cancel_all(None, of_queue(), HOUR);
+    "Client::move_job", Waiting, Atomic => s.client.move_job(s.job, Some("other"), None);
+    "Client::move_jobs", Waiting, Stepwise => s.client.move_jobs("q", Some("other"), None);
+    "Client::reschedule", Scheduled, Atomic => s.client.reschedule(s.job, None);
+    "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
+    "Client::retry", Failed, Atomic => s.client.retry(s.job);
+    "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
+    "Client::retry_failed Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic
+        => s.client.retry_failed_by_queue("q");
+    "Bulk::count", Failed, Nothing => s.client.retry_failed(failed()).count();
+    "Client::discard_failed", Failed, Atomic => s.client.discard_failed(failed());
+    "Client::hand_back", Running, Atomic => s.client.hand_back(s.attempt.as_ref().unwrap(), "test");
+};
+
+const SETTINGS: &[Case] = cases! { |s|
+    "Client::resume", Paused, Atomic => s.client.resume(Some("q"));
+    "Client::declare_queue", Any, Atomic => s.client.declare_queue(&s.fresh(), 1);
+    "Client::keep_dead_letters", Sql("delete from S.dead_letter_queues"), Atomic
+        => s.client.keep_dead_letters("other", true);
+    "Client::keep_completed", Sql("delete from S.dead_letter_queues"), Atomic
+        => s.client.keep_completed("other", true);
+    "Client::accept_copy", Any, Nothing => s.client.accept_copy();
+    "Client::pause_schedule", Schedule { is_paused: false }, Atomic => s.client.pause_schedule("yearly", "ops");
+    "Client::resume_schedule", Schedule { is_paused: true }, Atomic => s.client.resume_schedule("yearly");
+    "Client::run_schedule", Schedule { is_paused: false }, Atomic => s.client.run_schedule("yearly");
+    "Client::remove_schedule", Schedule { is_paused: false }, Atomic => s.client.remove_schedule("yearly");
+    "testing::advance", Scheduled, Stepwise => testing::advance(&s.client, 2 * HOUR);
+    "testing::drain", Any, Nothing => testing::drain(idle_worker(&s.client));
+};
+
+const RING: &[Case] = cases! { |s|
+    "Client::rotate", Sealed, Atomic => s.client.rotate(Ring::Queue);
+    "Client::prune Client::prune_oldest", Sealed, Atomic => s.client.prune_oldest(Duration::ZERO);
+    "Client::explain_prune", Sealed, Nothing => s.client.explain_prune(Ring::Queue, None, HOUR);
+    "Client::rollup", Sealed, Nothing => s.client.rollup();
+    "Client::rebuild_counts", Failed, Nothing => s.client.rebuild_counts();
+    "Client::promote_due", Due, Atomic => s.client.promote_due(10);
+    "Client::rescue_overdue", Overdue, Atomic => s.client.rescue_overdue(10);
+};
+
+const DOOMED: &str =
+    "create schema if not exists doomed; create table if not exists doomed.schema_migrations ()";
+
+const NO_DEFAULT_QUEUE: &str = "delete from S.queue_lanes where queue = 'default'; delete from S.queues where queue = 'default'";
+
+const INSTALLATION: &[Case] = cases! { |s|
+    "installation::connect", Any, Nothing => awa::connect(&s.url);
+    "Client::connect Client::connect_with", Any, Nothing => Client::connect(&s.url, SCHEMA);
+    "installation::installations", Any, Nothing => installations(&s.url, "");
+    "installation::lock_schema_name", Any, Nothing => lock_schema_name(&s.url, &schema(SCHEMA));
+    "installation::drop_installation", Sql(DOOMED), Atomic => awa::drop_installation(&s.url, &schema("doomed"));
+    "installation::migrate installation::migrate_on", Sql(NO_DEFAULT_QUEUE), Atomic => awa::migrate(&s.url, SCHEMA);
+    "doctor::diagnose", Any, Nothing
+        => awa::diagnose(&s.url, SCHEMA, ClientOptions::default(), DiagnoseOptions::default());
+    "Worker::start RunningWorker::shutdown", Any, Nothing => start_and_stop(s);
+    "MaintenanceService::shutdown", Any, Stepwise => maintain(s);
+};
+
+#[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]
+#[job(kind = "unused", queue = "q")]
+struct Unused;
+
+fn schema(name: &str) -> SchemaName {
+    SchemaName::new(name).unwrap()
+}
+
+fn available() -> ListFilter {
+    ListFilter::newest(JobState::Available, 10)
+}
+
+fn of_queue() -> JobFilter {
+    JobFilter::of_queue(QueueName::new("q").unwrap())
+}
+
+fn failed() -> TerminalFilter {
+    TerminalFilter::Failed(of_queue())
+}
+
+async fn search(stage: &Stage) -> Result<(), awa::Error> {
+    stage.client.search(available(), HOUR).await?.advance().await
+}
+
+async fn start_and_stop(stage: &Stage) -> anyhow::Result<()> {
+    idle_worker(&stage.client).start().await?.shutdown(HOUR).await?;
+    Ok(())
+}
+
+async fn maintain(stage: &Stage) -> anyhow::Result<()> {
+    MaintenanceService::start(stage.client.clone(), Maintenance::default()).shutdown().await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn dropped_calls_leave_the_client_sound() {
+    drop_all(COMMON).await;
+}
+
+mod slow {
+    macro_rules! tests {
+        ($($test:ident: $cases:ident,)+) => {$(
+            #[tokio::test]
+            #[ignore = "slow tier"]
+            async fn $test() {
+                super::drop_all(super::$cases).await;
+            }
+        )+};
+    }
+
+    tests! {
+        dropped_enqueues_are_atomic: ENQUEUES,
+        dropped_reads_change_nothing: READS,
+        dropped_repairs_are_atomic: REPAIRS,
+        dropped_setting_changes_are_atomic: SETTINGS,
+        dropped_maintenance_is_atomic: RING,
+        dropped_setup_calls_close_their_connections: INSTALLATION,
+    }
+}

@@ -1,0 +1,196 @@
+//! The installation and the client on which calls are dropped.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::time::Duration;
+
+use awa::engine::ops::{Claim, Finished, PruneOutcome};
+use awa::engine::{Ring, Span, Window, limits};
+use awa::{Attempt, Client, ClientOptions, JobId, Until, Worker, testing};
+
+use super::harness::{Cut, Effect, Observer, Subject, drop_everywhere};
+use super::transactions::Attempts;
+use crate::common::{Bench, job, pause};
+
+pub const HOUR: Duration = Duration::from_secs(3600);
+
+/// A call on a client or on a connection string.
+pub struct Case {
+    /// The public functions that it covers, separated by spaces.
+    pub names: &'static str,
+    pub needs: Needs,
+    pub effect: Effect,
+    pub call: for<'a> fn(&'a Stage) -> Pin<Box<dyn Future<Output = ()> + 'a>>,
+}
+
+/// The state in which a call has something to do.
+#[derive(Clone, Copy)]
+pub enum Needs {
+    Any,
+    Sql(&'static str),
+    Waiting,
+    Scheduled,
+    Due,
+    Completed,
+    Failed,
+    Overdue,
+    Running,
+    Sealed,
+    Keyed,
+    Paused,
+    Schedule { is_paused: bool },
+}
+
+pub struct Stage {
+    pub bench: Bench,
+    /// The client under test. It has one connection.
+    pub client: Client,
+    /// For calls that open their own connections.
+    pub url: String,
+    /// The job that the call is about.
+    pub job: JobId,
+    pub attempt: Option<Attempt>,
+    attempts: Option<Attempts>,
+    serial: Cell<u64>,
+}
+
+impl Stage {
+    async fn new() -> Self {
+        let bench = Bench::new().await;
+        for queue in ["other", "idle"] {
+            bench.client.declare_queue(queue, 1).await.unwrap();
+        }
+        let named = |name| format!("{} application_name={name}", bench.url);
+        let options = ClientOptions { connections: 1, ..ClientOptions::default() };
+        let client = Client::connect_with(named("tested"), &bench.schema, options).await.unwrap();
+        let (url, job, serial) = (named("own"), JobId(1), Cell::new(0));
+        Self { bench, client, url, job, attempt: None, attempts: None, serial }
+    }
+
+    /// A name that has not been used yet.
+    pub fn fresh(&self) -> String {
+        self.serial.set(self.serial.get() + 1);
+        format!("name{}", self.serial.get())
+    }
+
+    /// The key of [`Needs::Keyed`].
+    pub fn key(&self) -> String {
+        format!("name{}", self.serial.get())
+    }
+
+    async fn complete_waiting(&self) {
+        loop {
+            let jobs = self.bench.claim(512).await;
+            if jobs.is_empty() {
+                return;
+            }
+            self.bench.finish(jobs.iter().map(Finished::completed).collect()).await;
+        }
+    }
+
+    async fn arrange(&mut self, needs: Needs) {
+        let (bench, client) = (&self.bench, &self.bench.client);
+        bench.execute("delete from S.pauses; delete from S.deferred_jobs").await;
+        self.complete_waiting().await;
+        match needs {
+            Needs::Any => {}
+            Needs::Sql(script) => bench.execute(script).await,
+            Needs::Waiting => self.job = bench.enqueue(2).await[0],
+            Needs::Scheduled => self.job = client.enqueue(job(1).run_in(HOUR)).await.unwrap(),
+            Needs::Due => {
+                client.enqueue_many([job(1).run_in(HOUR), job(2).run_in(HOUR)]).await.unwrap();
+                bench.execute("update S.deferred_jobs set run_at = now()").await;
+            }
+            Needs::Completed => {
+                self.job = bench.enqueue(1).await[0];
+                bench.complete(1).await;
+            }
+            Needs::Failed => {
+                client.retry_failed_by_queue("q").await.unwrap();
+                self.complete_waiting().await;
+                self.job = bench.fail(2).await[0];
+            }
+            Needs::Overdue => {
+                bench.enqueue(2).await;
+                let (lane, deadline) = (bench.lane().await, Some(Span::from_us(1)));
+                let claim =
+                    Claim::new(lane, Window::default(), 2, limits::CLAIM_BYTES_MAX, deadline);
+                client.run(claim.unwrap()).await.unwrap().unwrap();
+            }
+            Needs::Running => {
+                if self.attempts.is_none() {
+                    self.attempts = Some(Attempts::start(client).await);
+                }
+                self.attempt = Some(self.attempts.as_mut().unwrap().next().await);
+            }
+            Needs::Sealed => self.seal_one_slot().await,
+            Needs::Keyed => {
+                let keyed = job(1).key(&self.fresh()).unique(Until::Forever);
+                self.job = client.enqueue(keyed).await.unwrap();
+            }
+            Needs::Paused => drop(client.pause(Some("q"), "ops", "test", None).await.unwrap()),
+            Needs::Schedule { is_paused } => {
+                bench.execute("delete from S.schedules").await;
+                let worker = idle_worker(client).cron("yearly", "0 3 1 1 *", "UTC", job(1));
+                testing::drain(worker).await.unwrap();
+                if is_paused {
+                    client.pause_schedule("yearly", "ops").await.unwrap();
+                }
+            }
+        }
+    }
+
+    /// Leaves one sealed slot, with two completed jobs.
+    async fn seal_one_slot(&self) {
+        let client = &self.bench.client;
+        client.rotate(Ring::Queue).await.unwrap();
+        while let PruneOutcome::Pruned { .. } = client.prune_oldest(Duration::ZERO).await.unwrap() {
+        }
+        self.bench.enqueue(2).await;
+        self.bench.complete(2).await;
+        client.rotate(Ring::Queue).await.unwrap();
+    }
+
+    async fn check_connections(&self) {
+        // This waits for the pool's only permit, and fails in a leaked read-only or aborted transaction.
+        self.client.keep_dead_letters("idle", false).await.unwrap();
+        self.client.flush_notifications().await;
+        let sessions = "select array(select application_name || ' ' || state from pg_stat_activity
+                                      where datname = current_database() and application_name in ('own', 'tested'))";
+        loop {
+            let sessions: Vec<String> =
+                self.bench.sql.query_one(sessions, &[]).await.unwrap().get(0);
+            if sessions == ["tested idle"] {
+                return;
+            }
+            pause().await;
+        }
+    }
+}
+
+/// A worker whose queue stays empty.
+pub fn idle_worker(client: &Client) -> Worker {
+    let worker = Worker::new(client.clone()).queue("idle", 1).maintenance(None);
+    worker.handler_of("k", |_, _: i64| async { Ok(()) })
+}
+
+impl Subject for (&mut Stage, &Case) {
+    async fn arrange(&mut self) {
+        self.0.arrange(self.1.needs).await;
+    }
+
+    async fn trial(&mut self, cut: Cut) -> bool {
+        let is_complete = cut.run((self.1.call)(self.0)).await.is_some();
+        self.0.check_connections().await;
+        is_complete
+    }
+}
+
+/// Runs the cases in order on a new installation.
+pub async fn drop_all(cases: &[Case]) {
+    let mut stage = Stage::new().await;
+    let observer = Observer::new(&stage.bench.url, &stage.bench.schema).await;
+    for case in cases {
+        drop_everywhere(case.names, case.effect, &observer, &mut (&mut stage, case)).await;
+    }
+}
