@@ -58,7 +58,7 @@ pub(crate) enum Again {
 
 impl Failure {
     /// Retries the job after a backoff, if it has attempts left. The default backoff starts at one
-    /// second and doubles, up to one day.
+    /// second and doubles, up to one day, plus 0 to 25% of jitter.
     pub fn retry<Form>(error: impl Reason<Form>) -> Self {
         Self::because(&error.text(), Again::Backoff)
     }

@@ -4,6 +4,7 @@
 
 use crate::ids::{Attempt, Bucket, JobId};
 use crate::limits::{ATTEMPTS_MAX, COUNTER_BUCKETS};
+use crate::runtime::scrambled;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 
@@ -103,7 +104,7 @@ pub enum AfterFailure {
 
 /// The shortest delay before a retry.
 pub const BACKOFF_FIRST: Span = Span::from_secs(1);
-/// The longest delay before a retry.
+/// The longest delay before a retry, not counting jitter.
 pub const BACKOFF_CAP: Span = Span::from_secs(24 * 3600);
 
 /// Delay before attempt `failed + 1`: doubling from [`BACKOFF_FIRST`], at most [`BACKOFF_CAP`]
@@ -111,6 +112,15 @@ pub const BACKOFF_CAP: Span = Span::from_secs(24 * 3600);
 #[must_use]
 pub const fn backoff(failed: Attempt) -> Span {
     doubling(BACKOFF_FIRST, BACKOFF_CAP, failed)
+}
+
+/// The default retry delay: [`backoff`] plus 0 to 25% of jitter, so that jobs that fail together
+/// don't retry together. The jitter is a hash of the job id and the attempt.
+#[must_use]
+pub const fn jittered_backoff(job: JobId, failed: Attempt) -> Span {
+    let base = backoff(failed).us() as u64;
+    let hash = scrambled(scrambled(job.0 as u64).wrapping_add(failed.0 as u64));
+    Span::from_us(base + hash % (base / 4 + 1))
 }
 
 /// The shortest pause of a job while another one with its unique key runs.
@@ -162,7 +172,8 @@ const fn doubling(first: Span, cap: Span, failed: Attempt) -> Span {
     if us > cap.us() { cap } else { Span::from_us(us as u64) }
 }
 
-/// Whether the attempt that failed was the last (H18, H20).
+/// Whether the attempt that failed was the last (H18, H20). Without a `delay`, the retry comes after
+/// [`backoff`]; the engine passes [`jittered_backoff`] instead.
 #[must_use]
 pub const fn after_failure(
     failed: Attempt,
@@ -190,6 +201,27 @@ mod tests {
         assert_eq!(seconds, [1, 1, 1, 2, 4, 32, 64, 65_536, 86_400, 86_400, 86_400]);
         let all = (0..=i16::MAX).map(|failed| backoff(Attempt(failed)).whole_secs());
         assert!(all.clone().is_sorted() && all.into_iter().all(|s| (1..=86_400).contains(&s)));
+    }
+
+    /// H19: jitter only lengthens the delay, by at most a quarter, including at the cap.
+    #[test]
+    fn jitter_adds_up_to_a_quarter() {
+        for failed in [i16::MIN, 0, 1, 4, 17, 18, i16::MAX].map(Attempt) {
+            let base = backoff(failed).us();
+            let jobs = (1..=1_000).chain([i64::MIN, 0, i64::MAX]).map(JobId);
+            let mut tenths = [0; 10];
+            for jitter in jobs.map(|job| jittered_backoff(job, failed).us() - base) {
+                assert!((0..=base / 4).contains(&jitter), "{jitter} of {base}");
+                tenths[(jitter * 10 / (base / 4 + 1)) as usize] += 1;
+            }
+            assert!(tenths.iter().all(|jobs| (60..=140).contains(jobs)), "{tenths:?}");
+        }
+    }
+
+    #[test]
+    fn a_job_gets_new_jitter_for_each_attempt() {
+        let at_cap = |failed| jittered_backoff(JobId(7), Attempt(failed));
+        assert!((20..100).all(|failed| at_cap(failed) != at_cap(failed + 1)));
     }
 
     /// H69: pauses grow to an hour, and add up to the limit and no more.

@@ -127,7 +127,7 @@ const fn doubled(span: Span) -> Span {
 }
 
 /// The finaliser of splitmix64: neighbouring numbers become unrelated ones.
-const fn scrambled(mut n: u64) -> u64 {
+pub(crate) const fn scrambled(mut n: u64) -> u64 {
     n = (n ^ (n >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     n = (n ^ (n >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     n ^ (n >> 31)

@@ -57,7 +57,8 @@ pub trait JobArgs: Serialize + DeserializeOwned + Send + 'static {
     }
 
     /// The retry delay, given the number of failed attempts (at least 1). `None` uses the default,
-    /// which starts at one second and doubles, up to one day.
+    /// which starts at one second and doubles, up to one day, plus 0 to 25% of jitter. A delay
+    /// returned here is used exactly.
     ///
     /// [`Failure::retry_after`](crate::Failure::retry_after) takes precedence. This backoff does
     /// not apply to attempts whose worker died.

@@ -18,7 +18,8 @@ use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
 use crate::limits::ATTEMPTS_MAX;
 use crate::rules::{
-    AfterFailure, BodyTraits, after_failure, is_compact_eligible, turn_pause, unsupported_pause,
+    AfterFailure, BodyTraits, after_failure, is_compact_eligible, jittered_backoff, turn_pause,
+    unsupported_pause,
 };
 use crate::step::ask::{CloseAttempts, CompleteCompact, Fence, HandBack, LeaveProgress};
 use crate::time::Span;
@@ -66,12 +67,13 @@ impl Finished {
         Self::ended(job, Ending::Completed)
     }
 
-    /// A failure: tried again after `delay`, or after the usual backoff if there is none, until the
+    /// A failure: tried again after `delay`, or after the jittered backoff if there is none, until the
     /// job's attempts are used up (H18, H20). `error` may be any bytes: it is made storable.
     #[must_use]
     pub fn failed(job: &ClaimedJob, error: &[u8], delay: Option<Span>) -> Self {
         let error = keep_error_text(error);
-        let ending = match after_failure(job.attempt, job.max_attempts, delay) {
+        let delay = delay.unwrap_or_else(|| jittered_backoff(job.receipt.job, job.attempt));
+        let ending = match after_failure(job.attempt, job.max_attempts, Some(delay)) {
             AfterFailure::Retry(delay) => Ending::Retry { error, delay },
             AfterFailure::Terminal => Ending::Failed { error },
         };

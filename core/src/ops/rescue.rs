@@ -15,7 +15,7 @@ use crate::ids::{BatchId, JobId, ReceiptId};
 use crate::job::{Ending, Exit, OverdueAttempt, Receipt, in_range};
 use crate::json::keep_error_text;
 use crate::limits::RESCUE_ROWS_MAX;
-use crate::rules::{AfterFailure, after_failure};
+use crate::rules::{AfterFailure, after_failure, jittered_backoff};
 use crate::step::ask::{
     CloseAttempts, Fence, FindAbandoned, FindOverdue, LeaveProgress, LockSilent, RemoveWorker,
     WaitBriefly,
@@ -144,7 +144,8 @@ impl Operation for Rescue {
 
 fn exit(attempt: &OverdueAttempt, error: &str) -> Exit {
     let error = String::from(error);
-    let ending = match after_failure(attempt.attempt, attempt.max_attempts, None) {
+    let delay = jittered_backoff(attempt.receipt.job, attempt.attempt);
+    let ending = match after_failure(attempt.attempt, attempt.max_attempts, Some(delay)) {
         AfterFailure::Retry(delay) => Ending::Retry { error, delay },
         AfterFailure::Terminal => Ending::Failed { error },
     };

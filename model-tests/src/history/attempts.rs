@@ -8,10 +8,11 @@ use awa_core::ops::{
     Claim, ClaimOutcome, Closed, Finish, Finished, Path, Rescue, RescueSilent, Rescued,
     SurveyQueues,
 };
-use awa_core::rules::backoff;
+use awa_core::rules::jittered_backoff;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    ClaimedJob, Ending, JobState, JobTimes, KindTimes, ReceiptId, Span, WorkerId, WorkerProcess,
+    ClaimedJob, Ending, JobId, JobState, JobTimes, KindTimes, ReceiptId, Span, WorkerId,
+    WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -308,7 +309,7 @@ impl<S: Storage> Player<S> {
             } else {
                 (State::Failed, JobState::Failed)
             };
-            let run_at = now.saturating_add(backoff(attempt).us());
+            let run_at = now.saturating_add(jittered_backoff(JobId(job as i64), attempt).us());
             self.owe(|ledger| ledger.fail_retryable(job, lease, run_at, now, Some(state)))?;
             said.push(format!("job {job} is {word}"));
         }

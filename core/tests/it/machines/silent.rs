@@ -1,6 +1,7 @@
 //! Rescues of workers that fell silent.
 
 use awa_core::ops::{FindSilentAttempts, Replay, RescueSilent, Turn};
+use awa_core::rules::jittered_backoff;
 use awa_core::{
     Attempt, Ending, Exit, Instant, OverdueAttempt, ReceiptId, Reply, SilentWorker, Span, Step,
     WorkerId,
@@ -56,7 +57,7 @@ turn 3, last, with COMMIT
     let Turn::Ask(_) = machine.resume(found(4096)) else { panic!("it asks again") };
     let Turn::Last(steps) = machine.resume(locked(true)) else { panic!("no steps") };
     let error = "its worker fell silent: process 4711 on host web-3".to_owned();
-    let ending = Ending::Retry { error, delay: Span::from_secs(1) };
+    let ending = Ending::Retry { error, delay: jittered_backoff(receipt(4096, 1).job, Attempt(1)) };
     let exits = vec![Exit { receipt: receipt(4096, 1), ending }];
     assert_eq!(steps[1..], [Step::CloseAttempts { exits }]);
 }

@@ -2,7 +2,7 @@ use awa_core::limits::{ERROR_BYTES_MAX, RESCUE_ROWS_MAX};
 use awa_core::ops::{
     Close, Closed, Finish, FinishOutcome, Finished, Path, Replay, Rescue, Rescued, Turn,
 };
-use awa_core::rules::BodyTraits;
+use awa_core::rules::{BodyTraits, jittered_backoff};
 use awa_core::{
     Attempt, BatchId, Ending, Exit, Fault, Field, OverdueAttempt, Place, Receipt, ReceiptId,
     Refusal, Reply, Span, Step, UserError,
@@ -175,8 +175,9 @@ fn a_failure_is_retried_until_its_attempts_are_used_up() {
         Finished::failed(&job, b"no", delay).ending
     };
     let error = || "no".to_owned();
-    let (second, minute) = (Span::from_secs(1), Span::from_secs(60));
-    assert_eq!(ending(1, None), Ending::Retry { error: error(), delay: second });
+    let backoff = jittered_backoff(receipt(4096, 1).job, Attempt(1));
+    let minute = Span::from_secs(60);
+    assert_eq!(ending(1, None), Ending::Retry { error: error(), delay: backoff });
     assert_eq!(ending(2, Some(minute)), Ending::Retry { error: error(), delay: minute });
     assert_eq!(ending(3, None), Ending::Failed { error: error() });
     assert_eq!(ending(3, Some(minute)), Ending::Failed { error: error() });
@@ -241,7 +242,8 @@ fn a_rescued_attempt_counts_as_one_that_failed() {
         panic!("no steps")
     };
     let error = || "the attempt was not over by its deadline".to_owned();
-    let retry = Ending::Retry { error: error(), delay: Span::from_secs(2) };
+    let delay = jittered_backoff(receipt(4096, 1).job, Attempt(2));
+    let retry = Ending::Retry { error: error(), delay };
     let exits = vec![
         Exit { receipt: receipt(4096, 1), ending: retry },
         Exit { receipt: receipt(8192, 1), ending: Ending::Failed { error: error() } },
