@@ -6,6 +6,7 @@ use std::iter::successors;
 use std::ops::Deref;
 use std::time::Duration;
 
+use awa_driver::core::rules::snooze_delay;
 use awa_driver::core::{Field, json, limits, span_in_range};
 
 /// A handler error that determines what happens to the job next.
@@ -105,15 +106,18 @@ impl Failure {
         Self::retry("the handler stopped before finishing").by(By::Stop)
     }
 
-    /// Snoozes the job for `delay`, without counting the attempt or recording an error.
+    /// Snoozes the job for at least `delay` and at least one second, without counting the attempt or
+    /// recording an error.
     ///
     /// Use this when a job is not ready to run, such as one that polls for a file. A job can be
-    /// snoozed any number of times. The delay must be from one second to 100 years
-    /// ([`limits::DELAY_MAX`]); otherwise the attempt fails with an error that explains why.
+    /// snoozed any number of times. If the delay exceeds 100 years ([`limits::DELAY_MAX`]), the
+    /// attempt fails with an error that explains why.
     #[must_use]
     pub fn snooze(delay: Duration) -> Self {
-        match span_in_range(Field::RunIn, delay, Duration::from_secs(1), limits::DELAY_MAX) {
-            Ok(delay) => Self::because("put off by its handler", Again::Snooze(delay)),
+        match span_in_range(Field::RunIn, delay, Duration::ZERO, limits::DELAY_MAX) {
+            Ok(delay) => {
+                Self::because("put off by its handler", Again::Snooze(snooze_delay(delay).into()))
+            }
             Err(refused) => Self::retry(refused),
         }
     }

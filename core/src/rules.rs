@@ -2,6 +2,8 @@
 //! PostgreSQL's form of a rule from one fragment, and a differential test compares the two at the
 //! boundary.
 
+use core::time::Duration;
+
 use crate::ids::{Attempt, Bucket, JobId};
 use crate::limits::{ATTEMPTS_MAX, COUNTER_BUCKETS};
 use crate::runtime::scrambled;
@@ -123,6 +125,16 @@ pub const fn jittered_backoff(job: JobId, failed: Attempt) -> Span {
     Span::from_us(base + hash % (base / 4 + 1))
 }
 
+/// The shortest snooze. Snoozes use no attempts, so shorter ones would let a job spin forever.
+pub const SNOOZE_MIN: Span = Span::from_secs(1);
+
+/// The length of a snooze: at least the `asked` delay, and at least [`SNOOZE_MIN`].
+#[must_use]
+pub fn snooze_delay(asked: Duration) -> Span {
+    let rounded_up = asked.saturating_add(Duration::from_nanos(999));
+    Span::from(rounded_up).max(SNOOZE_MIN)
+}
+
 /// The shortest pause of a job while another one with its unique key runs.
 const TURN_PAUSE_FIRST: Span = Span::from_secs(1);
 /// The longest pause of such a job.
@@ -222,6 +234,13 @@ mod tests {
     fn a_job_gets_new_jitter_for_each_attempt() {
         let at_cap = |failed| jittered_backoff(JobId(7), Attempt(failed));
         assert!((20..100).all(|failed| at_cap(failed) != at_cap(failed + 1)));
+    }
+
+    #[test]
+    fn a_snooze_lasts_at_least_its_delay_and_a_second() {
+        let nanos = [0, 200_000_000, 1_000_000_000, 1_000_000_001, 2_500_000_000];
+        let micros = nanos.map(|asked| snooze_delay(Duration::from_nanos(asked)).us());
+        assert_eq!(micros, [1_000_000, 1_000_000, 1_000_000, 1_000_001, 2_500_000]);
     }
 
     /// H69: pauses grow to an hour, and add up to the limit and no more.

@@ -2,6 +2,7 @@
 
 mod attempts;
 mod deadlines;
+mod delays;
 mod deploys;
 mod heartbeats;
 mod observers;
