@@ -18,6 +18,7 @@ pub(crate) mod observer;
 mod run;
 #[cfg(feature = "cron")]
 mod schedules;
+mod suspects;
 mod times;
 mod turns;
 mod variables;
@@ -176,8 +177,8 @@ impl Worker {
     /// Sets whether to prefetch short jobs. Default: on, which makes them several times faster.
     ///
     /// The worker prefetches as many jobs as it expects to start within 10 ms, up to 1,024 per
-    /// queue. If it is killed, every claimed job loses an attempt, started or not, and runs again
-    /// within 45 s.
+    /// queue. If it is killed, every claimed job may lose an attempt, started or not, and runs
+    /// again within 45 s.
     #[must_use]
     pub fn claim_ahead(mut self, ahead: bool) -> Self {
         self.claims_ahead = ahead;
@@ -207,7 +208,8 @@ impl Worker {
     /// that this worker cannot run log at `warn`.
     ///
     /// A dedicated thread sends a heartbeat every 5 s. After 30 s without one, the worker's
-    /// attempts count as failed and other workers retry the jobs. To avoid running a job twice at
+    /// attempts end and other workers retry the jobs; [`death`](crate::engine::death) explains
+    /// which of those attempts count. To avoid running a job twice at
     /// once, the worker aborts its handlers and releases their jobs after 20 s without a confirmed
     /// heartbeat. A handler that blocks its thread cannot be aborted and may overlap the next
     /// attempt; its result is rejected, and the worker logs a warning. See
@@ -373,7 +375,7 @@ impl RunningWorker {
     ///
     /// A released job is available to other workers immediately. The attempt is not counted and
     /// records no error, so deploys do not use up attempts (`run_lease` still counts every claim).
-    /// If a worker dies instead, its attempts count as failed and its jobs run again within 45 s.
+    /// If a worker dies instead, its attempts may count as failed; its jobs run again within 45 s.
     ///
     /// # Errors
     /// Fails if a worker task panicked, or if outcomes could not be stored; those jobs are retried

@@ -10,6 +10,7 @@ extern crate alloc;
 mod cancel_request;
 mod compat;
 mod damage;
+pub mod death;
 mod filter;
 pub mod json;
 mod key;

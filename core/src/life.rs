@@ -24,7 +24,7 @@ texts! {
         Snoozed = "snoozed",
         /// The worker can't run the job, and put it off; after a day the job fails.
         Unsupported = "unsupported",
-        /// The attempt's deadline passed, or its worker fell silent. Counts as a failure.
+        /// The attempt's deadline passed, or its worker fell silent. Counts as a failure, except as [`crate::death`] describes.
         Rescued = "rescued",
         /// An operator cancelled the job. If it ran, its worker stopped it, or it was ended by force.
         Cancelled = "cancelled",
@@ -73,6 +73,7 @@ pub const LIFE: &[Change] = &[
     change(RUNNING, Event::Failed, FAILED),
     change(RUNNING, Event::Rescued, RETRYABLE),
     change(RUNNING, Event::Rescued, FAILED),
+    change(RUNNING, Event::Rescued, SCHEDULED),
     change(RUNNING, Event::HandedBack, AVAILABLE),
     change(RUNNING, Event::Snoozed, SCHEDULED),
     change(RUNNING, Event::Unsupported, SCHEDULED),

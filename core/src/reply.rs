@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
+use crate::death::Casualty;
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
 use crate::job::{
     ClaimedJob, JobRow, Lane, Location, OverdueAttempt, QueueCounts, ReadyRef, Receipt, SlotLoad,
@@ -204,6 +205,8 @@ replies! {
     JobLoaded(job: Option<JobRow>);
     /// A page: each job, or why it can't be shown.
     JobsListed(jobs: Vec<Result<JobRow, UnreadableJob>>);
+    /// What is stored about attempts whose worker may have died, by receipt.
+    DeathsRead(casualties: Vec<Casualty>);
 }
 
 /// The result of a poll.

@@ -10,6 +10,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::death::Deaths;
 use crate::filter::{ListFilter, TerminalFilter};
 use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
@@ -447,4 +448,15 @@ steps! {
     ReadLastId -> LastIdRead: "read the last id of a job";
     /// Have each later step of the transaction fail once it has run for this long.
     LimitTime { limit: Span } -> Marked: "give each step {limit}";
+
+    // --- Jobs that kill their worker ---
+    /// Store the worker's start marker, replacing any other: it runs this suspect. Answers whether the worker is known; otherwise
+    /// nothing is stored. Waits for the disk.
+    MarkStarted { worker: WorkerId, receipt: Receipt } -> Tried [waits]: "mark job {} as started by {worker}", receipt.job;
+    /// Remove the worker's start marker if it still names this attempt.
+    ClearStarted { worker: WorkerId, receipt: Receipt } -> Marked [waits]: "clear the start marker of job {} on {worker}", receipt.job;
+    /// Read the earlier deaths of these attempts' jobs, and their workers' start markers. Omits claims without a worker.
+    ReadDeaths { receipts: Vec<Receipt> } -> DeathsRead: "read the worker deaths of {} attempts", receipts.len();
+    /// Store deaths in the payloads of the jobs that this transaction has deferred by closing these attempts.
+    RecordDeaths { of: Vec<(Receipt, Deaths)> } -> Marked: "record the worker deaths of {} jobs", of.len();
 }

@@ -7,6 +7,7 @@
 
 mod attempts;
 mod cancel;
+mod deaths;
 mod moves;
 mod observe;
 mod on_world;

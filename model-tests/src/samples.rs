@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use awa_core::death::Deaths;
 use awa_core::rules::Cutoff;
 use awa_core::{
     Asked, BatchId, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey, JobState, JobTimes,
@@ -229,6 +230,10 @@ fn workers() -> Result<Vec<Step>, UserError> {
         Step::FindAbandoned { worker, limit: 100, except: vec![BatchId(4096)] },
         Step::LockSilent { worker, beat_at },
         Step::RemoveWorker { worker },
+        Step::MarkStarted { worker, receipt },
+        Step::ClearStarted { worker, receipt },
+        Step::ReadDeaths { receipts: vec![receipt] },
+        Step::RecordDeaths { of: vec![(receipt, Deaths::new(3, 1, 1, true))] },
         Step::FindAttempt { job: JobId(7) },
         Step::FindDueCancels { limit: 100 },
         Step::FindCancels { receipts: vec![receipt] },

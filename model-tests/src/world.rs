@@ -13,6 +13,7 @@ mod attempt;
 mod cancel;
 mod check;
 mod dead_letter;
+mod death;
 mod dump;
 mod job;
 mod json;
@@ -264,6 +265,10 @@ impl World {
             }
             Step::LockSilent { worker, beat_at } => self.lock_silent(s, *worker, *beat_at),
             Step::RemoveWorker { worker } => self.remove_worker(s, *worker),
+            Step::MarkStarted { worker, receipt } => Ok(self.mark_started(s, *worker, receipt)),
+            Step::ClearStarted { worker, receipt } => Ok(self.clear_started(s, *worker, receipt)),
+            Step::ReadDeaths { receipts } => self.read_deaths(s, receipts),
+            Step::RecordDeaths { of } => self.record_deaths(s, of),
             Step::FindAttempt { job } => self.find_attempt(s, *job),
             Step::RequestCancel { receipts, grace } => self.request_cancel(s, receipts, *grace),
             Step::FindDueCancels { limit } => Ok(self.find_due_cancels(s, *limit)),

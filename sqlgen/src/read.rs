@@ -1,6 +1,7 @@
 //! Reads a step's reply from the server's answer, by the columns listed at the head of each `.sql` file.
 
 mod claimed;
+mod deaths;
 mod jobs;
 mod schedules;
 
@@ -118,6 +119,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             Reply::Polled(Polled { seen, holding, paused })
         }
         Kind::Overdue => Reply::Overdue(each(rows, claimed::overdue)?),
+        Kind::DeathsRead => Reply::DeathsRead(each(rows, deaths::casualty)?),
         Kind::Beaten => {
             let silent_us: Option<i64> = only(rows)?.get("silent_us")?;
             Reply::Beaten { silent_for: silent_us.map(span), cancels: cancels(only(rows)?)? }

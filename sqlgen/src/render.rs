@@ -1,6 +1,7 @@
 //! Renders a step as its statement: one match arm per variant, so that a new step breaks the build here.
 
 mod attempts;
+mod deaths;
 mod jobs;
 mod keys;
 mod locks;
@@ -260,6 +261,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!("LockSilent"), values![worker.0, *beat_at])
         }
         Step::RemoveWorker { worker } => sql.bind(sql!("RemoveWorker"), values![worker.0]),
+        Step::MarkStarted { worker, receipt } => deaths::mark_started(sql, *worker, receipt),
+        Step::ClearStarted { worker, receipt } => deaths::clear_started(sql, *worker, receipt),
+        Step::ReadDeaths { receipts } => deaths::read(sql, receipts),
+        Step::RecordDeaths { of } => deaths::record(sql, of),
         Step::FindAttempt { job } => sql.bind(sql!("FindAttempt"), values![job.0]),
         Step::RequestCancel { receipts, grace } => attempts::request_cancel(sql, receipts, *grace),
         // Not prepared, as `FindSilent`.

@@ -280,7 +280,7 @@ impl Client {
         ripe: Option<&BTreeSet<BatchId>>,
     ) -> Result<Rescued, Error> {
         let overdue = self.run_settled(FindOverdue { limit, except: Vec::new() }).await?;
-        self.rescue_each(overdue, ripe, PAST_DEADLINE).await
+        self.rescue_each(overdue, ripe, PAST_DEADLINE, RescueOne::new).await
     }
 
     /// Rescues these attempts one by one, with `error` as the reason.
@@ -289,6 +289,7 @@ impl Client {
         attempts: Vec<OverdueAttempt>,
         ripe: Option<&BTreeSet<BatchId>>,
         error: &str,
+        rescue: fn(&OverdueAttempt, &str) -> RescueOne,
     ) -> Result<Rescued, Error> {
         let mut all = Rescued::default();
         for overdue in attempts {
@@ -301,7 +302,7 @@ impl Client {
             if ripe.is_some_and(|ripe| !ripe.contains(&claim)) {
                 continue;
             }
-            let one = match self.run_settled(RescueOne::new(&overdue, error)).await {
+            let one = match self.run_settled(rescue(&overdue, error)).await {
                 Err(refused) if refused.is_invalid_data() => {
                     let why = format!("{refused:#}");
                     let for_good = RescueOne::for_good(&overdue, error, &why);

@@ -54,7 +54,10 @@ impl Shared {
                 (overdue.claims.ripe(now), overdue.claims.unripe(now))
             };
             let limit = limits::RESCUE_ROWS_MAX;
-            let rescue = Rescue::new(limit)?.only(ripe.clone(), unripe);
+            let mut rescue = Rescue::new(limit)?.only(ripe.clone(), unripe);
+            if !ripe.is_empty() {
+                rescue = rescue.with_dead(self.late_workers().await?);
+            }
             let rescued = match self.client.run(rescue).await {
                 Ok(Ok(rescued)) => rescued,
                 Err(error) if error.is_invalid_data() => {

@@ -1,13 +1,14 @@
 //! Ends attempts of workers that fell silent, so that their jobs run again. `awa_core::runtime::silence` decides when.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{FindSilent, WaitBriefly};
-use awa_driver::core::ops::{FindSilentAttempts, RescueSilent, Rescued};
+use awa_driver::core::ops::{FindSilentAttempts, RescueOne, RescueSilent, Rescued};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::runtime::silence::{Silence, Sweep};
-use awa_driver::core::{SilentWorker, limits};
+use awa_driver::core::{SilentWorker, WorkerId, limits};
 
 use super::Shared;
 use crate::client::Client;
@@ -47,6 +48,19 @@ impl Shared {
             }
         }
         Ok(())
+    }
+
+    /// Workers whose heartbeat is late. A live worker stores outcomes at the deadline, so one that
+    /// also has overdue attempts has most likely died. None are known while their table is locked.
+    pub(super) async fn late_workers(&self) -> Result<BTreeSet<WorkerId>, Error> {
+        let after = self.client.heartbeats().beat_every;
+        match self.client.run((WaitBriefly, FindSilent { after })).await? {
+            Ok(((), late)) => Ok(late.iter().map(|late| late.worker).collect()),
+            Err(refusal) => {
+                tracing::debug!(%refusal, "cannot read heartbeats, so all overdue attempts count");
+                Ok(BTreeSet::new())
+            }
+        }
     }
 
     /// Ends the open attempts of workers that count as silent. A failure with one worker does not stop the others.
@@ -100,7 +114,8 @@ impl Shared {
             Err(error) if error.is_invalid_data() => {
                 let find = FindSilentAttempts { worker: worker.clone(), limit };
                 let found = self.client.run_settled(find).await?;
-                self.client.rescue_each(found, None, &worker.error()).await.map(Some)
+                let error = worker.error();
+                self.client.rescue_each(found, None, &error, RescueOne::after_death).await.map(Some)
             }
             Err(error) => Err(error),
         }

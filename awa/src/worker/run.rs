@@ -27,7 +27,7 @@ use crate::worker::completions::Ends;
 use crate::worker::deadlines::Deadlines;
 use crate::worker::observer::Ran;
 use crate::worker::times::Times;
-use crate::worker::{blocking, measure, turns};
+use crate::worker::{blocking, measure, suspects, turns};
 
 /// Time that a handler has to return after its deadline, or after a shutdown's limit for handlers,
 /// if the event that it waited for came in time. A command may have ended, or an answer come,
@@ -76,6 +76,14 @@ impl Runner {
         {
             return self.skip(queue, &job, finished).await;
         }
+        let _isolation = if !is_over && suspects::is_suspect(&job) {
+            match Box::pin(suspects::isolate(&self, &job)).await {
+                Ok(isolation) => Some(isolation),
+                Err(snooze) => return self.skip(queue, &job, *snooze).await,
+            }
+        } else {
+            None
+        };
         let now = tokio::time::Instant::now();
         let of_claim = self.deadlines.of_claims().and_then(|span| claimed_at.checked_add(span));
         let late = of_claim.map_or(Duration::ZERO, |at| now.saturating_duration_since(at));

@@ -14,6 +14,7 @@ mod progress;
 mod schedules;
 mod several;
 mod stopping;
+mod suspects;
 mod warnings;
 mod watching;
 mod worker;

@@ -11,6 +11,7 @@ mod deprecated;
 mod doctor;
 mod names;
 mod pgbouncer;
+mod poison;
 mod psql;
 mod python;
 mod recipes;

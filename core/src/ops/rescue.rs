@@ -1,24 +1,24 @@
 //! Ends attempts whose worker died or lost its way: those that are past their deadline, and those of
 //! a worker that fell silent. Each ends as a normal failure: tried again after the backoff, or
-//! terminal with the last attempt (H06, H18).
+//! terminal with the last attempt (H06, H18). If the worker died, [`crate::death`] decides which
+//! attempts count.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::books::{len, within};
 use super::{Ask, End, Ended, Operation, Stop, Transaction};
+use crate::death::{Casualty, Deaths, charge};
 use crate::fault::{Field, UserError};
-use crate::ids::{BatchId, JobId, ReceiptId};
+use crate::ids::{BatchId, JobId, ReceiptId, WorkerId};
 use crate::job::{Ending, Exit, OverdueAttempt, Receipt, in_range};
 use crate::json::keep_error_text;
 use crate::limits::RESCUE_ROWS_MAX;
-use crate::rules::{AfterFailure, after_failure, jittered_backoff};
 use crate::step::ask::{
-    CloseAttempts, Fence, FindAbandoned, FindOverdue, LeaveProgress, LockSilent, RemoveWorker,
-    WaitBriefly,
+    CloseAttempts, Fence, FindAbandoned, FindOverdue, LeaveProgress, LockSilent, ReadDeaths,
+    RecordDeaths, RemoveWorker, WaitBriefly,
 };
 use crate::worker::SilentWorker;
 
@@ -38,6 +38,8 @@ pub struct Rescue {
     ripe: Option<BTreeSet<BatchId>>,
     /// Claims to leave out of the search.
     except: BTreeSet<BatchId>,
+    /// Workers that are taken for dead.
+    dead: BTreeSet<WorkerId>,
 }
 
 /// The result of a rescue.
@@ -63,7 +65,7 @@ impl Rescue {
     /// `limit` lies outside 1 to [`RESCUE_ROWS_MAX`].
     pub fn new(limit: i64) -> Result<Self, UserError> {
         let limit = in_range(Field::Limit, limit, 1, RESCUE_ROWS_MAX)?;
-        Ok(Self { limit, ripe: None, except: BTreeSet::new() })
+        Ok(Self { limit, ripe: None, except: BTreeSet::new(), dead: BTreeSet::new() })
     }
 
     /// Ends only attempts of `ripe` claims, and doesn't look at `unripe` ones. Others are only
@@ -71,6 +73,13 @@ impl Rescue {
     #[must_use]
     pub fn only(self, ripe: BTreeSet<BatchId>, unripe: BTreeSet<BatchId>) -> Self {
         Self { ripe: Some(ripe), except: unripe, ..self }
+    }
+
+    /// Treats the overdue attempts of these workers as lost in a worker's death ([`crate::death`]).
+    /// A short deadline passes before [`RescueSilent`] may act.
+    #[must_use]
+    pub fn with_dead(self, workers: BTreeSet<WorkerId>) -> Self {
+        Self { dead: workers, ..self }
     }
 }
 
@@ -99,18 +108,47 @@ async fn find<A: Ask<Answer = Vec<OverdueAttempt>>>(
     }
 }
 
+/// How an attempt ends, with its job's new record if its worker died.
+type Verdict = (Exit, Option<Deaths>);
+
+/// Judges attempts. Those that are not among the `casualties` count as failed.
+fn judge(attempts: &[OverdueAttempt], casualties: &[Casualty], error: &str) -> Vec<Verdict> {
+    let casualties: BTreeMap<_, _> = casualties.iter().map(|c| (c.receipt, c)).collect();
+    let verdict = |attempt: &OverdueAttempt| {
+        let receipt = attempt.receipt;
+        let Some(casualty) = casualties.get(&receipt.id()) else {
+            return (exit(attempt, error), None);
+        };
+        let (ending, deaths) = casualty.deaths.judge(attempt, casualty.involvement, error);
+        (Exit { receipt, ending }, Some(deaths))
+    };
+    attempts.iter().map(verdict).collect()
+}
+
+fn read_deaths(attempts: &[OverdueAttempt]) -> Option<ReadDeaths> {
+    let receipts: Vec<_> = attempts.iter().map(|attempt| attempt.receipt).collect();
+    (!receipts.is_empty()).then_some(ReadDeaths { receipts })
+}
+
 /// Ends attempts whose fences the transaction holds.
 async fn end(
     tx: &mut impl Transaction,
-    mut exits: Vec<Exit>,
+    mut verdicts: Vec<Verdict>,
     looked: Rescued,
 ) -> Result<Rescued, Stop> {
-    exits.sort_by_key(|e| e.receipt.id());
+    verdicts.sort_by_key(|(exit, _)| exit.receipt.id());
+    let mut of: Vec<_> =
+        verdicts.iter().filter_map(|(exit, deaths)| Some((exit.receipt, (*deaths)?))).collect();
+    let exits: Vec<Exit> = verdicts.into_iter().map(|(exit, _)| exit).collect();
     let is_last = |exit: &&Exit| matches!(exit.ending, Ending::Failed { .. });
     let last: Vec<Receipt> = exits.iter().filter(is_last).map(|exit| exit.receipt).collect();
     let leave = LeaveProgress { of: exits.iter().map(|exit| (exit.receipt, None)).collect() };
-    let (_, closed) = tx.last((leave, CloseAttempts { exits })).await?;
+    let close = (leave, CloseAttempts { exits });
+    let ((), closed) = if of.is_empty() { tx.last(close).await? } else { tx.ask(close).await? };
     within("attempts ended beyond those found", looked.found, len(&closed))?;
+    // The worker may have closed an attempt just before this transaction took the fence.
+    of.retain(|(receipt, _)| closed.contains(&receipt.id()));
+    tx.last((!of.is_empty()).then_some(RecordDeaths { of })).await?;
     let failed = last.iter().filter(|receipt| closed.contains(&receipt.id()));
     let failed = failed.map(|receipt| receipt.job).collect();
     Ok(Rescued { closed, failed, ..looked })
@@ -127,29 +165,25 @@ impl Operation for Rescue {
     type Outcome = Rescued;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Rescued> {
-        let Self { limit, ripe, except } = self;
+        let Self { limit, ripe, except, dead } = self;
         let overdue = |except| FindOverdue { limit, except };
         let (found, held) = find(tx, limit, &except, overdue).await?;
         let looked = Rescued::looked(&found, held);
         let is_ripe =
             |o: &&OverdueAttempt| ripe.as_ref().is_none_or(|ripe| ripe.contains(&o.receipt.batch));
-        let exits: Vec<Exit> =
-            found.iter().filter(is_ripe).map(|o| exit(o, PAST_DEADLINE)).collect();
-        if exits.is_empty() {
+        let due: Vec<_> = found.iter().filter(is_ripe).copied().collect();
+        if due.is_empty() {
             return Err(End::With(looked));
         }
-        Ok(end(tx, exits, looked).await?)
+        let read = read_deaths(&due).filter(|_| !dead.is_empty());
+        let mut casualties = tx.ask(read).await?.unwrap_or_default();
+        casualties.retain(|casualty| dead.contains(&casualty.worker));
+        Ok(end(tx, judge(&due, &casualties, PAST_DEADLINE), looked).await?)
     }
 }
 
 fn exit(attempt: &OverdueAttempt, error: &str) -> Exit {
-    let error = String::from(error);
-    let delay = jittered_backoff(attempt.receipt.job, attempt.attempt);
-    let ending = match after_failure(attempt.attempt, attempt.max_attempts, Some(delay)) {
-        AfterFailure::Retry(delay) => Ending::Retry { error, delay },
-        AfterFailure::Terminal => Ending::Failed { error },
-    };
-    Exit { receipt: attempt.receipt, ending }
+    Exit { receipt: attempt.receipt, ending: charge(attempt, error) }
 }
 
 /// Ends open attempts of a worker that fell silent, up to a limit a transaction
@@ -195,15 +229,17 @@ impl Operation for RescueSilent {
         }
         // The worker may have come back since the leader looked: then its attempts are its own. If
         // it has not, its next heartbeat comes after this transaction.
-        if !tx.ask(LockSilent { worker, beat_at }).await? {
+        let lock = LockSilent { worker, beat_at };
+        let (is_silent, casualties) = tx.ask((lock, read_deaths(&found))).await?;
+        if !is_silent {
             return Err(End::With(looked));
         }
         if is_clear {
             tx.last(RemoveWorker { worker }).await?;
             return Ok(looked);
         }
-        let error = silent.error();
-        Ok(end(tx, found.iter().map(|o| exit(o, &error)).collect(), looked).await?)
+        let verdicts = judge(&found, &casualties.unwrap_or_default(), &silent.error());
+        Ok(end(tx, verdicts, looked).await?)
     }
 }
 
@@ -243,13 +279,21 @@ impl Operation for FindSilentAttempts {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RescueOne {
     exit: Exit,
+    /// The attempt, if its worker died.
+    casualty: Option<OverdueAttempt>,
 }
 
 impl RescueOne {
-    /// Ends the attempt as a [`Rescue`] or a [`RescueSilent`] would. `error` says why.
+    /// Ends the attempt as a [`Rescue`] would. `error` says why.
     #[must_use]
     pub fn new(attempt: &OverdueAttempt, error: &str) -> Self {
-        Self { exit: exit(attempt, error) }
+        Self { exit: exit(attempt, error), casualty: None }
+    }
+
+    /// Ends the attempt of a dead worker as a [`RescueSilent`] would. `error` says why.
+    #[must_use]
+    pub fn after_death(attempt: &OverdueAttempt, error: &str) -> Self {
+        Self { exit: exit(attempt, error), casualty: Some(*attempt) }
     }
 
     /// Fails the job, whatever attempts it has left: `why` says why the next one can't be stored.
@@ -257,7 +301,7 @@ impl RescueOne {
     pub fn for_good(attempt: &OverdueAttempt, error: &str, why: &str) -> Self {
         let error = format!("{error}, and the next can't be stored: {why}");
         let ending = Ending::Failed { error: keep_error_text(error.as_bytes()) };
-        Self { exit: Exit { receipt: attempt.receipt, ending } }
+        Self { exit: Exit { receipt: attempt.receipt, ending }, casualty: None }
     }
 }
 
@@ -268,6 +312,11 @@ impl Operation for RescueOne {
         let Exit { receipt, ending } = self.exit;
         let is_last = matches!(ending, Ending::Failed { .. });
         let fence = Fence { batches: vec![receipt.batch] };
+        if let Some(attempt) = self.casualty {
+            let ((), casualties) = tx.ask((fence, ReadDeaths { receipts: vec![receipt] })).await?;
+            let verdicts = judge(&[attempt], &casualties, ending.error().unwrap_or_default());
+            return Ok(end(tx, verdicts, Rescued { found: 1, ..Rescued::default() }).await?);
+        }
         let close = CloseAttempts { exits: vec![Exit { receipt, ending }] };
         let leave = LeaveProgress { of: vec![(receipt, None)] };
         let (_, _, closed) = tx.last((fence, leave, close)).await?;

@@ -4,6 +4,7 @@
 mod amplification;
 mod batcher;
 mod contention;
+mod deaths;
 mod json;
 mod machines;
 mod maintenance_schedule;

@@ -8,11 +8,9 @@ use awa_core::ops::{
     Claim, ClaimOutcome, Closed, Finish, Finished, Path, Rescue, RescueSilent, Rescued,
     SurveyQueues,
 };
-use awa_core::rules::jittered_backoff;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    ClaimedJob, Ending, JobId, JobState, JobTimes, KindTimes, ReceiptId, Span, WorkerId,
-    WorkerProcess,
+    ClaimedJob, Ending, JobState, JobTimes, KindTimes, ReceiptId, Span, WorkerId, WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -218,7 +216,7 @@ impl<S: Storage> Player<S> {
             Ok(rescued) => rescued,
             Err(trouble) => return Ok(Err(trouble)),
         };
-        let said = self.rescued(&rescued)?;
+        let said = self.rescued(&rescued, None)?;
         Ok(Ok(if said.is_empty() { "nobody is overdue".to_owned() } else { said.join(", ") }))
     }
 
@@ -281,8 +279,11 @@ impl<S: Storage> Player<S> {
         for silent in silent {
             let worker = silent.worker;
             match self.ask(RescueSilent::new(silent, 1_000)?.and_remove(), acts) {
-                Ok(rescued) if rescued.is_clear() => said.push(format!("{worker} is removed")),
-                Ok(rescued) => said.extend(self.rescued(&rescued)?),
+                Ok(rescued) if rescued.is_clear() => {
+                    self.suspects.remove(worker);
+                    said.push(format!("{worker} is removed"));
+                }
+                Ok(rescued) => said.extend(self.rescued(&rescued, Some(worker))?),
                 Err(trouble) => return Ok(Err(trouble)),
             }
         }
@@ -290,27 +291,38 @@ impl<S: Storage> Player<S> {
     }
 
     /// Reports rescued attempts to the Ledger, and says what became of their jobs.
-    fn rescued(&mut self, rescued: &Rescued) -> Result<Vec<String>, Wrong> {
+    fn rescued(&mut self, rescued: &Rescued, dead: Option<WorkerId>) -> Result<Vec<String>, Wrong> {
         let now = self.clock();
         let mut said = Vec::new();
         for receipt in &rescued.closed {
             let (job, lease) = self.attempt(*receipt)?;
-            let (attempt, max) = {
-                let known = &self.attempts[receipt];
-                (known.attempt, known.max_attempts)
+            let ending = self.suspects.rescue(&self.attempts[receipt], dead);
+            let word = match ending {
+                Ending::Retry { .. } | Ending::Snooze { .. }
+                    if self.to_cancel.contains(receipt) =>
+                {
+                    self.owe(|ledger| ledger.stop(job, lease, now, Some(State::Cancelled)))?;
+                    JobState::Cancelled
+                }
+                Ending::Retry { delay, .. } => {
+                    let (run_at, told) = (now.saturating_add(delay.us()), Some(State::Retryable));
+                    self.owe(|ledger| ledger.fail_retryable(job, lease, run_at, now, told))?;
+                    JobState::Retryable
+                }
+                Ending::Snooze { delay, .. } => {
+                    let (run_at, told) = (now.saturating_add(delay.us()), Some(State::Scheduled));
+                    self.owe(|ledger| ledger.snooze(job, lease, run_at, told))?;
+                    JobState::Scheduled
+                }
+                Ending::Failed { .. } => {
+                    let told = Some(State::Failed);
+                    self.owe(|ledger| ledger.fail_retryable(job, lease, now, now, told))?;
+                    JobState::Failed
+                }
+                Ending::Completed | Ending::Cancelled { .. } => {
+                    return Err(Wrong(format!("a rescue of job {job} chose {ending:?}")));
+                }
             };
-            if self.to_cancel.contains(receipt) && attempt.0 < max {
-                self.owe(|ledger| ledger.stop(job, lease, now, Some(State::Cancelled)))?;
-                said.push(format!("job {job} is cancelled"));
-                continue;
-            }
-            let (state, word) = if attempt.0 < max {
-                (State::Retryable, JobState::Retryable)
-            } else {
-                (State::Failed, JobState::Failed)
-            };
-            let run_at = now.saturating_add(jittered_backoff(JobId(job as i64), attempt).us());
-            self.owe(|ledger| ledger.fail_retryable(job, lease, run_at, now, Some(state)))?;
             said.push(format!("job {job} is {word}"));
         }
         Ok(said)

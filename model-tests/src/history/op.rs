@@ -194,6 +194,10 @@ pub enum Op {
         slot: i32,
         generation: i64,
     },
+    /// Stores the worker's start marker for a job: `start job 3`.
+    Start(i64),
+    /// Clears that marker: `clear job 3`.
+    Clear(i64),
 }
 
 impl fmt::Display for LaneName {
@@ -308,6 +312,8 @@ impl fmt::Display for Op {
             Self::Progress(n, whose) => write!(f, "progress {n} of {whose}"),
             Self::Rescue => f.write_str("rescue"),
             Self::RescueSilent => f.write_str("rescue silent"),
+            Self::Start(job) => write!(f, "start job {job}"),
+            Self::Clear(job) => write!(f, "clear job {job}"),
             Self::Beat(worker) => write!(f, "beat {worker}"),
             Self::Report(report) => write!(f, "report {report}"),
             Self::Pause(queue, None) => write!(f, "pause {}", Paused(*queue)),

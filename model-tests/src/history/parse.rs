@@ -178,6 +178,11 @@ impl Words<'_> {
         if self.takes("silent") { Op::RescueSilent } else { Op::Rescue }
     }
 
+    fn job(&mut self) -> Result<i64, Unread> {
+        self.expect("job")?;
+        self.number()
+    }
+
     fn progress(&mut self) -> Result<Op, Unread> {
         let n = self.number()?;
         self.expect("of")?;
@@ -305,6 +310,8 @@ impl Words<'_> {
             }
             "progress" => self.progress()?,
             "rescue" => self.rescue(),
+            "start" => Op::Start(self.job()?),
+            "clear" => Op::Clear(self.job()?),
             "beat" => Op::Beat(self.number()?),
             "report" => Op::Report(self.number()?),
             "rotate" => Op::Rotate(self.ring()?),

@@ -75,6 +75,7 @@ pub struct Player<S> {
     pub(super) to_cancel: BTreeSet<ReceiptId>,
     /// The progress that attempts leave at their end.
     pub(super) progress: BTreeMap<ReceiptId, String>,
+    pub(super) suspects: super::deaths::Suspects,
     /// Every job ever enqueued, in the order of commits.
     pub(super) jobs: Vec<i64>,
     /// Attempts that the worker knows to be open, and all that it ever had.
@@ -128,6 +129,7 @@ impl<S: Storage> Player<S> {
             windows: Windows::default(),
             worker: None,
             progress: BTreeMap::new(),
+            suspects: super::deaths::Suspects::default(),
             jobs: Vec::new(),
             open: Vec::new(),
             ever: Vec::new(),
@@ -209,6 +211,8 @@ impl<S: Storage> Player<S> {
             Op::Rescue => self.rescue(acts),
             Op::RescueSilent => self.rescue_silent(acts),
             Op::Progress(n, whose) => self.progress(*n, whose, acts),
+            Op::Start(job) => self.start(*job, acts),
+            Op::Clear(job) => self.clear(*job, acts),
             Op::Beat(worker) => self.beat(*worker, acts),
             Op::Report(report) => self.report(*report, acts),
             Op::Pause(queue, for_s) => self.pause(*queue, *for_s, acts),

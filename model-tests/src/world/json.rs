@@ -4,6 +4,7 @@ use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use awa_core::death::Deaths;
 use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::rules::BodyTraits;
 use awa_core::{Attempt, Instant, RunLease};
@@ -221,6 +222,27 @@ pub(crate) fn with_progress(payload: Option<&str>, progress: &str) -> String {
     let progress = Json::parse(progress).unwrap_or_else(|| Json::Plain(progress.to_owned()));
     whole.set(quoted("progress"), progress);
     whole.to_string()
+}
+
+/// The payload with a new record of worker deaths.
+pub(crate) fn with_deaths(payload: Option<&str>, deaths: Deaths) -> String {
+    let mut whole = payload.and_then(Json::parse).unwrap_or(Json::Map(Vec::new()));
+    let mut record = Json::Map(Vec::new());
+    record.set(quoted("total"), Json::Plain(deaths.total.to_string()));
+    record.set(quoted("blamed"), Json::Plain(deaths.blamed.to_string()));
+    record.set(quoted("unexplained"), Json::Plain(deaths.unexplained.to_string()));
+    record.set(quoted("suspect"), Json::Plain(deaths.is_suspect.to_string()));
+    whole.set(quoted("deaths"), record);
+    whole.to_string()
+}
+
+/// A payload's record of worker deaths.
+pub(crate) fn deaths_of(payload: Option<&str>) -> Deaths {
+    let whole = payload.and_then(Json::parse);
+    let text = |name| Some(whole.as_ref()?.field("deaths")?.field(name)?.to_string());
+    let count = |name| text(name).and_then(|text| text.parse().ok()).unwrap_or(0);
+    let is_suspect = text("suspect").is_some_and(|text| text == "true");
+    Deaths::new(count("total"), count("blamed"), count("unexplained"), is_suspect)
 }
 
 /// JSON as `jsonb` prints it.

@@ -45,6 +45,8 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Ask(..)
         | Op::RunRequests
         | Op::Progress(..)
+        | Op::Start(_)
+        | Op::Clear(_)
         | Op::Pause(..)
         | Op::Resume(_)
         | Op::Keep { .. }
@@ -66,10 +68,11 @@ fn event(op: &Op) -> Option<Event> {
     }
 }
 
-/// Histories that chance doesn't make: it discards only by kind and queue, and cancels no job that runs.
-const OTHERS: [[&str; 3]; 2] = [
-    ["enqueue 1 a/2", "cancel any 0", "discard any 0"],
-    ["enqueue 1 a/2", "claim a/2 1", "stop all"],
+/// Histories that chance doesn't make: it discards only by kind and queue, cancels no job that runs, and has no worker die.
+const OTHERS: [&[&str]; 3] = [
+    &["enqueue 1 a/2", "cancel any 0", "discard any 0"],
+    &["enqueue 1 a/2", "claim a/2 1", "stop all"],
+    &["beat 1", "enqueue 2 a/2", "claim a/2 2", "start job 1", "advance 100s", "rescue silent"],
 ];
 
 /// Plays random histories, and collects each change of a job's state.
@@ -78,7 +81,7 @@ fn lived() -> BTreeSet<Change> {
     let random = history(Clock::Stands, 10..=60);
     let mut histories: Vec<Vec<Op>> =
         (0..300).map(|_| random.new_tree(&mut runner).unwrap().current()).collect();
-    histories.extend(OTHERS.map(|ops| ops.map(|op| op.parse().unwrap()).into()));
+    histories.extend(OTHERS.map(|ops| ops.iter().map(|op| op.parse().unwrap()).collect()));
     let mut lived = BTreeSet::new();
     for ops in histories {
         let world = World::new(rings.queue, rings.lease, rings.claim);

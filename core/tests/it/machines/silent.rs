@@ -1,5 +1,6 @@
 //! Rescues of workers that fell silent.
 
+use awa_core::death::{Casualty, Deaths, Involvement};
 use awa_core::ops::{FindSilentAttempts, Replay, RescueSilent, Turn};
 use awa_core::rules::jittered_backoff;
 use awa_core::{
@@ -29,6 +30,13 @@ fn locked(locked: bool) -> Vec<Reply> {
     vec![Reply::Tried { locked }]
 }
 
+/// The replies to the lock and to the read of an attempt's earlier deaths.
+fn locked_and_read(locked: bool) -> Vec<Reply> {
+    let first =
+        Casualty::new(ReceiptId(4096), WorkerId(7), Involvement::Unexplained, Deaths::default());
+    vec![Reply::Tried { locked }, Reply::DeathsRead(vec![first])]
+}
+
 fn rescue() -> RescueSilent {
     RescueSilent::new(worker(), 10).expect("in range")
 }
@@ -38,7 +46,7 @@ fn rescue() -> RescueSilent {
 #[test]
 fn attempts_of_a_silent_worker_are_ended_under_their_fences() {
     let closed = vec![Reply::Marked, Reply::Closed(vec![ReceiptId(4096)])];
-    let script: Script = vec![found(4096), locked(true), closed];
+    let script: Script = vec![found(4096), locked_and_read(true), closed, vec![Reply::Marked]];
     let text = plan(rescue(), script.clone());
     let steps = "\
 turn 1, ask
@@ -46,26 +54,37 @@ turn 1, ask
   find up to 10 open attempts of worker 7
 turn 2, ask
   lock worker 7 if it is still silent
-turn 3, last, with COMMIT
+  read the worker deaths of 1 attempts
+turn 3, ask
   leave the progress of 1 attempts
   close 1 attempts
+turn 4, last, with COMMIT
+  record the worker deaths of 1 jobs
 ";
     assert!(text.starts_with(steps), "{text}");
     withstands(&rescue(), &script, Result::is_err);
 
     let mut machine = Replay::new(rescue());
     let Turn::Ask(_) = machine.resume(found(4096)) else { panic!("it asks again") };
-    let Turn::Last(steps) = machine.resume(locked(true)) else { panic!("no steps") };
+    let Turn::Ask(steps) = machine.resume(locked_and_read(true)) else { panic!("no steps") };
     let error = "its worker fell silent: process 4711 on host web-3".to_owned();
     let ending = Ending::Retry { error, delay: jittered_backoff(receipt(4096, 1).job, Attempt(1)) };
     let exits = vec![Exit { receipt: receipt(4096, 1), ending }];
     assert_eq!(steps[1..], [Step::CloseAttempts { exits }]);
 }
 
+/// H11: the worker closed the attempt just before the rescue took its fence.
+#[test]
+fn an_attempt_that_ended_by_itself_records_no_death() {
+    let none_closed = vec![Reply::Marked, Reply::Closed(vec![])];
+    let text = plan(rescue(), vec![found(4096), locked_and_read(true), none_closed]);
+    assert!(text.contains("close 1 attempts\ncommit: Ok("), "{text}");
+}
+
 /// H17: the worker has sent a heartbeat since the leader looked.
 #[test]
 fn a_worker_that_came_back_keeps_its_attempts() {
-    let rescued = outcome(rescue(), vec![found(4096), locked(false)]).expect("it ends");
+    let rescued = outcome(rescue(), vec![found(4096), locked_and_read(false)]).expect("it ends");
     assert_eq!((rescued.found, rescued.closed.len(), rescued.is_clear()), (1, 0, false));
 }
 

@@ -1,0 +1,101 @@
+//! Runs jobs that may have killed a worker one at a time, so that the next death has one culprit.
+//! `awa_core::death` has the rules.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use awa_driver::core::ask::{ClearStarted, MarkStarted, WaitBriefly};
+use awa_driver::core::death::{SUSPECT_SNOOZE, suspect_wait};
+use awa_driver::core::ops::Finished;
+use awa_driver::core::{ClaimedJob, Receipt, WorkerId};
+use serde::Deserialize;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::client::Client;
+use crate::worker::run::Runner;
+
+/// The right to run a suspect. It is global because all workers of a process die together.
+static PERMIT: Semaphore = Semaphore::const_new(1);
+/// When the running suspect got the permit.
+static HELD_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
+
+fn held_since() -> MutexGuard<'static, Option<Instant>> {
+    HELD_SINCE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether a rescue has marked the job as a suspect. A malformed mark is none.
+pub(super) fn is_suspect(job: &ClaimedJob) -> bool {
+    #[derive(Deserialize)]
+    struct Payload {
+        deaths: Deaths,
+    }
+    #[derive(Deserialize)]
+    struct Deaths {
+        suspect: bool,
+    }
+    let payload = job.payload.as_deref().filter(|text| text.contains("\"deaths\""));
+    payload.is_some_and(|text| serde_json::from_str(text).is_ok_and(|p: Payload| p.deaths.suspect))
+}
+
+/// A suspect's permission to run. Dropping it clears the start marker and admits the next suspect.
+pub(super) struct Isolation {
+    client: Client,
+    worker: WorkerId,
+    receipt: Receipt,
+    _permit: SemaphorePermit<'static>,
+}
+
+/// Makes the job its process's only running suspect and commits its start marker.
+///
+/// # Errors
+/// The job cannot start now, and its attempt must end with this snooze.
+pub(super) async fn isolate(runner: &Runner, job: &ClaimedJob) -> Result<Isolation, Box<Finished>> {
+    let snooze = || Box::new(Finished::snoozed(job, SUSPECT_SNOOZE));
+    let (client, worker, receipt) = (&runner.client, runner.cancels.worker(), job.receipt);
+    let asked = Instant::now();
+    let wait = suspect_wait(runner.deadlines.usual.map(Into::into));
+    let permit = acquire(wait.into()).await.ok_or_else(snooze)?;
+    // Created first, because a marker whose commit has an unknown outcome must be cleared too.
+    let isolation = Isolation { client: client.clone(), worker, receipt, _permit: permit };
+    match client.run_settled((WaitBriefly, MarkStarted { worker, receipt })).await {
+        // A process that was frozen meanwhile may have lost the job, and its key's turn.
+        Ok(((), true)) if asked.elapsed() <= client.heartbeats().beat_every.into() => {
+            let (job, kind) = (receipt.job.0, job.kind.as_str());
+            tracing::info!(job, kind, "running a job that may have killed an earlier worker");
+            return Ok(isolation);
+        }
+        Ok(_) => tracing::debug!(job = receipt.job.0, "the worker may have lost a suspect job"),
+        Err(error) => client.log_failed("marking a suspect job as started", &error),
+    }
+    Err(snooze())
+}
+
+/// Waits for the permit until its holder has run for `wait`. Short suspects thus follow each other
+/// without a snooze, while a long one doesn't make others occupy the worker's capacity.
+async fn acquire(wait: Duration) -> Option<SemaphorePermit<'static>> {
+    let permit = match PERMIT.try_acquire() {
+        Ok(permit) => permit,
+        Err(_) => {
+            let held_for = held_since().map_or(Duration::ZERO, |since| since.elapsed());
+            tokio::time::timeout(wait.checked_sub(held_for)?, PERMIT.acquire()).await.ok()?.ok()?
+        }
+    };
+    *held_since() = Some(Instant::now());
+    Some(permit)
+}
+
+impl Drop for Isolation {
+    fn drop(&mut self) {
+        *held_since() = None;
+        // A leftover marker names an attempt that has ended, so no job is charged for it.
+        let Ok(runtime) = Handle::try_current() else { return };
+        let client = self.client.clone();
+        let clear = ClearStarted { worker: self.worker, receipt: self.receipt };
+        runtime.spawn(async move {
+            if let Err(error) = client.run_settled((WaitBriefly, clear)).await {
+                client.log_failed("clearing a suspect job's start marker", &error);
+            }
+        });
+    }
+}

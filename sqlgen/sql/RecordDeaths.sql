@@ -1,0 +1,24 @@
+-- Stores worker deaths in the payloads of jobs that CloseAttempts.sql has deferred in this transaction, which also made
+-- their payloads objects. Jobs that failed or were cancelled instead are left alone.
+--
+-- The row is deleted and inserted again, because workers have no UPDATE privilege.
+--
+-- For each job: $1 bigint[], its id; $2 bigint[], its run lease; $3 bigint[], all its deaths; $4 bigint[], the blamed ones;
+-- $5 bigint[], the unexplained ones; $6 bool[], whether it is a suspect. Columns: exact boolean.
+with taken as (
+  delete from {schema}.deferred_jobs j
+   using unnest($1::bigint[], $2::bigint[], $3::bigint[], $4::bigint[], $5::bigint[], $6::boolean[])
+         as d (job_id, run_lease, total, blamed, unexplained, suspect)
+   where j.job_id = d.job_id and j.run_lease = d.run_lease
+  returning j.*, jsonb_build_object('total', d.total, 'blamed', d.blamed, 'unexplained', d.unexplained,
+                                    'suspect', d.suspect) as deaths
+),
+recorded as (
+  insert into {schema}.deferred_jobs
+         (job_id, lane_id, run_at, created_at, attempted_at, run_lease, attempt, max_attempts, state, kind, args, payload,
+          unique_key, unique_states)
+  select j.job_id, j.lane_id, j.run_at, j.created_at, j.attempted_at, j.run_lease, j.attempt, j.max_attempts, j.state,
+         j.kind, j.args, j.payload || jsonb_build_object('deaths', j.deaths), j.unique_key, j.unique_states
+    from taken j
+)
+select true as exact
