@@ -249,7 +249,8 @@ impl<T: Begun> AttemptTransaction<T> {
         let shared = attempt.shared();
         let embedded = undecided.client().embedded().map_err(|e| CommitError::Failed(e.into()))?;
         let worker = shared.store.worker;
-        let end = CommitAttempt::new(attempt.claimed(), Some(worker));
+        let job = attempt.claimed();
+        let end = CommitAttempt::new(job, Some(worker)).claimed_at(job.claimed_at);
         let ended = embedded.end(transaction.executor(), end).await;
         let error = match ended {
             Ok(Ok(true)) => {
@@ -294,10 +295,10 @@ fn refused(shared: &Shared) -> CommitError {
 pub enum CommitError {
     /// The attempt had already ended, and nothing was stored.
     ///
-    /// It passed its deadline, was force-cancelled, was ended by the handler itself, or its worker
-    /// stopped sending heartbeats. The job may run again, or may already have done so. This error
-    /// also occurs if the connection is to a different database; the job is then retried even if
-    /// the handler returns `Ok`.
+    /// It passed its deadline, was force-cancelled, was ended by the handler itself, was lost in a
+    /// failover, or its worker stopped sending heartbeats. The job may run again, or may already
+    /// have done so. This error also occurs if the connection is to a different database; the job
+    /// is then retried even if the handler returns `Ok`.
     Ended,
     /// The connection was lost during `COMMIT`, so either everything or nothing was stored.
     ///

@@ -9,7 +9,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use awa_driver::core::{ClaimedJob, Field, Instant, JobId, Kind, UserError, json, limits};
+use awa_driver::core::{Field, Instant, JobId, Kind, UserError, json, limits};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -18,13 +18,14 @@ use crate::failure::Failure;
 use crate::handler::layer::Layers;
 use crate::handler::typed::{Handler, States};
 use crate::job::JobArgs;
+use crate::job::held::HeldJob;
 use crate::worker::cancels::Cancels;
 use crate::worker::observer::Observers;
 
 /// One attempt to run a job, as seen by its handler.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    claimed: Arc<ClaimedJob>,
+    claimed: Arc<HeldJob>,
     deadline: Option<tokio::time::Instant>,
     shared: Arc<Shared>,
     pub(crate) cancels: Cancels,
@@ -32,7 +33,7 @@ pub struct Attempt {
 
 impl Attempt {
     pub(crate) fn new(
-        claimed: Arc<ClaimedJob>,
+        claimed: Arc<HeldJob>,
         deadline: Option<tokio::time::Instant>,
         shared: Shared,
         cancels: Cancels,
@@ -44,11 +45,11 @@ impl Attempt {
         &self.shared
     }
 
-    pub(crate) fn claimed(&self) -> &ClaimedJob {
+    pub(crate) fn claimed(&self) -> &HeldJob {
         &self.claimed
     }
 
-    pub(crate) fn claimed_shared(&self) -> &Arc<ClaimedJob> {
+    pub(crate) fn claimed_shared(&self) -> &Arc<HeldJob> {
         &self.claimed
     }
 

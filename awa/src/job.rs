@@ -18,6 +18,7 @@ use self::turn::Turn;
 
 mod args;
 pub(crate) mod digest;
+pub(crate) mod held;
 pub(crate) mod time;
 pub(crate) mod turn;
 

@@ -12,6 +12,7 @@ mod drain;
 mod handlers;
 mod health;
 mod heartbeat;
+mod holdings;
 mod listen;
 mod measure;
 pub(crate) mod observer;
@@ -248,10 +249,9 @@ impl Worker {
             Ok(schedules) => schedules,
             Err(error) => return Err(heartbeats.not_started(error).await),
         };
-        let (client, of_flusher) = (self.client.patient(), lease.clone());
         let progress = Arc::new(ProgressStore::new(self.client.clone(), lease.worker()));
         let of_ends = (Arc::clone(&stats), Arc::clone(&progress));
-        let (ends, flusher) = completions::start(client, batching, of_flusher, of_ends);
+        let (ends, flusher) = completions::start(&self.client, batching, lease.clone(), of_ends);
         let copies = Copies::unchecked();
         let plan = claims::Plan {
             client: self.client.clone(),
@@ -270,6 +270,7 @@ impl Worker {
                 stats: Arc::clone(&stats),
                 unsupported: Arc::default(),
                 cancels: heartbeats.cancels().clone(),
+                holdings: lease.holdings().clone(),
                 times: heartbeats.times(),
             }),
             queues: self.queues,

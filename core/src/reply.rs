@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
+use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
 use crate::job::{
     ClaimedJob, JobRow, Lane, Location, OverdueAttempt, QueueCounts, ReadyRef, Receipt, SlotLoad,
@@ -207,6 +208,12 @@ replies! {
     JobsListed(jobs: Vec<Result<JobRow, UnreadableJob>>);
     /// What is stored about attempts whose worker may have died, by receipt.
     DeathsRead(casualties: Vec<Casualty>);
+    /// Claims, ascending.
+    ClaimsFound(claims: Vec<ClaimId>);
+    /// Attempts, ascending.
+    AttemptsFound(attempts: Vec<AttemptId>);
+    /// Attempts to cancel, ascending, each with its handler's grace period.
+    WorkerCancelsFound(cancels: Vec<(AttemptId, Span)>);
 }
 
 /// The result of a poll.

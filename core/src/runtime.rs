@@ -20,6 +20,7 @@ pub mod maintenance_schedule;
 pub mod notify_debounce;
 pub mod overdue;
 pub mod policy;
+pub mod reconciler;
 pub mod scheduler;
 pub mod search;
 pub mod sequence_repair;

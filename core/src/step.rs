@@ -12,6 +12,7 @@ use core::fmt;
 
 use crate::death::Deaths;
 use crate::filter::{ListFilter, TerminalFilter};
+use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
 use crate::key::{JobKey, KeptToken, KeyedNewJob};
@@ -459,4 +460,22 @@ steps! {
     ReadDeaths { receipts: Vec<Receipt> } -> DeathsRead: "read the worker deaths of {} attempts", receipts.len();
     /// Store deaths in the payloads of the jobs that this transaction has deferred by closing these attempts.
     RecordDeaths { of: Vec<(Receipt, Deaths)> } -> Marked: "record the worker deaths of {} jobs", of.len();
+
+    // --- Receipts that may predate a failover ---
+    /// Take fences as `Fence` does. Later steps of the transaction treat receipts of these claims, each
+    /// named once, as stale unless the stored claim has the same time.
+    FenceClaims { batches: Vec<BatchId>, claims: Vec<ClaimId> } -> Locked [waits]:
+        "fence {} and expect the times of {} claims", Listed(batches), claims.len();
+    /// The same as `FenceAttempt`, and the claim must have the attempt's time.
+    FenceClaimedAttempt { attempt: AttemptId, worker: Option<WorkerId> } -> Tried [waits]:
+        "lock {} and share the fence of {}", attempt.receipt.id(), attempt.claim();
+    /// The same as `SaveProgress`, but store values only for claims that exist, and delete only the worker's own.
+    SaveClaimedProgress { worker: WorkerId, of: Vec<(AttemptId, Option<String>)> } -> Tried [waits]:
+        "store the progress of {} attempts of {worker} whose claims exist", of.len();
+    /// Find the claims that do not exist: a failover lost them, or they were pruned.
+    FindLostClaims { claims: Vec<ClaimId> } -> ClaimsFound: "find which of {} claims are lost", claims.len();
+    /// Find all open attempts of a worker, and take no fence. Reads all claims.
+    FindOpenAttempts { worker: WorkerId } -> AttemptsFound: "find the open attempts of {worker}";
+    /// Find the requests to cancel a worker's attempts.
+    FindWorkerCancels { worker: WorkerId } -> WorkerCancelsFound: "find the requests to cancel attempts of {worker}";
 }

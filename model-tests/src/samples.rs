@@ -5,9 +5,9 @@ use std::time::Duration;
 use awa_core::death::Deaths;
 use awa_core::rules::Cutoff;
 use awa_core::{
-    Asked, BatchId, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey, JobState, JobTimes,
-    JobsDigest, KeptToken, KeyedNewJob, Kind, KindTimes, LaneId, LaneSeq, ListFilter, NewJob,
-    Place, Priority, QueueName, Receipt, RequestId, RequestOutcome, Ring, RunLease, Sample,
+    Asked, AttemptId, BatchId, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey, JobState,
+    JobTimes, JobsDigest, KeptToken, KeyedNewJob, Kind, KindTimes, LaneId, LaneSeq, ListFilter,
+    NewJob, Place, Priority, QueueName, Receipt, RequestId, RequestOutcome, Ring, RunLease, Sample,
     Schedule, ScheduledJob, Segment, Shard, Slot, Snapshot, Span, Step, TerminalFilter,
     TerminalRef, ToldJob, Until, UserError, Window, WorkerId, WorkerProcess, Xid,
 };
@@ -220,6 +220,7 @@ fn workers() -> Result<Vec<Step>, UserError> {
         job: JobId(7),
         run_lease: RunLease(1),
     };
+    let attempt = AttemptId::new(receipt, at());
     Ok(vec![
         Step::Beat { process },
         Step::SaveProgress { worker, of: vec![(receipt, Some("{}".to_owned()))] },
@@ -237,6 +238,12 @@ fn workers() -> Result<Vec<Step>, UserError> {
         Step::FindAttempt { job: JobId(7) },
         Step::FindDueCancels { limit: 100 },
         Step::FindCancels { receipts: vec![receipt] },
+        Step::FenceClaims { batches: vec![receipt.batch], claims: vec![attempt.claim()] },
+        Step::FenceClaimedAttempt { attempt, worker: Some(worker) },
+        Step::SaveClaimedProgress { worker, of: vec![(attempt, Some("{}".to_owned()))] },
+        Step::FindLostClaims { claims: vec![attempt.claim()] },
+        Step::FindOpenAttempts { worker },
+        Step::FindWorkerCancels { worker },
     ])
 }
 

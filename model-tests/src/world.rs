@@ -15,6 +15,7 @@ mod check;
 mod dead_letter;
 mod death;
 mod dump;
+mod identity;
 mod job;
 mod json;
 mod key;
@@ -245,6 +246,14 @@ impl World {
             Step::FailUnclaimable { lane, limit } => self.fail_unclaimable(s, *lane, *limit),
             Step::Fence { batches } => self.fence(s, batches),
             Step::FenceAttempt { receipt, worker } => self.fence_attempt(s, receipt, *worker),
+            Step::FenceClaims { batches, claims } => self.fence_claims(s, batches, claims),
+            Step::FenceClaimedAttempt { attempt, worker } => {
+                self.fence_claimed_attempt(s, attempt, *worker)
+            }
+            Step::SaveClaimedProgress { worker, of } => self.save_claimed_progress(s, *worker, of),
+            Step::FindLostClaims { claims } => self.find_lost_claims(s, claims),
+            Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
+            Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
             Step::WaitBriefly | Step::LimitTime { .. } => Ok(Reply::Marked),
             Step::ReadLastId => Ok(Reply::LastIdRead(awa_core::JobId(self.last_position))),

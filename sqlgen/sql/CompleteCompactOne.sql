@@ -6,7 +6,7 @@ with closing as materialized (
   select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$2::int] as lane_seq,
          coalesce(b.attempts[$2], b.attempts[1]) as attempt, $1::bigint + $2 - 1 as receipt_id
     -- Concatenation unpacks each array once, not once per subscript.
-    from (select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs || '{}'::bigint[] as lane_seqs,
+    from (select b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs || '{}'::bigint[] as lane_seqs,
                  b.job_ids || '{}'::bigint[] as job_ids, b.run_leases || '{}'::bigint[] as run_leases,
                  b.attempts || '{}'::smallint[] as attempts
             from {schema}.lease_claim_batches_{slot} b
@@ -14,6 +14,7 @@ with closing as materialized (
           offset 0) as b
    where $3::bigint = coalesce(b.job_ids[$2], b.lane_seqs[$2])
      and $4::bigint = coalesce(b.run_leases[$2], b.run_leases[1])
+     and {same_history}
      and not exists (select from {schema}.lease_claim_closure_batches_{slot} c
                       where c.batch_id = $1 and c.receipts @> $1 + $2 - 1)
      and not exists (select from {schema}.lease_claim_closures_{slot} c

@@ -9,6 +9,4 @@
 -- 500 ms for each lock: others need the fences meanwhile. Columns are computed in their order.
 --
 -- Later statements are planned once for each connection, as in LockLane.sql.
-select set_config('lock_timeout', '1s', true),
-       (select count(pg_advisory_xact_lock({lock_class}, f.key)) from unnest($1::int[]) as f (key)),
-       set_config('lock_timeout', '500ms', true), set_config('plan_cache_mode', 'force_generic_plan', true)
+{fence}

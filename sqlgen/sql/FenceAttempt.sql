@@ -11,9 +11,4 @@
 --
 -- Columns: locked bool: whether the claim is there and is that worker's. Claims never change, so it doesn't matter that
 -- the statement's snapshot is older than the locks.
-select case when current_setting('awa.ending', true) is distinct from 'on' then pg_terminate_backend(pg_backend_pid()) end,
-       set_config('lock_timeout', '10s', true),
-       pg_advisory_xact_lock_shared({lock_class}, $1::int), pg_advisory_xact_lock({lock_class} # 1, $2::int),
-       set_config('lock_timeout', '2s', true), set_config('plan_cache_mode', 'force_generic_plan', true),
-       exists (select from {schema}.lease_claim_batches_{slot} b
-                where b.batch_id = $3::bigint and b.worker_id is not distinct from $4::bigint) as locked
+{fence_attempt}) as locked

@@ -126,6 +126,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         }
         Kind::AttemptFound => Reply::AttemptFound(optional(rows, claimed::open_attempt)?),
         Kind::CancelsFound => Reply::CancelsFound(each(rows, claimed::cancel_request)?),
+        Kind::ClaimsFound => Reply::ClaimsFound(each(rows, claimed::claim_id)?),
+        Kind::AttemptsFound => Reply::AttemptsFound(each(rows, claimed::attempt_id)?),
+        Kind::WorkerCancelsFound => Reply::WorkerCancelsFound(each(rows, claimed::worker_cancel)?),
         Kind::RequestsAppended => {
             let id = |row: &R| Ok(RequestId(row.get("request_id")?));
             Reply::RequestsAppended(each(rows, id)?)

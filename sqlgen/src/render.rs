@@ -2,6 +2,7 @@
 
 mod attempts;
 mod deaths;
+mod identity;
 mod jobs;
 mod keys;
 mod locks;
@@ -232,6 +233,18 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::Fence { batches } => attempts::fence(sql, batches),
         Step::FenceAttempt { receipt, worker } => attempts::fence_attempt(sql, receipt, *worker),
+        Step::FenceClaims { batches, claims } => identity::fence_claims(sql, batches, claims),
+        Step::FenceClaimedAttempt { attempt, worker } => {
+            identity::fence_attempt(sql, attempt, *worker)
+        }
+        Step::SaveClaimedProgress { worker, of } => identity::save_progress(sql, *worker, of),
+        Step::FindLostClaims { claims } => identity::find_lost_claims(sql, claims),
+        Step::FindOpenAttempts { worker } => {
+            sql.plan_and_bind(sql!("FindOpenAttempts"), values![worker.0])
+        }
+        Step::FindWorkerCancels { worker } => {
+            sql.plan_and_bind(sql!("FindWorkerCancels"), values![worker.0])
+        }
         Step::LeaveProgress { of } => {
             sql.plan_and_bind(sql!("LeaveProgress"), workers::progress(Values::default(), of))
         }

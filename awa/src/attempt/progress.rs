@@ -1,13 +1,13 @@
 //! Progress that an attempt leaves to the next one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{LoadJob, SaveProgress};
-use awa_driver::core::{Field, JobId, JobState, Receipt, UserError, WorkerId, json, limits};
+use awa_driver::core::ask::{LoadJob, SaveClaimedProgress};
+use awa_driver::core::{AttemptId, Field, JobId, JobState, UserError, WorkerId, json, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -32,7 +32,7 @@ pub(crate) struct ProgressStore {
 
 #[derive(Debug, Default)]
 struct Kept {
-    of: BTreeMap<Receipt, Value>,
+    of: BTreeMap<AttemptId, Value>,
     /// Whether a task stores what is new.
     has_task: bool,
 }
@@ -65,7 +65,7 @@ impl ProgressStore {
     }
 
     /// Deletes what is stored of an attempt, whose end is stored now. Short attempts are over before anything is.
-    pub(crate) fn forget(self: &Arc<Self>, attempt: Receipt) {
+    pub(crate) fn forget(self: &Arc<Self>, attempt: AttemptId) {
         let mut kept = self.kept();
         if kept.of.get(&attempt).is_some_and(|value| value.is_stored) {
             self.set(&mut kept, attempt, None);
@@ -74,7 +74,7 @@ impl ProgressStore {
         }
     }
 
-    fn set(self: &Arc<Self>, kept: &mut Kept, attempt: Receipt, text: Option<String>) {
+    fn set(self: &Arc<Self>, kept: &mut Kept, attempt: AttemptId, text: Option<String>) {
         let is_stored = kept.of.get(&attempt).is_some_and(|value| value.is_stored);
         kept.of.insert(attempt, Value { text, is_new: true, is_stored });
         // Without a runtime, values are stored with the attempts' ends alone.
@@ -103,7 +103,7 @@ impl ProgressStore {
                 new
             };
             let is_full = new.len() == ROWS_MAX;
-            let save = SaveProgress { worker: self.worker, of: new.clone() };
+            let save = SaveClaimedProgress { worker: self.worker, of: new.clone() };
             let saved = operate("store progress", self.client.run_settled(save)).await;
             // Values that are not saved are new again: without a pause they would be sent at once, and for ever.
             let has_more = is_full && matches!(saved, Ok(true));
@@ -114,11 +114,13 @@ impl ProgressStore {
         }
     }
 
-    fn handle_saved(&self, new: Vec<(Receipt, Option<String>)>, saved: Result<bool, Error>) {
+    fn handle_saved(&self, new: Vec<(AttemptId, Option<String>)>, saved: Result<bool, Error>) {
         if let Err(error) = &saved {
             self.client.log_failed("storing the progress of attempts", error);
         }
         let mut kept = self.kept();
+        let run = |attempt: &AttemptId| (attempt.receipt.job, attempt.receipt.run_lease);
+        let mut deleted = BTreeSet::new();
         for (attempt, text) in new {
             // Nothing is stored for a worker that isn't known, as after a failover that lost it, or after its end.
             let is_saved = saved.as_ref().is_ok_and(|is_known| *is_known || text.is_none());
@@ -127,7 +129,12 @@ impl ProgressStore {
             value.is_new |= !is_saved;
             if is_saved && text.is_none() {
                 kept.of.remove(&attempt);
+                deleted.insert(run(&attempt));
             }
+        }
+        // After a failover, a lost attempt and a live attempt can share a row.
+        for (attempt, value) in &mut kept.of {
+            value.is_new |= deleted.contains(&run(attempt));
         }
     }
 }
@@ -159,7 +166,7 @@ impl Attempt {
         let mut kept = store.kept();
         if !own.is_over.load(Ordering::Relaxed) {
             own.is_used.store(true, Ordering::Release);
-            store.set(&mut kept, self.claimed().receipt, Some(text));
+            store.set(&mut kept, self.claimed().attempt_id(), Some(text));
         }
         Ok(())
     }
@@ -178,7 +185,7 @@ impl Attempt {
         if !shared.progress.is_used.load(Ordering::Acquire) {
             return None;
         }
-        shared.store.kept().of.get(&self.claimed().receipt)?.text.clone()
+        shared.store.kept().of.get(&self.claimed().attempt_id())?.text.clone()
     }
 
     /// Takes no more values, and gives the last one. It stays stored until the attempt's end is.

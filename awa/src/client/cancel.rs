@@ -191,7 +191,7 @@ impl Client {
         let is_due = |request: &&CancelRequest| request.force_in.is_zero();
         let due: Vec<_> = requests.iter().filter(is_due).copied().collect();
         // If some are refused, the next look tries again, and so does the leader.
-        let forced = again(self.run_settled(ForceCancel { requests: due }).await)?;
+        let forced = again(self.run_settled(ForceCancel { requests: due }.if_still_due()).await)?;
         let forced = forced.into_iter().flatten();
         outcomes.extend(forced.map(|receipt| (receipt.job, CancelOutcome::Forced)));
         Ok(requests.iter().map(|request| request.receipt.job).collect())

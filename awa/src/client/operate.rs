@@ -149,7 +149,8 @@ impl Client {
     /// Fails on a database error. It is safe to retry if the outcome is unknown.
     pub async fn hand_back(&self, attempt: &Attempt, why: &str) -> Result<bool, Error> {
         let end = Finished::handed_back(attempt.claimed(), why);
-        let mut plan = Finish::new(vec![Finished { progress: attempt.last_progress(), ..end }]);
+        let plan = Finish::new(vec![Finished { progress: attempt.last_progress(), ..end }]);
+        let mut plan = plan.of_claims([attempt.claimed().attempt_id().claim()]);
         while let Some(close) = plan.next() {
             let did = self.run_settled(close).await?;
             plan.take(did);

@@ -32,7 +32,7 @@ impl Shared {
             if begun.elapsed() > FORCE_FOR {
                 return done;
             }
-            match self.client.run(ForceCancel { requests }).await {
+            match self.client.run(ForceCancel { requests }.if_still_due()).await {
                 Ok(Ok(ended)) => {
                     for receipt in &ended {
                         let job = receipt.job.0;

@@ -6,7 +6,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use awa_driver::core::{ClaimedJob, WorkerId};
+use awa_driver::core::WorkerId;
+
+use crate::job::held::HeldJob;
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
@@ -16,7 +18,7 @@ const SAMPLES_BLOCKED: u32 = 3;
 /// One poll of a handler.
 struct Polled {
     worker: WorkerId,
-    job: Arc<ClaimedJob>,
+    job: Arc<HeldJob>,
     samples: u32,
 }
 
@@ -40,7 +42,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Calls `poll`, which must not panic, with `job` published as this thread's handler.
-pub(super) fn published<T>(worker: WorkerId, job: &Arc<ClaimedJob>, poll: impl FnOnce() -> T) -> T {
+pub(super) fn published<T>(worker: WorkerId, job: &Arc<HeldJob>, poll: impl FnOnce() -> T) -> T {
     SLOT.with(|slot| {
         // A handler may drain another worker.
         let outer = locked(slot).replace(Polled { worker, job: Arc::clone(job), samples: 0 });
@@ -66,7 +68,7 @@ pub(super) async fn watch(worker: WorkerId) {
 }
 
 /// Returns the jobs that this sample finds newly blocked.
-fn sample(worker: WorkerId) -> Vec<Arc<ClaimedJob>> {
+fn sample(worker: WorkerId) -> Vec<Arc<HeldJob>> {
     let blocked = |slot: &Weak<Slot>| {
         let slot = slot.upgrade()?;
         let mut slot = locked(&slot);

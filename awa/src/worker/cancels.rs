@@ -8,7 +8,7 @@ use std::time::Duration;
 use awa_driver::Error;
 use awa_driver::core::ask::FindAttempt;
 use awa_driver::core::ops::{CancelClaimed, ClaimOutcome};
-use awa_driver::core::{ClaimedJob, Receipt, ReceiptId, Refusal, Span, WorkerId};
+use awa_driver::core::{AttemptId, ClaimedJob, Receipt, Refusal, Span, WorkerId};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -25,8 +25,8 @@ pub(crate) struct Cancels(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     worker: WorkerId,
-    /// Open requests by receipt, each with its handler's grace.
-    requests: watch::Sender<BTreeMap<ReceiptId, Duration>>,
+    /// Open requests by attempt, each with its handler's grace.
+    requests: watch::Sender<BTreeMap<AttemptId, Duration>>,
     notified: Notify,
 }
 
@@ -41,8 +41,8 @@ impl Cancels {
     }
 
     /// Replaces the requests by those that a heartbeat's answer has.
-    pub(crate) fn handle_answer(&self, cancels: Vec<(ReceiptId, Span)>) {
-        let new = cancels.into_iter().map(|(receipt, grace)| (receipt, grace.into())).collect();
+    pub(crate) fn handle_answer(&self, cancels: Vec<(AttemptId, Span)>) {
+        let new = cancels.into_iter().map(|(attempt, grace)| (attempt, grace.into())).collect();
         self.0.requests.send_if_modified(|requests| {
             let is_changed = *requests != new;
             *requests = new;
@@ -63,28 +63,28 @@ impl Cancels {
     }
 
     /// Whether this attempt is to be cancelled.
-    pub(crate) fn has(&self, receipt: ReceiptId) -> bool {
-        self.0.requests.borrow().contains_key(&receipt)
+    pub(crate) fn has(&self, attempt: AttemptId) -> bool {
+        self.0.requests.borrow().contains_key(&attempt)
     }
 
     /// Waits until this attempt is to be cancelled.
-    fn requested(&self, receipt: ReceiptId) -> impl Future<Output = ()> + use<> {
+    fn requested(&self, attempt: AttemptId) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.0);
         async move {
             let mut requests = shared.requests.subscribe();
             // The sender lives as long as this future.
-            let _ = requests.wait_for(|requests| requests.contains_key(&receipt)).await;
+            let _ = requests.wait_for(|requests| requests.contains_key(&attempt)).await;
         }
     }
 
     /// Waits until this attempt is to be cancelled and the grace of its handler is over. A later request can make that
     /// shorter.
-    pub(crate) async fn grace_over(&self, receipt: ReceiptId) {
-        self.requested(receipt).await;
+    pub(crate) async fn grace_over(&self, attempt: AttemptId) {
+        self.requested(attempt).await;
         let (heard, mut requests) = (Instant::now(), self.0.requests.subscribe());
         loop {
             // Without its request the attempt has ended.
-            let Some(grace) = requests.borrow_and_update().get(&receipt).copied() else { return };
+            let Some(grace) = requests.borrow_and_update().get(&attempt).copied() else { return };
             tokio::select! {
                 () = tokio::time::sleep(grace.saturating_sub(heard.elapsed())) => return,
                 changed = requests.changed() => if changed.is_err() { return },
@@ -100,10 +100,12 @@ pub(crate) async fn honour_cancels(
     mut outcome: Result<ClaimOutcome, Refusal>,
     is_covered: impl Fn(Instant) -> bool,
 ) -> Result<ClaimOutcome, Refusal> {
-    if let Ok(ClaimOutcome::Claimed { jobs, requests: true, .. }) = &mut outcome {
+    if let Ok(ClaimOutcome::Claimed { jobs, requests: true, attempted_at, .. }) = &mut outcome {
         let mut has_failed = false;
         while !jobs.is_empty() && is_covered(Instant::now()) {
-            let Err(error) = leave_cancelled(client, jobs, has_failed).await else { break };
+            let Err(error) = leave_cancelled(client, jobs, *attempted_at, has_failed).await else {
+                break;
+            };
             client.log_failed("looking whether claimed jobs are cancelled", &error);
             has_failed = true;
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -117,10 +119,11 @@ pub(crate) async fn honour_cancels(
 async fn leave_cancelled(
     client: &Client,
     jobs: &mut Vec<ClaimedJob>,
+    claimed_at: awa_driver::core::Instant,
     has_failed: bool,
 ) -> Result<(), Error> {
     let receipts = jobs.iter().map(|job| job.receipt).collect();
-    let cancelled = client.run_settled(CancelClaimed { receipts }).await?;
+    let cancelled = client.run_settled(CancelClaimed { receipts }.claimed_at(claimed_at)).await?;
     jobs.retain(|job| !cancelled.contains(&job.receipt));
     if has_failed {
         let find: Vec<_> = jobs.iter().map(|job| FindAttempt { job: job.receipt.job }).collect();
@@ -153,14 +156,14 @@ impl Attempt {
     /// # }
     /// ```
     pub fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.cancels.requested(self.claimed().receipt.id())
+        self.cancels.requested(self.claimed().attempt_id())
     }
 
     /// Returns whether the job has been cancelled ([`Attempt::cancelled`]), for handlers that check
     /// between steps.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.cancels.has(self.claimed().receipt.id())
+        self.cancels.has(self.claimed().attempt_id())
     }
 }
 
@@ -171,7 +174,9 @@ mod tests {
     #[tokio::test]
     async fn an_attempt_hears_of_its_own_request() {
         let cancels = Cancels::new(WorkerId(7));
-        let (mine, other) = (ReceiptId(4096), ReceiptId(4097));
+        let mine = crate::worker::run::tests::job("k", 1).attempt_id();
+        // The same receipt, after a failover.
+        let other = AttemptId::new(mine.receipt, mine.claimed_at.after(Span::from_secs(1)));
         let waiting = tokio::spawn(cancels.requested(mine));
         let stopping = cancels.clone();
         let stopping = tokio::spawn(async move { stopping.grace_over(mine).await });

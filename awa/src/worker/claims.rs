@@ -12,9 +12,7 @@ use awa_driver::core::runtime::scheduler::{
     Claimed, LaneSpec, QueueNo, QueueSpec, Scheduler, SchedulerAction, SchedulerConfig, Wake,
 };
 use awa_driver::core::runtime::windows::Windows;
-use awa_driver::core::{
-    ClaimedJob, Fault, Lane, LaneId, QueueName, Refusal, Span, Window, WorkerId, limits,
-};
+use awa_driver::core::{Fault, Lane, LaneId, QueueName, Refusal, Span, Window, WorkerId, limits};
 use awa_driver::{Era, Error, Session};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -23,6 +21,7 @@ use crate::attempt::stopping::{StopReason, StopSignal};
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
+use crate::job::held::HeldJob;
 use crate::worker::WorkerStats;
 use crate::worker::cancels::honour_cancels;
 use crate::worker::copies::Copies;
@@ -167,7 +166,7 @@ struct Claimer {
     windows: Windows<Era>,
     /// Claimed jobs that wait for a place, by queue, in the order of their claims, with the time
     /// when the claim began.
-    waiting: Vec<VecDeque<(ClaimedJob, tokio::time::Instant)>>,
+    waiting: Vec<VecDeque<(HeldJob, tokio::time::Instant)>>,
     talking: JoinSet<Done>,
     running: JoinSet<()>,
     clock: HostClock,
@@ -366,6 +365,7 @@ impl Claimer {
                 if asks_first && session.run(TryLane { lane }).await? == Ok(false) {
                     return Ok(ClaimDone { begun, era, from, outcome: Err(Refusal::LaneBusy) });
                 }
+                let pending = lease.holdings().begin_claim();
                 let (from, outcome) =
                     claim_readable(&mut session, lane, from, how, deadline, worker).await?;
                 if let Err(Refusal::LockTimeout) = outcome {
@@ -374,6 +374,7 @@ impl Claimer {
                 drop(session);
                 let is_covered = |now| lease.covers(now)(begun);
                 let outcome = honour_cancels(&client, outcome, is_covered).await;
+                pending.hold(&outcome);
                 Ok(ClaimDone { begun, era, from, outcome })
             };
             Done::Claim { queue, lane, result: operate("claim", claim).await }
@@ -409,7 +410,8 @@ impl Claimer {
                     self.plan.runner.times.claimed(name, &jobs, attempted_at);
                 }
                 self.plan.stats.send_modify(|s| s.claimed += u64::from(rows));
-                self.waiting[queue.0].extend(jobs.into_iter().map(|job| (job, begun)));
+                let held = |job| (HeldJob { job, claimed_at: attempted_at }, begun);
+                self.waiting[queue.0].extend(jobs.into_iter().map(held));
                 self.scheduler.handle_claimed(lane, Claimed { rows, more, waited }, now)
             }
             Ok(ClaimOutcome::Rotated { .. }) => self.scheduler.handle_claimed(
@@ -436,7 +438,8 @@ impl Claimer {
         for _ in 0..jobs {
             let Some((job, begun)) = self.waiting[queue.0].pop_front() else { break };
             let runner = Arc::clone(&self.plan.runner);
-            let stop = if is_covered(begun) { stop.clone() } else { stopped() };
+            let is_lost = runner.holdings.is_lost(job.attempt_id().claim());
+            let stop = if is_covered(begun) && !is_lost { stop.clone() } else { stopped() };
             self.running.spawn(runner.run(queue, Arc::new(job), begun, stop));
         }
         // Removes finished tasks in bulk, without a wake-up for each.

@@ -8,7 +8,7 @@ use awa_driver::core::ops::{Finished, Path};
 use awa_driver::core::runtime::batcher::{
     Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled,
 };
-use awa_driver::core::{BatchId, Refusal};
+use awa_driver::core::{AttemptId, BatchId, ClaimId, Instant, Refusal};
 use awa_driver::{Error, LockHolder};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -19,6 +19,7 @@ use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::WorkerStats;
 use crate::worker::heartbeat::HeldLease;
+use crate::worker::holdings::Holdings;
 
 /// Minimum time between two warnings that ends wait for other sessions' locks.
 const WARN_EVERY: Duration = Duration::from_secs(30);
@@ -31,33 +32,36 @@ enum Trouble {
     Blocked(BTreeMap<BatchId, LockHolder>, Option<LockHolder>),
 }
 
+/// An attempt's outcome, and the time of its claim.
+pub(super) type Outcome = (Finished, Instant);
+
 /// Sends ends to the flushers. Ends that may have to wait for a table that others don't need have a
 /// channel of their own: while it is full, handlers whose attempts succeeded don't wait.
 #[derive(Clone)]
 pub(crate) struct Ends {
-    pub(super) general: mpsc::Sender<Finished>,
-    pub(super) others: mpsc::Sender<Finished>,
+    pub(super) general: mpsc::Sender<Outcome>,
+    pub(super) others: mpsc::Sender<Outcome>,
 }
 
 impl Ends {
     /// Waits while the flushers are full. `false`: the worker was dropped.
-    pub(crate) async fn send(&self, end: Finished) -> bool {
+    pub(crate) async fn send(&self, end: Finished, claimed_at: Instant) -> bool {
         let way = if end.path() == Path::General { &self.general } else { &self.others };
-        way.send(end).await.is_ok()
+        way.send((end, claimed_at)).await.is_ok()
     }
 }
 
 /// The receiving end of one of the channels of [`Ends`].
 struct Inbox {
-    receiver: mpsc::Receiver<Finished>,
+    receiver: mpsc::Receiver<Outcome>,
     /// Ends that the batcher had no room for: nothing more is received until it takes them.
-    waiting: VecDeque<Finished>,
-    bulk: Vec<Finished>,
+    waiting: VecDeque<Outcome>,
+    bulk: Vec<Outcome>,
     is_open: bool,
 }
 
 impl Inbox {
-    fn new(receiver: mpsc::Receiver<Finished>) -> Self {
+    fn new(receiver: mpsc::Receiver<Outcome>) -> Self {
         Self { receiver, waiting: VecDeque::new(), bulk: Vec::new(), is_open: true }
     }
 
@@ -73,7 +77,7 @@ impl Inbox {
 }
 
 pub(crate) fn start(
-    client: Client,
+    client: &Client,
     config: BatcherConfig,
     lease: HeldLease,
     (stats, progress): (Arc<watch::Sender<WorkerStats>>, Arc<ProgressStore>),
@@ -82,12 +86,13 @@ pub(crate) fn start(
     let (others, receives_others) = mpsc::channel(config.kept_max.get());
     let inboxes = [receives_general, receives_others].map(Inbox::new);
     let flusher = Flusher {
-        client,
+        client: client.patient(),
         batcher: Batcher::new(config),
         flying: JoinSet::new(),
         clock: HostClock::start(),
         stats,
         progress,
+        holdings: lease.holdings().clone(),
         warned_at: None,
     };
     let flush = async move {
@@ -105,6 +110,7 @@ struct Flusher {
     clock: HostClock,
     stats: Arc<watch::Sender<WorkerStats>>,
     progress: Arc<ProgressStore>,
+    holdings: Holdings,
     /// When it was last logged that ends wait for locks.
     warned_at: Option<tokio::time::Instant>,
 }
@@ -140,9 +146,9 @@ impl Flusher {
 
     fn take_in(&mut self, inbox: &mut Inbox) {
         let now = self.clock.now();
-        while let Some(end) = inbox.waiting.pop_front() {
-            if let Err(full) = self.batcher.handle_end(end, now) {
-                inbox.waiting.push_front(full.0);
+        while let Some((end, claimed_at)) = inbox.waiting.pop_front() {
+            if let Err(full) = self.batcher.handle_outcome(end, claimed_at, now) {
+                inbox.waiting.push_front((full.0, claimed_at));
                 return;
             }
         }
@@ -161,6 +167,7 @@ impl Flusher {
                 }
                 BatcherAction::Rejected(end) => {
                     tracing::error!(receipt = %end.receipt.id(), "an end can't be stored; its job is tried again past the attempt's deadline");
+                    self.holdings.reject(end.receipt);
                     self.stats.send_modify(|s| s.rejected += 1);
                 }
                 BatcherAction::Drained => return true,
@@ -172,8 +179,10 @@ impl Flusher {
     fn landed(&mut self, flush: Flush, trouble: Option<Trouble>) {
         let attempts = flush.ends().len();
         let failure = trouble.as_ref().map(Trouble::failure);
+        let claims = flush.claims();
         let settled = self.batcher.handle_flushed(flush, failure, self.clock.now());
         let attempts = attempts - settled.stored.len() - settled.stale.len();
+        self.forget(&settled, &claims);
         self.count(&settled);
         match trouble {
             Some(Trouble::Blocked(holders, of_table)) => {
@@ -214,17 +223,24 @@ impl Flusher {
         }
     }
 
+    /// Drops what the worker keeps of the settled attempts of a flush with these `claims`.
+    fn forget(&self, Settled { stored, stale }: &Settled, claims: &BTreeSet<ClaimId>) {
+        let times: BTreeMap<_, _> = claims.iter().map(|id| (id.batch, id.claimed_at)).collect();
+        let id = |end: &Finished| AttemptId::new(end.receipt, times[&end.receipt.batch]);
+        let ends = || stored.iter().chain(stale);
+        ends().filter(|end| end.progress.is_some()).for_each(|end| self.progress.forget(id(end)));
+        self.holdings.settle(ends().map(id));
+    }
+
     fn count(&self, Settled { stored, stale }: &Settled) {
         for Finished { receipt, .. } in stale {
             let (job, receipt) = (receipt.job.0, receipt.id());
             tracing::warn!(
                 job, %receipt,
                 "an attempt's end changed nothing: it was stored before, its answer lost, or the attempt was \
-                 ended because it had passed its deadline, its worker had fallen silent, or its job was cancelled"
+                 ended because it had passed its deadline, its worker had fallen silent, or its job was cancelled, \
+                 or a failover lost its claim"
             );
-        }
-        for end in stored.iter().chain(stale).filter(|end| end.progress.is_some()) {
-            self.progress.forget(end.receipt);
         }
         self.stats.send_modify(|stats| {
             stats.stale += stale.len() as u64;

@@ -112,7 +112,7 @@ mod tests {
         let claimed_at = Instant::now();
         let end = |deadlines: &Deadlines, kind: &str, payload: Option<&str>| {
             let job = crate::worker::run::tests::job(kind, 1);
-            let job = ClaimedJob { payload: payload.map(str::to_owned), ..(*job).clone() };
+            let job = ClaimedJob { payload: payload.map(str::to_owned), ..job.job.clone() };
             let end = deadlines.end(&job, claimed_at, claimed_at + second(1));
             end.map(|at| (at - claimed_at).as_secs())
         };

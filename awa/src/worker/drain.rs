@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{Beat, RemoveWorker};
-use awa_driver::core::ops::{Claim, ClaimOutcome, Finish, Finished, Promote, RunRequests};
+use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker};
+use awa_driver::core::ops::{Claim, ClaimOutcome, Finish, Promote, RunRequests};
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    ClaimedJob, Field, JobRow, Lane, Refusal, RequestId, Span, UserError, Window, WorkerId,
+    ClaimId, Field, JobRow, Lane, Refusal, RequestId, Span, UserError, Window, WorkerId,
     WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
@@ -16,13 +16,15 @@ use tokio::time::Instant;
 
 use super::Worker;
 use super::cancels::Cancels;
-use super::completions::Ends;
+use super::completions::{Ends, Outcome};
 use super::heartbeat::describe;
+use super::holdings::Holdings;
 use super::run::Runner;
 use crate::attempt::{ProgressStore, Shared};
 use crate::client::Client;
 use crate::handler::Attempt;
 use crate::handler::typed::States;
+use crate::job::held::HeldJob;
 use crate::job::{Job, JobParts};
 
 /// Attempts of one drain. More come of a handler that enqueues its own job again and again.
@@ -62,8 +64,9 @@ impl Worker {
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
             beats.send_during(running).await?;
             // Nothing: the handler stored the end of its attempt itself.
-            if let Ok(end) = ended.try_recv() {
-                let mut finish = Finish::new(vec![end]);
+            if let Ok((end, claimed_at)) = ended.try_recv() {
+                let claim = ClaimId::new(end.receipt.batch, claimed_at);
+                let mut finish = Finish::new(vec![end]).of_claims([claim]);
                 while let Some(close) = finish.next() {
                     let closed = client.run(close).await?;
                     finish.take(closed.map_err(|refusal| Error::refused("store an end", refusal))?);
@@ -80,10 +83,11 @@ impl Worker {
         Ok(jobs)
     }
 
-    fn runner_for(self, ends: mpsc::Sender<Finished>, cancels: Cancels) -> Runner {
+    fn runner_for(self, ends: mpsc::Sender<Outcome>, cancels: Cancels) -> Runner {
         let worker = cancels.worker();
         Runner {
             progress: Arc::new(ProgressStore::new(self.client.clone(), worker)),
+            holdings: Holdings::new(self.client.heartbeats()),
             client: self.client,
             handlers: Arc::new(self.handlers),
             ends: Ends { general: ends.clone(), others: ends },
@@ -116,7 +120,8 @@ impl Beats {
 
     async fn send(&self) -> Result<(), Error> {
         let beat = Beat { process: self.process.clone() };
-        let (_silent_for, cancels) = self.client.run_settled(beat).await?;
+        let find = FindWorkerCancels { worker: self.process.worker };
+        let (_, cancels) = self.client.run_settled((beat, find)).await?;
         self.cancels.handle_answer(cancels);
         Ok(())
     }
@@ -138,7 +143,7 @@ async fn next(
     client: &Client,
     lanes: &[(QueueNo, Lane)],
     worker: WorkerId,
-) -> Result<Option<(QueueNo, ClaimedJob)>, Error> {
+) -> Result<Option<(QueueNo, HeldJob)>, Error> {
     loop {
         let promoted = client.run_settled(Promote::new(limits::MOVE_ROWS_MAX)?).await?;
         let run = RunRequests::new(RequestId(0), limits::REQUESTS_AT_ONCE)?;
@@ -155,16 +160,14 @@ async fn next(
     Ok(None)
 }
 
-async fn claim(
-    client: &Client,
-    lane: &Lane,
-    worker: WorkerId,
-) -> Result<Option<ClaimedJob>, Error> {
+async fn claim(client: &Client, lane: &Lane, worker: WorkerId) -> Result<Option<HeldJob>, Error> {
     let mut window = Window::default();
     loop {
         let claim = Claim::new(lane.lane, window, 1, limits::CLAIM_BYTES_MAX, None)?.by(worker);
         window = match client.run(claim).await? {
-            Ok(ClaimOutcome::Claimed { jobs, .. }) => return Ok(jobs.into_iter().next()),
+            Ok(ClaimOutcome::Claimed { jobs, attempted_at: claimed_at, .. }) => {
+                return Ok(jobs.into_iter().next().map(|job| HeldJob { job, claimed_at }));
+            }
             Ok(ClaimOutcome::Rotated { window }) => window,
             Err(Refusal::QueuePaused) => return Ok(None),
             Err(refusal @ (Refusal::LaneBusy | Refusal::LockTimeout | Refusal::Conflict)) => {
@@ -197,6 +200,6 @@ impl Attempt {
 
     /// Has the attempt learn that its job is cancelled, as from a heartbeat's answer.
     pub(crate) fn cancel_alone(&self) {
-        self.cancels.handle_answer(vec![(self.claimed().receipt.id(), Span::from_secs(3600))]);
+        self.cancels.handle_answer(vec![(self.claimed().attempt_id(), Span::from_secs(3600))]);
     }
 }

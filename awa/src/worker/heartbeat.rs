@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use awa_driver::core::ask::{Beat, RemoveWorker};
+use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker, WaitBriefly};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
-use awa_driver::core::{QueueName, ReceiptId, Span, WorkerId, WorkerProcess};
+use awa_driver::core::{AttemptId, Operation, QueueName, Span, WorkerId, WorkerProcess};
 use awa_driver::tokio_postgres::error::SqlState;
-use awa_driver::{ClientError, Error, SessionOptions, Sessions};
+use awa_driver::{ClientError, Era, Error, SessionOptions, Sessions};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
@@ -24,6 +24,7 @@ use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::blocking;
 use crate::worker::cancels::Cancels;
+use crate::worker::holdings::Holdings;
 use crate::worker::times::Times;
 
 const SENDING: &str = "send a heartbeat";
@@ -40,6 +41,7 @@ pub(crate) struct Heartbeats {
     confirmed: watch::Receiver<Instant>,
     ended: oneshot::Receiver<()>,
     claim_lost: Arc<AtomicBool>,
+    holdings: Holdings,
 }
 
 /// The worker's lease, for those who claim and run jobs under it, and who store how they ended.
@@ -52,6 +54,7 @@ pub(crate) struct HeldLease {
     /// The beginning of the lease under which handlers run now.
     since: Option<Tick>,
     claim_lost: Arc<AtomicBool>,
+    holdings: Holdings,
 }
 
 /// Sends heartbeats of this process, which works `queues` and has handlers for `kinds`. Returns when the first one is
@@ -68,30 +71,23 @@ pub(crate) async fn start(
     client.check_is_on_server()?;
     let process = describe(client, queues, kinds);
     let (times, clock) = (client.heartbeats(), HostClock::start());
-    // A lost connection is given up after five times as long, which leaves time for another one.
-    let answer_within = Duration::from(times.lease) / 15;
-    let answer_within = answer_within.min(client.options().answer_within);
-    let behind_pooler = client.options().behind_pooler;
-    let options = SessionOptions { connections: 1, behind_pooler, answer_within };
-    let sessions = client.sessions();
-    let sessions = Sessions::new(sessions.connector().clone(), sessions.sql().clone(), options)?;
-
     let (tell, lease) = watch::channel(None);
     let (confirm, confirmed) = watch::channel(Instant::now());
     let (ending, ended) = oneshot::channel::<()>();
     let (starting, started) = oneshot::channel();
     let worker = process.worker;
-    let cancels = Cancels::new(worker);
+    let (cancels, holdings) = (Cancels::new(worker), Holdings::new(times));
     let sender = Sender {
-        client: client.clone(),
-        service: Handle::current(),
-        sessions: Arc::new(sessions),
+        route: Route::new(client)?,
         heartbeat: Heartbeat::new(times, client.seed()),
         process,
         clock,
         lease: tell,
         confirmed: confirm,
         cancels: cancels.clone(),
+        holdings: holdings.clone(),
+        era: None,
+        has_failed: false,
     };
     let blocked = blocking::watch(worker).with_current_subscriber();
     let run = move || {
@@ -116,11 +112,21 @@ pub(crate) async fn start(
     let client = client.clone();
     let counted = Arc::<Times>::default();
     tokio::spawn(Arc::clone(&counted).report_with(client.patient(), worker, confirmed.clone()));
-    let lost = Arc::clone(&claim_lost);
-    let heartbeats =
-        Heartbeats { client, worker, cancels, times: counted, confirmed, ended, claim_lost: lost };
-    let lasts = times.lease.into();
-    Ok((heartbeats, HeldLease { worker, lease, lasts, clock, since: None, claim_lost }))
+    tokio::spawn(holdings.clone().reconcile(client.patient(), worker, confirmed.clone()));
+    let held = HeldLease {
+        worker,
+        lease,
+        lasts: times.lease.into(),
+        clock,
+        since: None,
+        claim_lost: Arc::clone(&claim_lost),
+        holdings: holdings.clone(),
+    };
+    let times = counted;
+    Ok((
+        Heartbeats { client, worker, cancels, times, confirmed, ended, claim_lost, holdings },
+        held,
+    ))
 }
 
 /// This process, as a worker of these queues and kinds.
@@ -170,10 +176,14 @@ impl Heartbeats {
     /// Takes until `end_by`, and a second, at most.
     pub(crate) async fn end(self, is_done: bool, end_by: Instant) {
         let limit = end_by.min(Instant::now() + LEAVE_WITHIN);
-        let Self { client, worker, times, ended, claim_lost, .. } = self;
-        let leaves = is_done && !claim_lost.load(Ordering::Acquire);
+        let Self { client, worker, times, ended, claim_lost, holdings, .. } = self;
         let leave = async {
-            if !leaves {
+            if !is_done {
+                return Ok(());
+            }
+            holdings.release_all(&client, worker).await?;
+            // Such a claim may still commit.
+            if claim_lost.load(Ordering::Acquire) {
                 return Ok(());
             }
             // This fails when the thread has ended. A heartbeat after that would enter the worker again.
@@ -222,6 +232,11 @@ impl HeldLease {
         self.worker
     }
 
+    /// The attempts that the worker holds.
+    pub(crate) const fn holdings(&self) -> &Holdings {
+        &self.holdings
+    }
+
     /// Tells whether a job may run `now`, by the beginning of its claim.
     pub(crate) fn covers(&self, now: Instant) -> impl Fn(Instant) -> bool + use<> {
         let (lease, clock) = (self.lease(), self.clock);
@@ -254,25 +269,43 @@ impl HeldLease {
     /// Records that a claim got no answer that can be read: its jobs may be claimed, and nobody runs them.
     pub(crate) fn note_claim_lost(&self) {
         self.claim_lost.store(true, Ordering::Release);
+        self.holdings.handle_claim_unknown();
     }
 }
 
-/// The thread that sends heartbeats.
-struct Sender {
+/// The connections that heartbeats can use.
+#[derive(Clone)]
+struct Route {
     client: Client,
     /// The runtime that the client's connections belong to.
     service: Handle,
     sessions: Arc<Sessions>,
+}
+
+/// The thread that sends heartbeats.
+struct Sender {
+    route: Route,
     heartbeat: Heartbeat,
     process: WorkerProcess,
     clock: HostClock,
     lease: watch::Sender<Option<Lease>>,
     confirmed: watch::Sender<Instant>,
     cancels: Cancels,
+    holdings: Holdings,
+    /// The era of the last confirmed heartbeat's connection.
+    era: Option<Era>,
+    /// Whether the last heartbeat failed.
+    has_failed: bool,
 }
 
-/// The server's answer to a heartbeat: how long it had heard nothing, and the attempts to cancel.
-type Answer = (Option<Span>, Vec<(ReceiptId, Span)>);
+/// The server's answer to a heartbeat.
+struct Answer {
+    /// How long it had heard nothing.
+    silent_for: Option<Span>,
+    /// The attempts to cancel; `None` if they could not be read.
+    cancels: Option<Vec<(AttemptId, Span)>>,
+    era: Option<Era>,
+}
 
 impl Sender {
     /// Sends heartbeats until nobody has the worker's lease.
@@ -299,7 +332,7 @@ impl Sender {
                     match (self.sent(sent), starting.take()) {
                         (failed @ Err(_), Some(starting)) => return drop(starting.send(failed)),
                         (Ok(()), Some(starting)) => drop(starting.send(Ok(()))),
-                        (Err(error), None) => self.client.log_failed("sending a heartbeat", &error),
+                        (Err(error), None) => self.route.client.log_failed("sending a heartbeat", &error),
                         (Ok(()), None) => {}
                     }
                 }
@@ -317,13 +350,20 @@ impl Sender {
     fn sent(&mut self, sent: Result<Answer, Error>) -> Result<(), Error> {
         let now = self.clock.now();
         match sent {
-            Ok((silent_for, cancels)) => {
+            Ok(Answer { silent_for, cancels, era }) => {
                 self.heartbeat.handle_confirmed(silent_for, now);
                 self.confirmed.send_replace(Instant::now());
-                self.cancels.handle_answer(cancels);
+                if let Some(cancels) = cancels {
+                    self.cancels.handle_answer(cancels);
+                }
+                if self.has_failed || self.era != era {
+                    self.holdings.handle_reconnected();
+                }
+                (self.era, self.has_failed) = (era, false);
             }
             Err(error) => {
                 self.heartbeat.handle_failed(now);
+                self.has_failed = true;
                 return Err(error);
             }
         }
@@ -331,26 +371,64 @@ impl Sender {
         Ok(())
     }
 
-    /// Sends one heartbeat. If the server accepts no further connection, it goes by one that the client has.
+    /// Sends one heartbeat, and reads the cancellation requests if it reports any.
     fn send(&self) -> impl Future<Output = Result<Answer, Error>> + use<> {
-        let (sessions, client) = (Arc::clone(&self.sessions), self.client.clone());
-        let (service, beat) = (self.service.clone(), Beat { process: self.process.clone() });
+        let (route, beat) = (self.route.clone(), Beat { process: self.process.clone() });
+        let worker = self.process.worker;
         async move {
-            let sent = match sessions.take(Duration::ZERO).await {
-                Ok(mut session) => session.run(beat).await?,
-                Err(error) if error.sqlstate() == Some(&SqlState::TOO_MANY_CONNECTIONS) => {
-                    let sent = service.spawn(async move { client.run(beat).await }).await;
-                    sent.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())))?
-                }
-                Err(error) => return Err(error),
-            };
-            sent.map_err(|refusal| Error::refused(SENDING, refusal))
+            let ((silent_for, receipts), era) = route.run(beat).await?;
+            if receipts.is_empty() {
+                return Ok(Answer { silent_for, cancels: Some(Vec::new()), era });
+            }
+            let found = route.run((WaitBriefly, FindWorkerCancels { worker })).await;
+            let log =
+                |error: &Error| route.client.log_failed("reading cancellation requests", error);
+            let cancels = found.inspect_err(log).ok().map(|(((), cancels), _)| cancels);
+            Ok(Answer { silent_for, cancels, era })
         }
+    }
+}
+
+impl Route {
+    fn new(client: &Client) -> Result<Self, Error> {
+        // A lost connection is given up after five times as long, which leaves time for another one.
+        let answer_within = Duration::from(client.heartbeats().lease) / 15;
+        let answer_within = answer_within.min(client.options().answer_within);
+        let behind_pooler = client.options().behind_pooler;
+        let options = SessionOptions { connections: 1, behind_pooler, answer_within };
+        let sessions = client.sessions();
+        let sessions =
+            Sessions::new(sessions.connector().clone(), sessions.sql().clone(), options)?;
+        Ok(Self {
+            client: client.clone(),
+            service: Handle::current(),
+            sessions: Arc::new(sessions),
+        })
+    }
+
+    /// Runs an operation on the heartbeats' connection, and returns that connection's era. If the server accepts no
+    /// further connection, it goes by one that the client has.
+    async fn run<O>(&self, operation: O) -> Result<(O::Outcome, Option<Era>), Error>
+    where
+        O: Operation<Outcome: 'static> + 'static,
+    {
+        let (sent, era) = match self.sessions.take(Duration::ZERO).await {
+            Ok(mut session) => (session.run(operation).await?, session.era()),
+            Err(error) if error.sqlstate() == Some(&SqlState::TOO_MANY_CONNECTIONS) => {
+                let client = self.client.clone();
+                let sent = self.service.spawn(async move { client.run(operation).await }).await;
+                (sent.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())))?, None)
+            }
+            Err(error) => return Err(error),
+        };
+        Ok((sent.map_err(|refusal| Error::refused(SENDING, refusal))?, era))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
+
     use super::*;
 
     /// The thread panicked while the worker had a lease. Handlers are stopped once, nothing else is claimed, and the
@@ -366,6 +444,7 @@ mod tests {
             clock: HostClock::start(),
             since: None,
             claim_lost: Arc::default(),
+            holdings: Holdings::new(HeartbeatTimes::DEFAULT),
         };
         assert!(!held.changed().await, "it begins");
         assert!(held.claim().is_ok());

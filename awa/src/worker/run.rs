@@ -19,12 +19,14 @@ use crate::catch_panic::{attempted, caught};
 use crate::client::Client;
 use crate::failure::{Again, By, Failure};
 use crate::handler::{Attempt, Handlers};
+use crate::job::held::HeldJob;
 use crate::job::turn::Turn;
 use crate::worker::WorkerStats;
 use crate::worker::cancels::Cancels;
 use crate::worker::claims::PlaceFreed;
 use crate::worker::completions::Ends;
 use crate::worker::deadlines::Deadlines;
+use crate::worker::holdings::Holdings;
 use crate::worker::observer::Ran;
 use crate::worker::times::Times;
 use crate::worker::{blocking, measure, suspects, turns};
@@ -55,6 +57,7 @@ pub(crate) struct Runner {
     /// Kinds that this worker can't run and that were logged at `warn`.
     pub(crate) unsupported: Arc<Mutex<BTreeSet<String>>>,
     pub(crate) cancels: Cancels,
+    pub(crate) holdings: Holdings,
     pub(crate) times: Arc<Times>,
 }
 
@@ -64,11 +67,11 @@ impl Runner {
     pub(crate) async fn run(
         self: Arc<Self>,
         queue: QueueNo,
-        job: Arc<ClaimedJob>,
+        job: Arc<HeldJob>,
         claimed_at: tokio::time::Instant,
         stop: StopSignal,
     ) {
-        let is_over = stop.borrow().is_some() || self.cancels.has(job.receipt.id());
+        let is_over = stop.borrow().is_some() || self.cancels.has(job.attempt_id());
         if !is_over
             && let Some(turn) = Turn::of(&job)
             // Few jobs have one, and the future of each attempt would have room for it.
@@ -88,9 +91,9 @@ impl Runner {
         let of_claim = self.deadlines.of_claims().and_then(|span| claimed_at.checked_add(span));
         let late = of_claim.map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
         let deadline = self.deadlines.end(&job, claimed_at, now);
-        let receipt = job.receipt.id();
-        let may_begin =
-            stop.borrow().is_none() && may_begin(late.into()) && !self.cancels.has(receipt);
+        let may_begin = stop.borrow().is_none()
+            && may_begin(late.into())
+            && !self.cancels.has(job.attempt_id());
         let tried_at = may_begin.then_some(now);
         let over = || PlaceFreed { queue, ran: tried_at.map(|at| at.elapsed()) };
         let attempt = self.attempt(&job, deadline, self.shared().stopped_by(stop.clone()));
@@ -107,8 +110,9 @@ impl Runner {
         let progress = attempt.end_progress();
         if self.has_ended_itself(&attempt, &mut handled) {
             if progress.is_some() {
-                self.progress.forget(job.receipt);
+                self.progress.forget(job.attempt_id());
             }
+            self.holdings.settle([job.attempt_id()]);
             let is_completed = attempt.shared().own_end() == OwnEnd::Committed;
             let stored = if is_completed {
                 Finished::completed(&job)
@@ -121,7 +125,7 @@ impl Runner {
             return;
         }
         let finished = match &handled {
-            handled if self.cancels.has(receipt) => cancelled(&job, handled.as_ref()),
+            handled if self.cancels.has(job.attempt_id()) => cancelled(&job, handled.as_ref()),
             Some(handled) => finished(&job, handled, self.unsupported_limit),
             None => Finished::handed_back(&job, "its worker stopped before the handler finished"),
         };
@@ -134,15 +138,15 @@ impl Runner {
         if let Some(Err(failure)) = &handled {
             self.tell(queue, &job, failure, &finished.ending);
         }
-        if self.ends.send(Finished { progress, ..finished }).await {
+        if self.ends.send(Finished { progress, ..finished }, job.claimed_at).await {
             let _ = self.events.send(over());
         }
     }
 
     /// Ends the attempt of a job whose handler must not be called.
-    async fn skip(&self, queue: QueueNo, job: &Arc<ClaimedJob>, finished: Finished) {
+    async fn skip(&self, queue: QueueNo, job: &Arc<HeldJob>, finished: Finished) {
         self.observe(queue, &self.attempt(job, None, self.shared()), &finished, None);
-        if self.ends.send(finished).await {
+        if self.ends.send(finished, job.claimed_at).await {
             let _ = self.events.send(PlaceFreed { queue, ran: None });
         }
     }
@@ -153,7 +157,7 @@ impl Runner {
 
     fn attempt(
         &self,
-        job: &Arc<ClaimedJob>,
+        job: &Arc<HeldJob>,
         deadline: Option<tokio::time::Instant>,
         shared: Shared,
     ) -> Attempt {
@@ -256,7 +260,6 @@ impl Runner {
         attempt: &Attempt,
         mut stop: StopSignal,
     ) -> Option<Result<(), Failure>> {
-        let receipt = attempt.claimed().receipt.id();
         let handled = self.handle(attempt.clone());
         tokio::pin!(handled);
         let _dropped = StopOnDrop(attempt);
@@ -271,7 +274,9 @@ impl Runner {
                 reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
             }
             () = until(attempt.deadline()) => StopReason::Deadline,
-            () = self.cancels.grace_over(receipt) => StopReason::Cancelled,
+            () = self.cancels.grace_over(attempt.claimed().attempt_id()) => StopReason::Cancelled,
+            // Boxed, because most handlers return first and every attempt's future would grow.
+            () = async { Box::pin(self.holdings.lost(attempt)).await } => StopReason::LeaseLost,
         };
         attempt.stop(reason);
         match tokio::time::timeout(RETURN_WITHIN, handled).await {

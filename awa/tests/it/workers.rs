@@ -4,6 +4,7 @@ mod attempts;
 mod deadlines;
 mod delays;
 mod deploys;
+mod failover;
 mod heartbeats;
 mod observers;
 mod outage;

@@ -13,6 +13,7 @@ use core::mem;
 
 use super::books::{balance, len};
 use super::{Ended, Operation, Transaction};
+use crate::identity::ClaimId;
 use crate::ids::{BatchId, ReceiptId};
 use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
@@ -21,7 +22,9 @@ use crate::rules::{
     AfterFailure, BodyTraits, after_failure, is_compact_eligible, jittered_backoff, turn_pause,
     unsupported_pause,
 };
-use crate::step::ask::{CloseAttempts, CompleteCompact, Fence, HandBack, LeaveProgress};
+use crate::step::ask::{
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress,
+};
 use crate::time::Span;
 
 /// An attempt whose handler has returned.
@@ -157,6 +160,7 @@ pub struct Close {
     exits: Vec<Exit>,
     receipts: Vec<Receipt>,
     progress: Vec<(Receipt, Option<String>)>,
+    claims: Vec<ClaimId>,
 }
 
 /// The result of closing attempts.
@@ -189,7 +193,7 @@ impl Close {
     fn all_alike(path: Path, mut receipts: Vec<Receipt>) -> Self {
         receipts.sort_by_key(Receipt::id);
         receipts.dedup_by_key(|r| r.id());
-        Self { path, exits: Vec::new(), receipts, progress: Vec::new() }
+        Self { path, exits: Vec::new(), receipts, progress: Vec::new(), claims: Vec::new() }
     }
 
     /// The path that these attempts take.
@@ -204,7 +208,7 @@ impl Close {
         exits.sort_by_key(|e| e.receipt.id());
         exits.dedup_by_key(|e| e.receipt.id());
         let receipts = exits.iter().map(|e| e.receipt).collect();
-        Self { path: Path::General, exits, receipts, progress: Vec::new() }
+        Self { path: Path::General, exits, receipts, progress: Vec::new(), claims: Vec::new() }
     }
 
     /// Leaves this progress to the next attempts.
@@ -217,12 +221,17 @@ impl Operation for Close {
     type Outcome = Closed;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
-        let Self { path, exits, receipts, progress } = self;
+        let Self { path, exits, receipts, progress, claims } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
         }
-        let fence = Fence { batches: batches.into_iter().collect() };
+        let batches = Vec::from_iter(batches);
+        let fence = if claims.is_empty() {
+            (Some(Fence { batches }), None)
+        } else {
+            (None, Some(FenceClaims { batches, claims }))
+        };
         let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
         let closed = match path {
             Path::Compact => {
@@ -251,6 +260,7 @@ pub struct Finish {
     interrupted: Vec<Exit>,
     general: Vec<Exit>,
     progress: Vec<(Receipt, Option<String>)>,
+    claims: Vec<ClaimId>,
     outcome: FinishOutcome,
 }
 
@@ -283,6 +293,7 @@ impl Finish {
             interrupted: Vec::new(),
             general: Vec::new(),
             progress: Vec::new(),
+            claims: Vec::new(),
             outcome: FinishOutcome::default(),
         };
         let mut seen = BTreeSet::new();
@@ -303,9 +314,20 @@ impl Finish {
         plan
     }
 
+    /// Names the attempts' claims, one for each batch id. An outcome is then stale if a failover lost
+    /// its claim, even if another attempt has the same receipt. Without this, it ends that attempt.
+    #[must_use]
+    pub fn of_claims(self, claims: impl IntoIterator<Item = ClaimId>) -> Self {
+        Self { claims: claims.into_iter().collect(), ..self }
+    }
+
     /// The next transaction, if anything is left to do.
     #[must_use]
     pub fn next(&self) -> Option<Close> {
+        self.next_path().map(|close| Close { claims: self.claims.clone(), ..close })
+    }
+
+    fn next_path(&self) -> Option<Close> {
         if !self.compact.is_empty() {
             Some(Close::compact(self.compact.clone()))
         } else if !self.interrupted.is_empty() {

@@ -3,9 +3,11 @@
 use alloc::vec;
 
 use super::{End, Ended, Finished, Operation, Path, Transaction};
+use crate::identity::AttemptId;
 use crate::ids::WorkerId;
 use crate::job::{ClaimedJob, Ending, Exit};
-use crate::step::ask::{CloseAttempts, CompleteCompact, FenceAttempt};
+use crate::step::ask::{CloseAttempts, CompleteCompact, FenceAttempt, FenceClaimedAttempt};
+use crate::time::Instant;
 
 /// Ends an attempt as a success, as the last part of a transaction that its handler began: the handler's rows,
 /// follow-up jobs and the end are stored together or not at all. The outcome tells whether the attempt was open; if it
@@ -18,13 +20,22 @@ use crate::step::ask::{CloseAttempts, CompleteCompact, FenceAttempt};
 pub struct CommitAttempt {
     end: Finished,
     worker: Option<WorkerId>,
+    claimed_at: Option<Instant>,
 }
 
 impl CommitAttempt {
     /// Ends the attempt on `job`, which `worker` claimed.
     #[must_use]
     pub const fn new(job: &ClaimedJob, worker: Option<WorkerId>) -> Self {
-        Self { end: Finished::completed(job), worker }
+        Self { end: Finished::completed(job), worker, claimed_at: None }
+    }
+
+    /// Names the `attempted_at` that the claim returned. The attempt then counts as ended if a failover
+    /// lost its claim, even if another attempt has the same receipt.
+    #[must_use]
+    pub const fn claimed_at(mut self, claimed_at: Instant) -> Self {
+        self.claimed_at = Some(claimed_at);
+        self
     }
 }
 
@@ -32,15 +43,19 @@ impl Operation for CommitAttempt {
     type Outcome = bool;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
-        let Self { end, worker } = self;
+        let Self { end, worker, claimed_at } = self;
         let receipt = end.receipt;
-        let fence = FenceAttempt { receipt, worker };
+        let fence = match claimed_at.map(|at| AttemptId::new(receipt, at)) {
+            Some(attempt) => (None, Some(FenceClaimedAttempt { attempt, worker })),
+            None => (Some(FenceAttempt { receipt, worker }), None),
+        };
         let general = || CloseAttempts { exits: vec![Exit { receipt, ending: Ending::Completed }] };
-        let (is_own, mut closed) = if end.path() == Path::Compact {
+        let ((by_id, by_time), mut closed) = if end.path() == Path::Compact {
             tx.ask((fence, CompleteCompact { receipts: vec![receipt] })).await?
         } else {
             tx.ask((fence, general())).await?
         };
+        let is_own = by_id.or(by_time) == Some(true);
         if is_own && closed.is_empty() && end.path() == Path::Compact {
             closed = tx.ask(general()).await?;
         }

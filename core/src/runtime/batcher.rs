@@ -14,15 +14,16 @@
 //! that may have to wait for a table that others don't need (H91), and those of a claim whose fence
 //! another session holds (H88).
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroUsize};
 
 use super::{Backoff, Tick, earlier};
+use crate::identity::ClaimId;
 use crate::ids::BatchId;
 use crate::limits::CLAIM_ROWS_MAX;
 use crate::ops::{Close, Closed, Finish, FinishOutcome, Finished, Path};
-use crate::time::Span;
+use crate::time::{Instant, Span};
 
 /// Default number of items in one flush: `AWA_COMPLETION_BATCH_SIZE` (`R026-31`).
 pub const FLUSH_ROWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
@@ -119,6 +120,25 @@ pub enum BatcherAction {
 struct Item {
     path: Path,
     end: Finished,
+    claimed_at: Option<Instant>,
+}
+
+/// How many of the first `limit` items can share a flush. Its statements identify attempts by batch
+/// id, or by job id and run lease. After a failover these can repeat among a worker's outcomes.
+fn of_one_history(queued: &VecDeque<(Tick, Item)>, limit: usize) -> usize {
+    let (mut batches, mut runs) = (BTreeMap::new(), BTreeMap::new());
+    let is_unambiguous = |(_, Item { end, claimed_at, .. }): &&(Tick, Item)| {
+        let receipt = end.receipt;
+        *batches.entry(receipt.batch).or_insert(*claimed_at) == *claimed_at
+            && *runs.entry((receipt.job, receipt.run_lease)).or_insert(*claimed_at) == *claimed_at
+    };
+    queued.iter().take(limit).take_while(is_unambiguous).count()
+}
+
+/// The claims of the items whose claim time is known.
+fn claims(items: &[Item]) -> BTreeSet<ClaimId> {
+    let claim = |item: &Item| Some(ClaimId::new(item.end.receipt.batch, item.claimed_at?));
+    items.iter().filter_map(claim).collect()
 }
 
 /// Ends that are being stored. Only a batcher makes a flush, and its shard sends no other until the
@@ -133,8 +153,14 @@ pub struct Flush {
 
 impl Flush {
     fn new(shard: u16, items: Vec<Item>) -> Self {
-        let ends = items.iter().map(|Item { path, end }| (*path, end.clone()));
-        Self { shard, plan: Finish::on_paths(ends.collect()), items }
+        let ends = items.iter().map(|Item { path, end, .. }| (*path, end.clone()));
+        Self { shard, plan: Finish::on_paths(ends.collect()).of_claims(claims(&items)), items }
+    }
+
+    /// The claims of the outcomes from [`Batcher::handle_outcome`], one for each batch id.
+    #[must_use]
+    pub fn claims(&self) -> BTreeSet<ClaimId> {
+        claims(&self.items)
     }
 
     /// The shard that flushes. The two numbers after the last shard's stand for the flushers of ends that may have to
@@ -252,7 +278,24 @@ impl Batcher {
     /// [`Full`] with the end while [`BatcherConfig::kept_max`] of its kind are kept: offer it again after the
     /// next flush.
     pub fn handle_end(&mut self, end: Finished, now: Tick) -> Result<(), Full> {
-        let item = Item { path: end.path(), end };
+        self.add(Item { path: end.path(), end, claimed_at: None }, now)
+    }
+
+    /// Like [`Batcher::handle_end`], with the `attempted_at` that the claim returned. The outcome is
+    /// then stale if a failover lost the claim.
+    ///
+    /// # Errors
+    /// See [`Batcher::handle_end`].
+    pub fn handle_outcome(
+        &mut self,
+        end: Finished,
+        claimed_at: Instant,
+        now: Tick,
+    ) -> Result<(), Full> {
+        self.add(Item { path: end.path(), end, claimed_at: Some(claimed_at) }, now)
+    }
+
+    fn add(&mut self, item: Item, now: Tick) -> Result<(), Full> {
         let (queue, shards) = (self.queue_of(&item), usize::from(self.config.shards.get()));
         let alike =
             if queue < shards { &self.queues[..shards] } else { &self.queues[queue..=queue] };
@@ -274,7 +317,7 @@ impl Batcher {
 
     /// Ends of one claim go to one shard: jobs that were claimed together are closed together, and
     /// two flushers seldom need the same fence.
-    fn queue_of(&self, Item { path, end }: &Item) -> usize {
+    fn queue_of(&self, Item { path, end, .. }: &Item) -> usize {
         let shards = usize::from(self.config.shards.get());
         let claim = end.receipt.batch;
         if self.apart.contains(&claim) {
@@ -300,7 +343,7 @@ impl Batcher {
         let [closed, stale] = [closed, stale].map(BTreeSet::from_iter);
         let mut settled = Settled::default();
         let mut open = Vec::new();
-        for Item { path, end } in items {
+        for Item { path, end, claimed_at } in items {
             self.apart.remove(&end.receipt.batch);
             let receipt = end.receipt.id();
             if stale.contains(&receipt) {
@@ -309,7 +352,7 @@ impl Batcher {
                 settled.stored.push(end);
             } else {
                 let path = if failure.is_none() { Path::General } else { path };
-                open.push(Item { path, end });
+                open.push(Item { path, end, claimed_at });
             }
         }
         let queue = &mut self.queues[usize::from(shard)];
@@ -353,7 +396,7 @@ impl Batcher {
             if self.due(&self.queues[shard]).is_some_and(|due| due <= now) {
                 self.turn = (shard + 1) % shards;
                 let queue = &mut self.queues[shard];
-                queue.in_flight = queue.queued.len().min(queue.limit);
+                queue.in_flight = of_one_history(&queue.queued, queue.limit);
                 let items = queue.queued.drain(..queue.in_flight).map(|(_, item)| item).collect();
                 return Some(BatcherAction::Flush(Flush::new(shard as u16, items)));
             }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveProgress};
+use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveClaimedProgress, SaveProgress};
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::ops::{
     Claim, ClaimOutcome, Closed, Finish, Finished, Path, Rescue, RescueSilent, Rescued,
@@ -10,7 +10,8 @@ use awa_core::ops::{
 };
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    ClaimedJob, Ending, JobState, JobTimes, KindTimes, ReceiptId, Span, WorkerId, WorkerProcess,
+    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, ReceiptId, Span,
+    WorkerId, WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -46,7 +47,11 @@ impl<S: Storage> Player<S> {
             };
             self.windows.handle_claim(lane, Some(()), from, &outcome);
             match outcome {
-                Ok(ClaimOutcome::Claimed { jobs, bounded, .. }) => break (jobs, bounded),
+                Ok(ClaimOutcome::Claimed { jobs, bounded, attempted_at, .. }) => {
+                    let at = attempted_at.unix_us() + self.storage.shifted().us();
+                    self.claimed_at.extend(jobs.iter().map(|job| (job.receipt.batch, at)));
+                    break (jobs, bounded);
+                }
                 Ok(ClaimOutcome::Rotated { .. }) => {}
                 Err(refusal) => return Ok(Err(Trouble::Refused(refusal))),
             }
@@ -73,6 +78,12 @@ impl<S: Storage> Player<S> {
             self.ever.push(job);
         }
         Ok(Ok(said))
+    }
+
+    /// The attempt's identity as the storage has it now, which may have shifted its times.
+    fn identity(&self, job: &ClaimedJob) -> AttemptId {
+        let at = self.claimed_at[&job.receipt.batch] - self.storage.shifted().us();
+        AttemptId::new(job.receipt, Instant::from_unix_us(at))
     }
 
     fn whose(&self, whose: &Whose) -> Vec<ClaimedJob> {
@@ -111,7 +122,8 @@ impl<S: Storage> Player<S> {
         let batch: Vec<Finished> = jobs.iter().map(ended).collect();
         let endings: BTreeMap<ReceiptId, Ending> =
             batch.iter().map(|f| (f.receipt.id(), f.ending.clone())).collect();
-        let mut plan = Finish::new(batch);
+        let claims: BTreeSet<_> = jobs.iter().map(|job| self.identity(job).claim()).collect();
+        let mut plan = Finish::new(batch).of_claims(claims);
         while let Some(close) = plan.next() {
             match self.ask(close, acts) {
                 Ok(closed) => {
@@ -139,8 +151,15 @@ impl<S: Storage> Player<S> {
         let Some(worker) = self.worker else { return Ok(Ok("no worker".to_owned())) };
         let jobs = self.whose(whose);
         let value = |n: u32| format!(r#"{{"done":{n}}}"#);
-        let of = jobs.iter().map(|job| (job.receipt, Some(value(n)))).collect();
-        match self.ask(SaveProgress { worker, of }, acts) {
+        // Histories cover both steps.
+        let saved = if n.is_multiple_of(2) {
+            let of = jobs.iter().map(|job| (job.receipt, Some(value(n)))).collect();
+            self.ask(SaveProgress { worker, of }, acts)
+        } else {
+            let of = jobs.iter().map(|job| (self.identity(job), Some(value(n)))).collect();
+            self.ask(SaveClaimedProgress { worker, of }, acts)
+        };
+        match saved {
             Ok(true) => {}
             Ok(false) => return Ok(Ok("no worker".to_owned())),
             Err(trouble) => return Ok(Err(trouble)),

@@ -8,8 +8,8 @@ use awa_core::ask::DeclareQueue;
 use awa_core::ops::{EnqueueAll, EnqueueCopy, Promote, Replay, Turn};
 use awa_core::runtime::windows::Windows;
 use awa_core::{
-    ClaimedJob, Instant, JobId, Kind, LaneId, NewJob, Operation, QueueName, ReceiptId, Segment,
-    Span, Step, UserError, WorkerId,
+    BatchId, ClaimedJob, Instant, JobId, Kind, LaneId, NewJob, Operation, QueueName, ReceiptId,
+    Segment, Span, Step, UserError, WorkerId,
 };
 
 use super::op::{Batch, LaneName, Op, Which};
@@ -83,6 +83,8 @@ pub struct Player<S> {
     pub(super) ever: Vec<ClaimedJob>,
     /// Every attempt ever made, those of dead workers included.
     pub(super) attempts: BTreeMap<ReceiptId, ClaimedJob>,
+    /// When each claim was made, in microseconds of [`Player::clock`].
+    pub(super) claimed_at: BTreeMap<BatchId, i64>,
     producers: BTreeMap<u8, (u64, Vec<Owed>)>,
     transactions: u64,
     made: i64,
@@ -135,6 +137,7 @@ impl<S: Storage> Player<S> {
             ever: Vec::new(),
             to_cancel: BTreeSet::new(),
             attempts: BTreeMap::new(),
+            claimed_at: BTreeMap::new(),
             producers: BTreeMap::new(),
             transactions: 0,
             made: 0,

@@ -46,6 +46,7 @@ impl World {
     /// The attempt that the receipt proves (`R026-07`), if it is open.
     pub(crate) fn proved(
         &self,
+        s: SessionId,
         view: &View,
         closed: &BTreeSet<ReceiptId>,
         r: &Receipt,
@@ -56,6 +57,7 @@ impl World {
         let taken = claim.jobs.get(at)?;
         let open = !closed.contains(&r.id()) || self.mutation == Mutation::ClosesTwice;
         let fits = taken.job == r.job && taken.run_lease == r.run_lease && open;
+        let fits = fits && self.is_same_history(s, claim);
         fits.then(|| (claim.clone(), taken.clone()))
     }
 
@@ -70,7 +72,7 @@ impl World {
         let mut ids = Vec::new();
         let named: BTreeMap<ReceiptId, &Receipt> = receipts.iter().map(|r| (r.id(), r)).collect();
         for (id, r) in named.into_iter().filter(|(id, _)| !leased.contains(id)) {
-            let Some((claim, taken)) = self.proved(&view, &closed, r) else { continue };
+            let Some((claim, taken)) = self.proved(s, &view, &closed, r) else { continue };
             closures.entry((claim.slot, claim.batch, claim.ready)).or_default().push(id);
             let group = groups.entry((claim.ready, claim.lane, claim.slot)).or_default();
             group.push((taken, claim.claimed_at));
@@ -114,7 +116,9 @@ impl World {
         }
         let (bodies, mut plan) = (self.bodies(&view), Vec::new());
         for (id, exit) in named {
-            let Some((claim, taken)) = self.proved(&view, &closed, &exit.receipt) else { continue };
+            let Some((claim, taken)) = self.proved(s, &view, &closed, &exit.receipt) else {
+                continue;
+            };
             let Some(ready) = ready_of(&bodies, claim.ready, claim.lane, taken.seq) else {
                 continue;
             };
@@ -156,7 +160,7 @@ impl World {
         let named: BTreeMap<ReceiptId, &Receipt> = receipts.iter().map(|r| (r.id(), r)).collect();
         let mut plan = Vec::new();
         for (id, r) in named.into_iter().filter(|(_, r)| !self.is_requested(&view, r)) {
-            let Some((claim, taken)) = self.proved(&view, &closed, r) else { continue };
+            let Some((claim, taken)) = self.proved(s, &view, &closed, r) else { continue };
             let Some(ready) = ready_of(&bodies, claim.ready, claim.lane, taken.seq) else {
                 continue;
             };

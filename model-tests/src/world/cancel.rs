@@ -32,7 +32,8 @@ impl World {
         let view = self.view(s);
         let closed = self.closed(&view);
         let named: BTreeSet<&Receipt> = receipts.iter().collect();
-        let open = named.into_iter().filter_map(|r| Some((*r, self.proved(&view, &closed, r)?.0)));
+        let open =
+            named.into_iter().filter_map(|r| Some((*r, self.proved(s, &view, &closed, r)?.0)));
         let open: Vec<_> = open.map(|(receipt, claim)| (receipt, claim.worker)).collect();
         for (receipt, _) in &open {
             self.lock(s, Key::Cancel(receipt.job, receipt.run_lease))?;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use awa_core::{JobId, LaneId, Refusal, Reply, Ring, RunLease, Segment, Slot, Snapshot, Xid};
+use awa_core::{
+    ClaimId, JobId, LaneId, Refusal, Reply, Ring, RunLease, Segment, Slot, Snapshot, Xid,
+};
 
 use super::lock::{Key, Mode, Rel, SessionId};
 use super::table::View;
@@ -24,6 +26,8 @@ pub(crate) struct Txn {
     released: Option<Xid>,
     /// The progress that `LeaveProgress` has named, for the next ends.
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
+    /// The claims that `FenceClaims` has named.
+    pub(crate) expected_claims: Vec<ClaimId>,
     /// Whether the lane that it was to claim from is paused.
     pub(crate) paused: bool,
     pub(crate) enqueued: i64,

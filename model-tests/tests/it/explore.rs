@@ -5,6 +5,7 @@ mod cancels;
 mod commit;
 mod dead_letters;
 mod exits;
+mod failover;
 mod keys;
 mod manual;
 mod moves;

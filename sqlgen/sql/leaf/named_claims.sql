@@ -27,4 +27,5 @@ named_claims as materialized (
        from {schema}.lease_claim_closures{in_slot} c
       where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
      offset 0) as o
+   where {same_history}
 )

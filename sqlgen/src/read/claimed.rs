@@ -3,8 +3,8 @@
 use awa_core::reply::Claimed;
 use awa_core::rules::BodyTraits;
 use awa_core::{
-    Attempt, BatchId, CancelRequest, ClaimedJob, JobId, LaneSeq, OverdueAttempt, Place, Receipt,
-    RunLease, Slot,
+    Attempt, AttemptId, BatchId, CancelRequest, ClaimId, ClaimedJob, JobId, LaneSeq,
+    OverdueAttempt, Place, Receipt, RunLease, Slot, Span,
 };
 
 use super::{Row, snapshot, span};
@@ -127,6 +127,19 @@ pub(super) fn open_attempt<R: Row>(row: &R) -> Result<(Receipt, Option<CancelReq
 pub(super) fn cancel_request<R: Row>(row: &R) -> Result<CancelRequest, Misshapen> {
     let (grace, force_in) = (span(row.get("grace_us")?), span(row.get("force_in_us")?));
     Ok(CancelRequest { receipt: receipt(row)?, grace, force_in })
+}
+
+pub(super) fn claim_id<R: Row>(row: &R) -> Result<ClaimId, Misshapen> {
+    Ok(ClaimId::new(BatchId(row.get("batch_id")?), row.get::<Timestamptz>("claimed_at")?.0))
+}
+
+pub(super) fn attempt_id<R: Row>(row: &R) -> Result<AttemptId, Misshapen> {
+    Ok(AttemptId::new(receipt(row)?, claim_id(row)?.claimed_at))
+}
+
+/// Reads an attempt to cancel, and its handler's grace period.
+pub(super) fn worker_cancel<R: Row>(row: &R) -> Result<(AttemptId, Span), Misshapen> {
+    Ok((attempt_id(row)?, span(row.get("grace_us")?)))
 }
 
 fn receipt<R: Row>(row: &R) -> Result<Receipt, Misshapen> {

@@ -67,18 +67,26 @@ fn xid(sample: &Sample) -> i64 {
 }
 
 pub(super) fn fence(sql: &Texts, batches: &[BatchId]) -> Statement {
+    sql.bind(sql!("Fence"), fence_keys(batches))
+}
+
+/// The parameter of `leaf/fence.sql`.
+pub(super) fn fence_keys(batches: &[BatchId]) -> Values {
     let mut keys: Vec<i32> = batches.iter().map(fence_key).collect();
     keys.sort_unstable();
     keys.dedup();
-    sql.bind(sql!("Fence"), Values::default().many(keys))
+    Values::default().many(keys)
 }
 
 pub(super) fn fence_attempt(sql: &Texts, receipt: &Receipt, worker: Option<WorkerId>) -> Statement {
+    sql.bind(sql!("FenceAttempt").in_slot(receipt.claim_slot), attempt_keys(receipt, worker))
+}
+
+/// The parameters of `leaf/fence_attempt.sql`.
+pub(super) fn attempt_keys(receipt: &Receipt, worker: Option<WorkerId>) -> Values {
     // Receipts that have the same last 32 bits only wait for one another.
     let attempt = receipt.id().0 as i32;
-    let values =
-        values![fence_key(&receipt.batch), attempt, receipt.batch.0, worker.map(|worker| worker.0)];
-    sql.bind(sql!("FenceAttempt").in_slot(receipt.claim_slot), values)
+    values![fence_key(&receipt.batch), attempt, receipt.batch.0, worker.map(|worker| worker.0)]
 }
 
 /// The advisory lock key of a claim's fence. Claims' ids are [`CLAIM_ROWS_MAX`] apart. A key has 32 bits, so keys

@@ -14,6 +14,7 @@ use tracing_subscriber::filter::LevelFilter;
 
 use super::*;
 use crate::client::{Client, ClientOptions};
+use crate::worker::completions::Outcome;
 
 /// A log in memory.
 #[derive(Clone, Default)]
@@ -30,7 +31,7 @@ impl Write for Paper {
     }
 }
 
-pub(crate) fn job(kind: &str, attempt: i16) -> Arc<ClaimedJob> {
+pub(crate) fn job(kind: &str, attempt: i16) -> Arc<HeldJob> {
     let receipt = Receipt {
         claim_slot: Slot(0),
         batch: BatchId(4096),
@@ -38,7 +39,7 @@ pub(crate) fn job(kind: &str, attempt: i16) -> Arc<ClaimedJob> {
         job: JobId(7),
         run_lease: RunLease(1),
     };
-    Arc::new(ClaimedJob {
+    let job = ClaimedJob {
         receipt,
         kind: kind.to_owned(),
         args: "1".to_owned(),
@@ -48,7 +49,8 @@ pub(crate) fn job(kind: &str, attempt: i16) -> Arc<ClaimedJob> {
         created_at: Instant::from_unix_us(0),
         traits: BodyTraits::default(),
         payload: None,
-    })
+    };
+    Arc::new(HeldJob { job, claimed_at: Instant::from_unix_us(0) })
 }
 
 fn handlers() -> Handlers {
@@ -99,7 +101,7 @@ fn panics_if(so: bool) -> std::future::Ready<Result<(), Failure>> {
 }
 
 /// A worker's runner, and the ends that it would store.
-fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Receiver<Finished>) {
+fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Receiver<Outcome>) {
     let (sender, stored) = mpsc::channel(1);
     let schema = SchemaName::new("awa").unwrap();
     let nowhere = Connector::from_text("host=/nowhere").unwrap();
@@ -107,6 +109,7 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
     let client = Client::unchecked(nowhere, schema, ClientOptions::default()).unwrap();
     let runner = Runner {
         progress: Arc::new(ProgressStore::new(client.clone(), WorkerId(7))),
+        holdings: Holdings::new(client.heartbeats()),
         client,
         handlers: Arc::new(handlers),
         ends: Ends { general: sender.clone(), others: sender },
@@ -124,18 +127,14 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
 
 /// Runs an attempt to its end. Returns the log at `level` and above, and the end if one is to be
 /// stored.
-async fn said(
-    level: LevelFilter,
-    job: Arc<ClaimedJob>,
-    stopped: bool,
-) -> (String, Option<Finished>) {
+async fn said(level: LevelFilter, job: Arc<HeldJob>, stopped: bool) -> (String, Option<Finished>) {
     said_once(level, job, stopped, &Arc::default()).await
 }
 
 /// Like [`said`], for a worker that has logged the kinds in `unsupported` already.
 async fn said_once(
     level: LevelFilter,
-    job: Arc<ClaimedJob>,
+    job: Arc<HeldJob>,
     stopped: bool,
     unsupported: &Arc<Mutex<BTreeSet<String>>>,
 ) -> (String, Option<Finished>) {
@@ -153,7 +152,7 @@ async fn said_once(
         Arc::new(runner).run(QueueNo(1), job, tokio::time::Instant::now(), stopping).await;
     }
     let bytes = paper.0.lock().unwrap().clone();
-    (String::from_utf8(bytes).unwrap(), stored.recv().await)
+    (String::from_utf8(bytes).unwrap(), stored.recv().await.map(|(end, _)| end))
 }
 
 /// Each failed attempt is logged on one line with all that identifies its job. It is a warning if
@@ -215,7 +214,7 @@ async fn a_job_that_nobody_can_run_fails_after_a_day() {
             format!(r#"{{"snoozed": {{"lease": {lease}, "times": {times}, "why": {why}}}}}"#);
         let mut job = job("new", 3);
         let own = Arc::get_mut(&mut job).unwrap();
-        (own.receipt.run_lease, own.payload) = (RunLease(9), Some(trace));
+        (own.job.receipt.run_lease, own.job.payload) = (RunLease(9), Some(trace));
         job
     };
     for (job, expected) in [
@@ -274,7 +273,7 @@ async fn a_handler_that_returns_a_moment_late_has_ended_in_time() {
             }
         };
         tokio::join!(running, stops);
-        let end = stored.recv().await.unwrap();
+        let end = stored.recv().await.unwrap().0;
         assert_eq!((end.ending, end.interrupted), (Ending::Completed, false), "{stopped}");
     }
 }
@@ -288,7 +287,7 @@ async fn a_job_that_a_rescue_may_have_taken_does_not_begin() {
         let claimed_at = tokio::time::Instant::now() - Duration::from_secs(late);
         let (_stop, stopping) = watch::channel(None);
         Arc::new(runner).run(QueueNo(0), job("fine", 1), claimed_at, stopping).await;
-        assert_eq!(stored.recv().await.unwrap().interrupted, !begins, "{late} s");
+        assert_eq!(stored.recv().await.unwrap().0.interrupted, !begins, "{late} s");
     }
 }
 

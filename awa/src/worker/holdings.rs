@@ -1,0 +1,204 @@
+//! Tracks the attempts that a worker holds, and reconciles them with the server's as
+//! `awa_core::runtime::reconciler` decides.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use awa_driver::Error;
+use awa_driver::core::ops::{ClaimOutcome, CompareAttempts, ReleaseOrphans};
+use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
+use awa_driver::core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
+use awa_driver::core::{AttemptId, ClaimId, Receipt, Refusal, WorkerId};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::attempt::OwnEnd;
+use crate::catch_panic::operate;
+use crate::client::Client;
+use crate::clock::HostClock;
+use crate::handler::Attempt;
+
+/// The most attempts released in one transaction, which takes a lock for each claim.
+const RELEASE_ROWS_MAX: usize = 512;
+
+/// The attempts of one worker. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Holdings(Arc<Shared>);
+
+struct Shared {
+    reconciler: Mutex<Reconciler>,
+    clock: HostClock,
+    /// Notified when the reconciler's next wake changes.
+    rescheduled: Notify,
+    /// Held claims that the server does not have.
+    lost: watch::Sender<BTreeSet<ClaimId>>,
+}
+
+/// A claim in flight. If it is dropped, the worker holds none of its jobs.
+pub(crate) struct PendingClaim {
+    holdings: Holdings,
+    ticket: Option<ClaimTicket>,
+}
+
+impl PendingClaim {
+    /// Holds the jobs of the claim's outcome.
+    pub(crate) fn hold(mut self, outcome: &Result<ClaimOutcome, Refusal>) {
+        if let Ok(ClaimOutcome::Claimed { jobs, attempted_at, .. }) = outcome {
+            self.end(jobs.iter().map(|job| AttemptId::new(job.receipt, *attempted_at)));
+        }
+    }
+
+    fn end(&mut self, attempts: impl IntoIterator<Item = AttemptId>) {
+        if let Some(ticket) = self.ticket.take() {
+            let now = self.holdings.0.clock.now();
+            self.holdings.update(|reconciler| reconciler.handle_claimed(ticket, attempts, now));
+        }
+    }
+}
+
+impl Drop for PendingClaim {
+    fn drop(&mut self) {
+        self.end([]);
+    }
+}
+
+impl Holdings {
+    pub(crate) fn new(times: HeartbeatTimes) -> Self {
+        Self(Arc::new(Shared {
+            reconciler: Mutex::new(Reconciler::new(times)),
+            clock: HostClock::start(),
+            rescheduled: Notify::new(),
+            lost: watch::Sender::default(),
+        }))
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Reconciler) -> T) -> T {
+        let mut reconciler = self.0.reconciler.lock().unwrap_or_else(PoisonError::into_inner);
+        let wake = reconciler.next_wake();
+        let result = change(&mut reconciler);
+        if reconciler.next_wake() != wake {
+            self.0.rescheduled.notify_one();
+        }
+        result
+    }
+
+    /// Call before sending a claim.
+    pub(crate) fn begin_claim(&self) -> PendingClaim {
+        PendingClaim { holdings: self.clone(), ticket: Some(self.update(Reconciler::begin_claim)) }
+    }
+
+    /// The outcomes of these attempts are committed or stale.
+    pub(crate) fn settle(&self, attempts: impl IntoIterator<Item = AttemptId>) {
+        self.update(|reconciler| {
+            attempts.into_iter().for_each(|id| reconciler.handle_settled(&id))
+        });
+    }
+
+    /// The server rejects the outcome for this receipt.
+    pub(crate) fn reject(&self, receipt: Receipt) {
+        self.update(|reconciler| reconciler.handle_rejected(receipt));
+    }
+
+    /// A claim may have committed without a response.
+    pub(crate) fn handle_claim_unknown(&self) {
+        self.update(Reconciler::handle_claim_unknown);
+    }
+
+    /// The worker may now be connected to another server history.
+    pub(crate) fn handle_reconnected(&self) {
+        self.update(Reconciler::handle_reconnected);
+    }
+
+    /// Whether the server was found not to have this claim.
+    pub(crate) fn is_lost(&self, claim: ClaimId) -> bool {
+        self.0.lost.borrow().contains(&claim)
+    }
+
+    /// Resolves when the attempt's handler must stop because its claim is lost.
+    pub(crate) async fn lost(&self, attempt: &Attempt) {
+        let (claim, mut lost) = (attempt.claimed().attempt_id().claim(), self.0.lost.subscribe());
+        // A handler may continue after storing its own outcome, and its claim may then be pruned.
+        let is_open = || match attempt.shared().own_end() {
+            OwnEnd::None | OwnEnd::Dropped | OwnEnd::Refused => true,
+            OwnEnd::HandedBack | OwnEnd::Committing | OwnEnd::Committed => false,
+        };
+        // The sender is in `self`, so this does not fail.
+        let _ = lost.wait_for(|lost| lost.contains(&claim) && is_open()).await;
+        tracing::warn!("the database has lost this attempt's claim: its handler is stopped");
+    }
+
+    /// Reconciles until the heartbeats end.
+    pub(super) async fn reconcile(
+        self,
+        client: Client,
+        worker: WorkerId,
+        mut heartbeats: watch::Receiver<Instant>,
+    ) {
+        let clock = self.0.clock;
+        loop {
+            if let Some(action) = self.update(|reconciler| reconciler.poll(clock.now())) {
+                let acted = operate("reconcile attempts", self.act(&client, worker, action)).await;
+                if let Err(error) = acted {
+                    client.log_failed("reconciling the worker's attempts", &error);
+                    self.update(|reconciler| reconciler.handle_failed(clock.now()));
+                }
+                continue;
+            }
+            let wake = clock.at(self.update(|reconciler| reconciler.next_wake()));
+            tokio::select! {
+                biased;
+                beat = heartbeats.changed() => if beat.is_err() { return },
+                () = self.0.rescheduled.notified() => {}
+                () = tokio::time::sleep_until(wake) => {}
+            }
+        }
+    }
+
+    async fn act(
+        &self,
+        client: &Client,
+        worker: WorkerId,
+        action: ReconcilerAction,
+    ) -> Result<(), Error> {
+        match action {
+            ReconcilerAction::Compare(claims) => {
+                let compared = client.run_settled(CompareAttempts::new(worker, claims)).await?;
+                let lost = self.update(|reconciler| reconciler.handle_compared(compared));
+                // Each notification wakes every running handler's task.
+                self.0.lost.send_if_modified(|known| {
+                    *known = lost;
+                    !known.is_empty()
+                });
+            }
+            ReconcilerAction::Release(orphans) => {
+                release(client, &orphans).await?;
+                self.update(Reconciler::handle_released);
+            }
+            other => unreachable!("`awa` pins the engine's version, which has no {other:?}"),
+        }
+        Ok(())
+    }
+
+    /// Releases all open attempts of a worker that has stopped and holds none. Once its row is
+    /// removed, only their deadlines would end them.
+    pub(super) async fn release_all(&self, client: &Client, worker: WorkerId) -> Result<(), Error> {
+        if !self.update(|reconciler| reconciler.may_have_claimed()) {
+            return Ok(());
+        }
+        let compared = client.run_settled(CompareAttempts::new(worker, Vec::new())).await?;
+        release(client, &compared.open).await
+    }
+}
+
+async fn release(client: &Client, orphans: &[AttemptId]) -> Result<(), Error> {
+    for orphans in orphans.chunks(RELEASE_ROWS_MAX) {
+        let jobs = client.run_settled(ReleaseOrphans::new(orphans.to_vec())).await?.len();
+        if jobs > 0 {
+            tracing::warn!(
+                jobs,
+                "released jobs that were running without a handler: a failover lost their outcomes, or their claim got no response"
+            );
+        }
+    }
+    Ok(())
+}
