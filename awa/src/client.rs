@@ -17,6 +17,7 @@ mod operate;
 mod pause;
 mod queues;
 mod requests;
+mod retention;
 mod schedules;
 mod search;
 mod traces;

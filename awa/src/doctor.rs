@@ -8,6 +8,7 @@ mod finding;
 mod jobs;
 mod looks;
 mod pins;
+mod retention;
 mod ring;
 mod scene;
 mod server;
@@ -33,9 +34,9 @@ pub struct DiagnoseOptions {
     pub waiting: Duration,
     /// How long a transaction may stay open before it is reported. Default: 5 minutes.
     pub open_transaction: Duration,
-    /// Your workers' [`crate::Maintenance::failed_retention`]. Default: 72 hours.
+    /// The retention of failed jobs, if none is [stored](Client::retention). Default: 72 hours.
     pub failed_retention: Duration,
-    /// Your workers' [`crate::Maintenance::dead_letter_retention`]. Default: 14 days.
+    /// The retention of dead letters, if none is stored. Default: 14 days.
     pub dead_letter_retention: Duration,
 }
 

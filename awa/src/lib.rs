@@ -183,8 +183,8 @@ pub use awa_driver::core::ops::{
 };
 pub use awa_driver::core::{
     Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind, ListFilter, Pause,
-    QueueCounts, QueueName, RequestId, RoleName, Schedule, SchemaName, TerminalFilter,
-    UnreadableJob, Until, UserError, WorkerId,
+    QueueCounts, QueueName, RequestId, RoleName, Schedule, SchemaName, StoredRetention,
+    TerminalFilter, UnreadableJob, Until, UserError, WorkerId,
 };
 pub use awa_driver::{
     Access, Connector, Damage, Error, Migrated, Mismatch, Prepared, grants_script,

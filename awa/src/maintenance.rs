@@ -9,6 +9,7 @@ mod measure;
 mod pruning;
 mod requests;
 mod rescue;
+mod retention;
 mod sequences;
 mod silence;
 
@@ -17,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ops::{MeasureRings, RollupOutcome, RotateOutcome};
+use awa_driver::core::ops::{MeasureRetained, MeasureRings, RollupOutcome, RotateOutcome};
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::leader::{Election, ElectionAction, ElectionConfig};
 use awa_driver::core::runtime::maintenance_schedule::{
@@ -28,7 +29,7 @@ use awa_driver::core::runtime::policy::{
 };
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
-use awa_driver::core::{Instant, JobKey, Ring, Segment, Span, limits};
+use awa_driver::core::{Instant, JobKey, Ring, Segment, Span, StoredRetention, limits};
 use awa_driver::leadership::Candidate;
 use awa_driver::sequences::Witness;
 use tokio::sync::watch;
@@ -50,6 +51,9 @@ pub(crate) const FINISH_WITHIN: Duration = Duration::from_secs(8);
 const FROZEN: Duration = Duration::from_secs(1);
 
 /// Retention settings for the maintenance leader.
+///
+/// A non-default `failed_retention` or `dead_letter_retention` is [stored](Client::retention) when
+/// the process starts, unless a longer one is. Every leader then keeps jobs at least that long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Maintenance {
     /// The minimum time for which a failed job can be retried. Default: 72 hours.
@@ -58,18 +62,8 @@ pub struct Maintenance {
     pub completed_retention: Duration,
     /// The minimum retention of dead letters ([`Client::keep_dead_letters`]) and of retained
     /// completed jobs ([`Client::keep_completed`]); they may stay up to 25% longer. Default: 14
-    /// days. Use the same value on every worker, because the current leader's value applies.
+    /// days.
     pub dead_letter_retention: Duration,
-}
-
-impl Maintenance {
-    /// How long failed jobs in slots of `ring` are kept.
-    pub(crate) const fn retention_of(&self, ring: Ring) -> Duration {
-        match ring {
-            Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention,
-            Ring::DeadLetter => self.dead_letter_retention,
-        }
-    }
 }
 
 impl Default for Maintenance {
@@ -111,15 +105,23 @@ pub struct MaintenanceService {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
     stats: Arc<watch::Sender<MaintenanceStats>>,
+    /// Stores this process's retention. It stops when this is dropped.
+    _publisher: JoinSet<()>,
     /// Reports metrics. It stops when this is dropped.
     #[cfg(feature = "metrics")]
     _reporter: JoinSet<()>,
 }
 
 impl MaintenanceService {
-    /// Joins the leader election.
+    /// Joins the leader election, and stores the retention in the background.
     #[must_use]
     pub fn start(client: Client, maintenance: Maintenance) -> Self {
+        Self::start_with(client, maintenance, false)
+    }
+
+    /// Like [`MaintenanceService::start`]. `is_published`: the retention is already stored.
+    fn start_with(client: Client, maintenance: Maintenance, is_published: bool) -> Self {
+        let publish = (!is_published).then(|| maintenance.publish_eventually(client.clone()));
         let (stop, stopped) = watch::channel(false);
         let stats = Arc::new(watch::channel(MaintenanceStats::default()).0);
         let (client, seed) = (client.patient(), client.seed());
@@ -130,6 +132,7 @@ impl MaintenanceService {
         let candidate = Candidate::new(sessions.connector(), sessions.sql(), seed);
         let shared = Arc::new(Shared {
             policies: Mutex::new(policies(maintenance)),
+            stored: Mutex::default(),
             client: client.led_by(Some(candidate.leader())),
             maintenance,
             clock,
@@ -155,6 +158,7 @@ impl MaintenanceService {
             stop,
             task: tokio::spawn(leader.run(stopped)),
             stats,
+            _publisher: publish.into_iter().collect(),
             #[cfg(feature = "metrics")]
             _reporter,
         }
@@ -197,25 +201,15 @@ impl Drop for MaintenanceService {
 }
 
 fn policies(maintenance: Maintenance) -> BTreeMap<Ring, RingPolicy> {
-    let floor = Floor::new(maintenance.failed_retention.into());
-    let slots = limits::QUEUE_SLOTS as usize;
-    let queue = RingPolicyConfig::queue(slots, maintenance.completed_retention.into(), floor);
-    let dead_letters = RingPolicyConfig::dead_letters(
-        limits::DEAD_LETTER_SLOTS as usize,
-        maintenance.dead_letter_retention.into(),
-    );
-    let config = |ring| match ring {
-        Ring::Queue => queue,
-        Ring::DeadLetter => dead_letters,
-        Ring::Lease | Ring::Claim => RingPolicyConfig::transient(),
-    };
-    Ring::ALL.into_iter().map(|ring| (ring, RingPolicy::new(config(ring)))).collect()
+    let policy = |ring| RingPolicy::new(maintenance.policy(ring, StoredRetention::default()));
+    Ring::ALL.into_iter().map(|ring| (ring, policy(ring))).collect()
 }
 
 struct Shared {
     client: Client,
     maintenance: Maintenance,
     policies: Mutex<BTreeMap<Ring, RingPolicy>>,
+    stored: Mutex<StoredRetention>,
     clock: HostClock,
     /// The last unique key that was looked at; `None`: begin with the first.
     looked_at: Mutex<Option<JobKey>>,
@@ -440,10 +434,11 @@ impl Shared {
 
     /// Looks at all rings in one transaction; at none if one of them can't be read, so that this keeps nobody from the others.
     async fn observe_all(&self) -> Result<BTreeMap<Ring, RingObservation>, Error> {
-        let floor = |ring| (ring, Floor::new(self.maintenance.retention_of(ring).into()));
+        let floor = |ring| (ring, self.maintenance.floor(ring));
         let measure = MeasureRings { rings: Ring::ALL.into_iter().map(floor).collect() };
-        match self.client.run_settled(measure).await {
-            Ok(all) => {
+        match self.client.run_settled(MeasureRetained::new(measure)).await {
+            Ok((stored, all)) => {
+                self.adopt(stored);
                 let observed = all.into_iter().map(|(view, loads)| RingObservation { view, loads });
                 Ok(Ring::ALL.into_iter().zip(observed).collect())
             }
@@ -456,8 +451,7 @@ impl Shared {
     }
 
     async fn observe(&self, ring: Ring) -> Result<RingObservation, Error> {
-        let (view, loads) =
-            self.client.measure_ring(ring, self.maintenance.retention_of(ring)).await?;
+        let (view, loads) = self.client.measure_ring(ring, self.retention_of(ring)).await?;
         Ok(RingObservation { view, loads })
     }
 

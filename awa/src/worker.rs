@@ -242,6 +242,7 @@ impl Worker {
         let batching = BatcherConfig::from_settings(batching, workers_max, seed);
         let scheduler = self.scheduler(seed);
 
+        let is_published = self.maintenance.unwrap_or_default().publish(&self.client).await;
         let (queues, kinds) = (self.queues.keys(), self.handlers.kinds());
         let (heartbeats, lease) = heartbeat::start(&self.client, queues, kinds).await?;
         #[cfg(feature = "cron")]
@@ -288,7 +289,6 @@ impl Worker {
         helpers.spawn(listen::listen(client.clone(), wake, heartbeats.cancels().clone()));
         #[cfg(feature = "cron")]
         helpers.spawn(schedules.run(client.clone(), copies));
-        let (confirmed, heartbeats) = (heartbeats.confirmed(), Some(heartbeats));
         Ok(RunningWorker {
             client,
             queues,
@@ -297,9 +297,9 @@ impl Worker {
             claimer,
             flusher,
             helpers,
-            confirmed,
-            heartbeats,
-            maintenance: self.maintenance.map(|m| MaintenanceService::start(self.client, m)),
+            confirmed: heartbeats.confirmed(),
+            heartbeats: Some(heartbeats),
+            maintenance: self.maintenance.map(|m| m.start(self.client, is_published)),
         })
     }
 

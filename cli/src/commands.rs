@@ -8,6 +8,7 @@ mod moves;
 mod pause;
 mod queues;
 mod repair;
+pub(crate) mod retention;
 mod schedules;
 mod serve;
 mod work;
@@ -116,6 +117,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::KeepDeadLetters { queue, completed, off } => {
             keep_dead_letters(&place, &queue, completed, !off).await
         }
+        Command::Retention(options) => retention::retention(&place, &options).await,
         Command::Pause(options) => pause::pause(&place, &options).await,
         Command::Resume(options) => pause::resume(&place, &options).await,
         Command::AcceptCopy { in_advance } => copies::accept(&place, in_advance).await,
@@ -124,13 +126,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Rotate { ring } => rotate(&place, ring.into()).await,
         Command::Prune(options) => prune(&place, &options).await,
         Command::RebuildCounts => rebuild_counts(&place).await,
-        Command::Explain { what: Explain::Prune(options) } => {
-            let client = place.client().await?;
-            let (ring, slot, floor) = aim(&options);
-            let plan = client.explain_prune(ring, slot, floor).await?;
-            place.say(&plan, &json!({ "plan": plan }))?;
-            Ok(ExitCode::SUCCESS)
-        }
+        Command::Explain { what: Explain::Prune(options) } => explain_prune(&place, &options).await,
     }
 }
 
@@ -263,12 +259,13 @@ async fn list(place: &Place, list: List) -> Done {
         ..ListFilter::newest(list.state, list.limit)
     };
     let rows = client.list(filter).await?;
+    let retention = list.retention.or_stored(client.retention().await?);
     let style = Style::of_stdout();
-    let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, list.retention, style)).collect();
+    let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, retention, style)).collect();
     if rows.is_empty() {
         text.push(format!("No {} jobs match.", list.state));
     }
-    let views: Vec<_> = rows.iter().map(|row| ListedView::of(row, list.retention)).collect();
+    let views: Vec<_> = rows.iter().map(|row| ListedView::of(row, retention)).collect();
     place.say(&text.join("\n"), &views)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -340,14 +337,32 @@ async fn rotate(place: &Place, ring: Ring) -> Done {
     Ok(ExitCode::from(code))
 }
 
-fn aim(options: &Prune) -> (Ring, Option<Slot>, Duration) {
+/// The ring, the slot, and the retention if a flag gives one for that ring.
+fn aim(options: &Prune) -> (Ring, Option<Slot>, Option<Duration>) {
     let ring = options.ring.into();
-    (ring, options.slot.map(Slot), options.retention.of(ring))
+    let seconds = match ring {
+        Ring::Queue | Ring::Lease | Ring::Claim => options.failed_retention_s,
+        Ring::DeadLetter => options.dead_letter_retention_s,
+    };
+    (ring, options.slot.map(Slot), seconds.map(Duration::from_secs))
+}
+
+async fn explain_prune(place: &Place, options: &Prune) -> Done {
+    let client = place.client().await?;
+    let plan = match aim(options) {
+        (ring, slot, Some(exact)) => client.explain_prune(ring, slot, exact).await?,
+        (ring, slot, None) => client.explain_prune_expired(ring, slot).await?,
+    };
+    place.say(&plan, &json!({ "plan": plan }))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn prune(place: &Place, options: &Prune) -> Done {
-    let (ring, slot, floor) = aim(options);
-    let outcome = place.client().await?.prune(ring, slot, floor).await?;
+    let client = place.client().await?;
+    let outcome = match aim(options) {
+        (ring, slot, Some(exact)) => client.prune(ring, slot, exact).await?,
+        (ring, slot, None) => client.prune_expired(ring, slot).await?,
+    };
     let mut value = json!({ "outcome": outcome.to_string() });
     let code = match &outcome {
         PruneOutcome::Pruned {

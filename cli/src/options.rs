@@ -17,6 +17,7 @@ use jobs::CANCEL_HELP;
 pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
 
 use crate::commands::doctor::Doctor;
+use crate::commands::retention::ChangeRetention;
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -169,6 +170,11 @@ pub(crate) enum Command {
         #[arg(long)]
         off: bool,
     },
+    /// Show, change or reset the stored retention of failed jobs and dead letters.
+    ///
+    /// Workers with a non-default retention raise the stored value when they start, and only this
+    /// command lowers it. Automatic pruning uses the longer of the stored value and the leader's.
+    Retention(ChangeRetention),
     /// Pause a queue. Running jobs continue.
     Pause(PauseQueue),
     /// Resume a paused queue.
@@ -388,14 +394,20 @@ pub(crate) struct Prune {
     /// Slot to prune. Default: the oldest sealed slot.
     #[arg(long)]
     pub(crate) slot: Option<i32>,
-    #[command(flatten)]
-    pub(crate) retention: Retention,
+    /// Keep failed jobs for exactly this long, whatever is stored; 0 keeps none. Default: the
+    /// stored retention, and at least 72 hours.
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) failed_retention_s: Option<u64>,
+    /// The same for dead letters and retained completed jobs. Default: the stored retention, and
+    /// at least 14 days.
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) dead_letter_retention_s: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Retention {
-    /// Minimum retention of failed jobs; 0 disables it. Use the same value for all workers and
-    /// commands.
+    /// Minimum retention of failed jobs; 0 disables it. Workers store a non-default value (see `awa
+    /// retention`); other commands use it only if none is stored.
     #[arg(long, default_value_t = 72 * 3600, value_name = "SECONDS")]
     pub(crate) failed_retention_s: u64,
     /// Minimum retention of dead letters and retained completed jobs.
@@ -404,6 +416,15 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
+    /// Replaces each value for which one is stored.
+    pub(crate) fn or_stored(self, stored: awa::StoredRetention) -> Self {
+        let seconds = |ring| stored.of(ring).unwrap_or(self.of(ring)).as_secs();
+        Self {
+            failed_retention_s: seconds(Ring::Queue),
+            dead_letter_retention_s: seconds(Ring::DeadLetter),
+        }
+    }
+
     /// The time until which a failed job can be retried at least.
     pub(crate) fn retryable_until(self, job: &awa::JobRow) -> Option<awa::Instant> {
         job.retryable_until(self.of(Ring::Queue), self.of(Ring::DeadLetter))

@@ -16,6 +16,7 @@ use crate::key::{JobKey, JobsDigest, RetakenKey};
 use crate::pause::Pause;
 use crate::queue::ListedQueue;
 use crate::request::Request;
+use crate::retention::StoredRetention;
 use crate::ring::{Opening, RingView, Segment, Slot};
 use crate::schedule::Schedule;
 use crate::time::{Instant, Span};
@@ -214,6 +215,8 @@ replies! {
     AttemptsFound(attempts: Vec<AttemptId>);
     /// Attempts to cancel, ascending, each with its handler's grace period.
     WorkerCancelsFound(cancels: Vec<(AttemptId, Span)>);
+    /// The stored retention.
+    RetentionRead(stored: StoredRetention);
 }
 
 /// The result of a poll.

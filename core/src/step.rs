@@ -478,4 +478,15 @@ steps! {
     FindOpenAttempts { worker: WorkerId } -> AttemptsFound: "find the open attempts of {worker}";
     /// Find the requests to cancel a worker's attempts.
     FindWorkerCancels { worker: WorkerId } -> WorkerCancelsFound: "find the requests to cancel attempts of {worker}";
+
+    // --- Stored retention ---
+    /// Read the stored retention.
+    ReadRetention -> RetentionRead: "read the stored retention";
+    /// Exclude other changes to the stored retention for the rest of the transaction.
+    LockRetention { timeout_ms: u32 } -> Locked [locks_tables]:
+        "lock the stored retention, waiting {timeout_ms} ms at most";
+    /// Store the retention of failed jobs or of dead letters, under `LockRetention`. `None` removes it, unless the step `only_raises`.
+    StoreRetention { dead_letters: bool, span: Option<Span>, only_raises: bool } -> Marked:
+        "{} the retention of {}{}", if *only_raises { "raise" } else { "reset" },
+        if *dead_letters { "dead letters" } else { "failed jobs" }, If(" to ", span.as_ref());
 }

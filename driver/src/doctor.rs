@@ -1,6 +1,6 @@
 //! Sends the doctor's questions, which read only and wait for no lock.
 
-use awa_sqlgen::{Look, Sql};
+use awa_sqlgen::{Inspection, Look, Sql};
 use tokio_postgres::SimpleQueryMessage;
 
 use crate::error::Error;
@@ -13,7 +13,15 @@ impl Session {
     /// # Errors
     /// PostgreSQL's, for example if this role may not read a table, or after 3 s.
     pub async fn look(&self, look: Look) -> Result<Vec<String>, Error> {
-        match self.ask(&self.sql().look(look)).await {
+        self.inspect(look.into()).await
+    }
+
+    /// Like [`Session::look`], for any check.
+    ///
+    /// # Errors
+    /// As for [`Session::look`].
+    pub async fn inspect(&self, look: Inspection) -> Result<Vec<String>, Error> {
+        match self.ask(&self.sql().inspect(look)).await {
             Ok(answer) => Ok(answer.into_iter().filter_map(only_column).collect()),
             Err(error) => {
                 self.undo().await;

@@ -21,7 +21,7 @@ mod session;
 mod watch;
 
 pub use awa_core as core;
-pub use awa_sqlgen::{Answer, Look, Mend, Mode, Row, Sql, Statement};
+pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement};
 pub use begin::{Begin, Begun, PostgresTransaction};
 pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};

@@ -12,7 +12,7 @@ use awa_migrations as migrations;
 use found::Found;
 use tokio_postgres::{Client, IsolationLevel, Transaction, TransactionBuilder};
 
-use crate::error::Error;
+use crate::error::{Error, Mismatch};
 
 /// The time for which [`migrate`] tries to get its locks.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -39,8 +39,8 @@ pub struct Migrated {
 /// that a newer program has migrated is left as it is, and so is one that is up to date and belongs to another role.
 ///
 /// # Errors
-/// [`Error::as_mismatch`]: the server is too old, the schema altered, or newer and closed to this build; nothing is
-/// written then. [`Error::as_refusal`]: another session kept a table, or the lock of migrations, for 10 minutes; the
+/// [`Error::as_mismatch`]: the server is too old, the schema altered, or newer and closed to this build, or the upgrade must
+/// replace another role's functions; nothing is written then. [`Error::as_refusal`]: another session kept a table, or the lock of migrations, for 10 minutes; the
 /// error names it.
 pub async fn migrate(client: &mut Client, schema: &SchemaName) -> Result<Migrated, Error> {
     migrate_within(client, schema, PATIENCE).await
@@ -173,16 +173,25 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
         done.from = Some(found.version);
         done.renewed.push("the list of migrations".to_owned());
     }
+    let functions_owner = found.functions_owner.clone().filter(|_| found.lacks_functions());
+    if let Some(role) = functions_owner.clone().filter(|_| found.version < migrations::LATEST) {
+        // Programs of the new schema version need its functions.
+        return Err(Error::installation(Mismatch::FunctionsOwner {
+            schema: name.to_owned(),
+            role,
+        }));
+    }
     for migration in migrations::MIGRATIONS.iter().filter(|m| m.version > found.version) {
         run(&migration.sql(name)).await?;
         run(&migration.record(name)).await?;
         done.applied.push(migration.version);
     }
     done.to = migrations::LATEST;
-    if found.lacks_functions() && !found.owns_functions && done.applied.is_empty() {
+    if let Some(role) = functions_owner {
         // Programs run on older functions of the same schema version, so this must not stop a service from starting.
         tracing::warn!(
             schema = name,
+            role,
             "the functions belong to another role and were not updated: run `awa migrate` once as that role"
         );
     } else if found.lacks_functions() {

@@ -109,6 +109,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v044.sql"),
     },
+    Migration {
+        version: 45,
+        name: "stored retention and replica identities",
+        oldest: 35,
+        template: include_str!("../sql/v045.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -337,7 +343,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 44);
+        assert_eq!(LATEST, 45);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

@@ -23,6 +23,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(claims_and_exits()?);
     steps.extend(workers()?);
     steps.extend(operators()?);
+    steps.extend(retention());
     Ok(steps)
 }
 
@@ -30,6 +31,15 @@ const SLOT: Slot = Slot(3);
 const DEAD_LETTERS: Slot = Slot(103);
 const LANE: LaneId = LaneId(5);
 const SEQ: LaneSeq = LaneSeq(77);
+
+fn retention() -> [Step; 3] {
+    let span = Some(Span::from_secs(60));
+    [
+        Step::ReadRetention,
+        Step::LockRetention { timeout_ms: 50 },
+        Step::StoreRetention { dead_letters: false, span, only_raises: true },
+    ]
+}
 
 fn at() -> Instant {
     Instant::from_unix_us(1_700_000_000_000_000)

@@ -28,6 +28,7 @@ mod pause;
 mod progress;
 mod prune;
 mod request;
+mod retention;
 mod ring;
 mod rows;
 mod schedule;
@@ -300,6 +301,11 @@ impl World {
             Step::ListQueues { silent_after } => self.list_queues(s, *silent_after),
             Step::KeepDeadLetters { queue, on, completed } => {
                 Ok(self.keep_dead_letters(s, queue, *on, *completed))
+            }
+            Step::ReadRetention => Ok(self.read_retention(s)),
+            Step::LockRetention { timeout_ms: _ } => self.lock_retention(s),
+            Step::StoreRetention { dead_letters, span, only_raises } => {
+                Ok(self.store_retention(s, *dead_letters, *span, *only_raises))
             }
             Step::LocateJob { job } => self.locate(s, *job),
             Step::LocateReady { jobs } => self.locate_ready(s, jobs),

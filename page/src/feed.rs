@@ -8,7 +8,7 @@ use std::time::Duration;
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::{
     Client, DiagnoseOptions, Error, Finding, JobId, JobRow, JobState, ListFilter, QueueStatus,
-    Severity, UnreadableJob, WorkerStatus,
+    Severity, StoredRetention, UnreadableJob, WorkerStatus,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -152,6 +152,7 @@ pub(crate) struct Feed {
     queues: Shared<(), Queues>,
     flows: Arc<Mutex<Flows>>,
     slots: Shared<(), Slots>,
+    retention: Shared<(), StoredRetention>,
     findings: Shared<(), Findings>,
     workers: Shared<(), Workers>,
     lists: Shared<ListFilter, Jobs>,
@@ -165,6 +166,7 @@ impl Default for Feed {
             queues: Shared::new(second),
             flows: Arc::default(),
             slots: Shared::new(seconds),
+            retention: Shared::new(seconds),
             findings: Shared::new(10 * second),
             workers: Shared::new(second),
             lists: Shared::new(seconds),
@@ -183,6 +185,11 @@ impl Feed {
             Ok(Queues { now, read_at, all, flows })
         };
         self.queues.get((), read).await
+    }
+
+    pub(crate) async fn retention(&self, client: &Client) -> Reading<StoredRetention> {
+        let client = client.clone();
+        self.retention.get((), async move { client.retention().await }).await
     }
 
     pub(crate) async fn slots(

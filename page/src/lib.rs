@@ -65,10 +65,9 @@ pub struct Settings {
     /// Job kinds whose args, metadata and errors are hidden (errors may contain args). If any kind
     /// is hidden, a search by error must specify a kind that is not.
     pub hidden_kinds: Vec<String>,
-    /// Your workers' `Maintenance::failed_retention`: the minimum time for which a failed job can
-    /// be retried. Default: 72 hours.
+    /// The retention of failed jobs to show if none is [stored](Client::retention). Default: 72 hours.
     pub failed_retention: Duration,
-    /// Your workers' `Maintenance::dead_letter_retention`. Default: 14 days.
+    /// The retention of dead letters to show if none is stored. Default: 14 days.
     pub dead_letter_retention: Duration,
 }
 
@@ -136,6 +135,20 @@ struct App {
     urgent: AtomicUsize,
 }
 
+/// The retention by which the views report expiry times.
+#[derive(Clone, Copy)]
+struct Retention {
+    failed: Duration,
+    dead_letter: Duration,
+}
+
+impl Retention {
+    /// The time until which a failed job can be retried at least.
+    fn retryable_until(self, job: &JobRow) -> Option<Instant> {
+        job.retryable_until(self.failed, self.dead_letter)
+    }
+}
+
 /// Age from which on findings are not shown any more: nobody has looked for some time.
 const FINDINGS_OLD: Duration = Duration::from_secs(300);
 /// Text that stands for an error of a hidden kind.
@@ -146,9 +159,13 @@ impl App {
         self.settings.hidden_kinds.iter().any(|hidden| hidden == kind)
     }
 
-    /// The time until which a failed job can be retried at least.
-    fn retryable_until(&self, job: &JobRow) -> Option<Instant> {
-        job.retryable_until(self.settings.failed_retention, self.settings.dead_letter_retention)
+    /// The stored retention, or the settings where none is stored.
+    async fn retention(&self) -> Result<Retention, Arc<awa::Error>> {
+        let stored = self.feed.retention(&self.client).await?;
+        Ok(Retention {
+            failed: stored.failed.unwrap_or(self.settings.failed_retention),
+            dead_letter: stored.dead_letter.unwrap_or(self.settings.dead_letter_retention),
+        })
     }
 
     /// An error as viewers may see it: those of hidden kinds may quote args.

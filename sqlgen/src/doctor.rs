@@ -46,6 +46,37 @@ pub enum Look {
     Settings,
 }
 
+/// A [`Look`], or one of the checks that were added later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Inspection {
+    /// One of the original checks.
+    Look(Look),
+    /// The stored retention.
+    Retention,
+    /// A leader that ignores the stored retention.
+    OlderLeader,
+    /// Publications that omit prunes.
+    Publications,
+}
+
+impl From<Look> for Inspection {
+    fn from(look: Look) -> Self {
+        Self::Look(look)
+    }
+}
+
+impl Display for Inspection {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Look(look) => look.fmt(f),
+            Self::Retention => f.write_str("the stored retention"),
+            Self::OlderLeader => f.write_str("the leader's version"),
+            Self::Publications => f.write_str("publications"),
+        }
+    }
+}
+
 /// Time limit of one question, in milliseconds.
 const LIMIT_MS: u32 = 3_000;
 /// Transactions since a standby's query began, above which it counts as old.
@@ -112,6 +143,22 @@ impl Sql {
             Look::Catalogs => spelled(template!("doctor/Catalogs"), &[("dead_min", &DEAD_MIN)]),
             Look::Settings => spelled(template!("doctor/Settings"), &[]),
         };
+        Self::wrap_look(&text)
+    }
+
+    /// Like [`Sql::look`], for any check.
+    #[must_use]
+    pub fn inspect(&self, inspection: Inspection) -> String {
+        let text = match inspection {
+            Inspection::Look(look) => return self.look(look),
+            Inspection::Retention => template!("doctor/Retention"),
+            Inspection::OlderLeader => template!("doctor/OlderLeader"),
+            Inspection::Publications => template!("doctor/Publications"),
+        };
+        Self::wrap_look(&text.spell_with(self.schema(), &[]))
+    }
+
+    fn wrap_look(text: &str) -> String {
         let words: &Words<'_> = &[("begin", &Self::begin_look()), ("look", &text)];
         template!("doctor/Wrap").spell_alone(words)
     }
@@ -191,6 +238,26 @@ impl Display for Mend<'_> {
                 let sequence = literal(&format!("{}.{}", quoted(schema.as_str()), quoted(name)));
                 let words: &Words<'_> = &[("sequence", &sequence), ("value", value)];
                 spelled(template!("mend/AdvanceSequence"), words)
+            }
+        };
+        f.write_str(text.trim_end())
+    }
+}
+
+/// A statement like a [`Mend`], of those that were added later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the fields are what the statement names")]
+#[non_exhaustive]
+pub enum Remedy<'a> {
+    /// Lists the tables of a publication.
+    ListPublished { name: &'a str },
+}
+
+impl Display for Remedy<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let text = match self {
+            Self::ListPublished { name } => {
+                template!("mend/ListPublished").spell_alone(&[("name", &literal(name))])
             }
         };
         f.write_str(text.trim_end())

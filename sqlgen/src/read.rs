@@ -143,6 +143,13 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::ReadyLocated => Reply::ReadyLocated(each(rows, jobs::ready_ref)?),
         Kind::LastIdRead => Reply::LastIdRead(JobId(only(rows)?.get("job_id")?)),
         Kind::Matched => Reply::Matched(each(rows, jobs::terminal_ref)?),
+        Kind::RetentionRead => {
+            let (row, mut stored) = (only(rows)?, awa_core::StoredRetention::default());
+            stored.failed = row.get::<Option<i64>>("failed_us")?.map(|us| span(us).into());
+            stored.dead_letter =
+                row.get::<Option<i64>>("dead_letter_us")?.map(|us| span(us).into());
+            Reply::RetentionRead(stored)
+        }
         Kind::PausesRead => Reply::PausesRead(each(rows, pause)?),
         Kind::QueuesListed => Reply::QueuesListed(each(rows, listed_queue)?),
         Kind::SchedulesRead => schedules::read(rows)?,

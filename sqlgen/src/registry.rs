@@ -59,6 +59,7 @@ pub const TABLES: &[Table] = &[
     plain("requests"),
     plain("request_outcomes"),
     plain("time_reports"),
+    plain("retentions"),
 ];
 
 /// The tables of the queue ring that have slots for dead letters, too.

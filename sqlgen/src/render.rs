@@ -309,6 +309,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::KeepDeadLetters { queue, on, completed } => {
             sql.bind(sql!("KeepDeadLetters"), values![queue.as_str(), *on, *completed])
         }
+        Step::ReadRetention => sql.bind(sql!("ReadRetention"), values![]),
+        Step::LockRetention { timeout_ms } => locks::lock_retention(sql, *timeout_ms),
+        Step::StoreRetention { dead_letters, span, only_raises } => {
+            let jobs = if *dead_letters { "dead_letter" } else { "failed" };
+            sql.bind(sql!("StoreRetention"), values![jobs, span.map(|s| s.us()), *only_raises])
+        }
         Step::LocateJob { job } => sql.bind(sql!("LocateJob"), values![job.0]),
         Step::LocateReady { jobs } => {
             sql.plan_and_bind(sql!("LocateReady"), values![].many(jobs.iter().map(|job| job.0)))

@@ -336,7 +336,8 @@ impl Client {
     }
 
     /// Prunes the oldest sealed slot of the job ring. Failed jobs younger than `failed_retention`
-    /// are carried to the open slot; zero disables the retention floor.
+    /// are carried to the open slot; zero disables the retention floor. The argument is exact: to
+    /// respect the stored retention, use [`Client::prune_expired`].
     ///
     /// # Errors
     /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
@@ -359,17 +360,18 @@ impl Client {
         self.run_prune(prune_of(ring, slot, failed_retention)).await
     }
 
-    /// Prunes a slot of the queue ring and takes its waiting jobs along to the open slot.
-    pub(crate) async fn prune_with_waiting(
+    /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
+    pub(crate) async fn prune_by_policy(
         &self,
-        slot: Slot,
-        failed_retention: Duration,
+        (ring, slot): (Ring, Slot),
+        own: Duration,
+        takes_waiting: bool,
     ) -> Result<PruneOutcome, Error> {
-        let prune = prune_of(Ring::Queue, Some(slot), failed_retention).with_waiting();
-        self.run_prune(prune).await
+        let prune = prune_of(ring, Some(slot), own).with_stored_retention();
+        self.run_prune(if takes_waiting { prune.with_waiting() } else { prune }).await
     }
 
-    async fn run_prune(&self, prune: Prune) -> Result<PruneOutcome, Error> {
+    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneOutcome, Error> {
         let mut outcome = self.run_settled(prune.clone()).await?;
         if let PruneOutcome::Retained { slot, jobs } = outcome
             && Ring::of_history(slot) == Ring::Queue
@@ -437,7 +439,7 @@ fn log_corrected(miscounts: &[Miscount]) {
     }
 }
 
-fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
+pub(super) fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
     let floor = Floor::new(failed_retention.into());
     match slot {
         Some(slot) => Prune::slot(ring, slot, floor),

@@ -89,6 +89,10 @@ problems! {
     Pooler = "pooler",
     /// A check could not run. Subject: the role that lacks privileges, or the check.
     NotSeen = "not_seen",
+    /// The maintenance leader runs an older version that ignores the stored retention. Subject: the schema.
+    OlderLeader = "older_leader",
+    /// A logical replication publication omits prunes. Subject: the publication.
+    Publication = "publication",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

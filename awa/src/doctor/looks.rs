@@ -1,16 +1,18 @@
 //! Asks the questions, one after another, and has the answers judged.
 
 use std::error::Error as _;
+use std::fmt::Display;
+use std::time::Duration;
 
 use awa_driver::core::{Instant, Span, UserError};
-use awa_driver::{Error, Look, Mend, Mismatch, Session};
+use awa_driver::{Error, Inspection, Look, Mend, Mismatch, Session};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
-use super::{DiagnoseOptions, failures, jobs, pins, ring, server, workers};
+use super::{DiagnoseOptions, failures, jobs, pins, retention, ring, server, workers};
 
 /// The clock and the role.
 #[derive(Debug, Deserialize)]
@@ -19,6 +21,23 @@ struct Server {
     role: String,
     sees_sessions: bool,
 }
+
+/// A stored retention.
+#[derive(Debug, Deserialize)]
+struct Stored {
+    jobs: Retained,
+    retention_us: u64,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Retained {
+    Failed,
+    DeadLetter,
+}
+
+/// No job is this old. Much longer retentions would overflow an SQL interval.
+const NEVER_EXPIRES: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
 /// An examination under way.
 struct Examination<'a> {
@@ -84,21 +103,36 @@ impl Examination<'_> {
     }
 
     async fn jobs(&mut self, silent_us: i64) -> Result<(), Error> {
-        let kept = |kept| Span::from(kept).us();
-        let options = &self.scene.options;
-        let failed =
-            Look::Failures(kept(options.failed_retention), kept(options.dead_letter_retention));
         self.judge(Look::Copy, jobs::copied).await?;
         // The jobs of a copy wait for that reason alone, and the workers in its tables are those of the original.
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;
             self.judge(Look::Maintenance, workers::leaderless).await?;
+            self.judge(Inspection::OlderLeader, retention::older_leader).await?;
         }
         self.judge(Look::Kinds, jobs::unknown).await?;
-        self.judge(failed, failures::judge).await?;
+        self.failures().await?;
+        self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;
         self.judge(Look::Grants, server::grants).await
+    }
+
+    /// Checks failed jobs against the stored retention, or against the options where none is stored.
+    async fn failures(&mut self) -> Result<(), Error> {
+        let stored = self.ask::<Stored>(Inspection::Retention).await?;
+        let options = &mut self.scene.options;
+        for Stored { jobs, retention_us } in stored.unwrap_or_default() {
+            let retention = Duration::from_micros(retention_us);
+            match jobs {
+                Retained::Failed => options.failed_retention = retention,
+                Retained::DeadLetter => options.dead_letter_retention = retention,
+            }
+        }
+        let kept = |kept: Duration| Span::from(kept.min(NEVER_EXPIRES)).us();
+        let failed =
+            Look::Failures(kept(options.failed_retention), kept(options.dead_letter_retention));
+        self.judge(failed, failures::judge).await
     }
 
     async fn ring(&mut self) -> Result<(), Error> {
@@ -122,7 +156,7 @@ impl Examination<'_> {
 
     async fn judge<T: DeserializeOwned>(
         &mut self,
-        look: Look,
+        look: impl Into<Inspection>,
         judge: impl FnOnce(&Scene<'_>, Vec<T>) -> Vec<Finding>,
     ) -> Result<(), Error> {
         if let Some(rows) = self.ask(look).await? {
@@ -132,8 +166,12 @@ impl Examination<'_> {
     }
 
     /// The answer to a question; `None` if there is none, which is a finding.
-    async fn ask<T: DeserializeOwned>(&mut self, look: Look) -> Result<Option<Vec<T>>, Error> {
-        match self.session.look(look).await {
+    async fn ask<T: DeserializeOwned>(
+        &mut self,
+        look: impl Into<Inspection>,
+    ) -> Result<Option<Vec<T>>, Error> {
+        let look = look.into();
+        match self.session.inspect(look).await {
             Ok(rows) => read(look, &rows).map(Some),
             Err(error) => self.not_seen(&look.to_string(), error).map(|()| None),
         }
@@ -202,12 +240,15 @@ fn said(error: &Error) -> String {
     format!("{}{}.", first.map_or_else(String::new, String::from), rest.as_str())
 }
 
-pub(super) fn read<T: DeserializeOwned>(look: Look, rows: &[String]) -> Result<Vec<T>, Error> {
+pub(super) fn read<T: DeserializeOwned>(
+    look: impl Display + Copy,
+    rows: &[String],
+) -> Result<Vec<T>, Error> {
     let read = rows.iter().map(|row| serde_json::from_str(row));
     read.collect::<Result<_, _>>().map_err(|why| unreadable(look, why))
 }
 
-fn unreadable(look: Look, reply: impl ToString) -> Error {
+fn unreadable(look: impl Display, reply: impl ToString) -> Error {
     let step = format!("look at {look}");
     let reply = reply.to_string();
     Error::fault(step.clone(), awa_driver::core::Fault::UnexpectedReply { step, reply })

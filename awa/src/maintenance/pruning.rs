@@ -46,13 +46,9 @@ impl Shared {
         waiting: Waiting,
         now: Instant,
     ) -> Result<bool, Error> {
-        let keep = self.maintenance.retention_of(ring);
-        let prune = async {
-            match waiting {
-                Waiting::Stay => self.client.prune(ring, Some(segment.slot), keep).await,
-                Waiting::GoAlong => self.client.prune_with_waiting(segment.slot, keep).await,
-            }
-        };
+        let own = self.maintenance.retention_of(ring);
+        let prune =
+            self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
         let mut is_pruned = false;
         let blocked = match operate("prune a slot", prune).await {
             Ok(outcome) => {

@@ -9,3 +9,4 @@ mod prune_races;
 mod retention;
 mod retention_faults;
 mod storage;
+mod stored_retention;

@@ -4,5 +4,6 @@ mod copies;
 mod damage;
 mod functions;
 mod migrate;
+mod publications;
 mod sequences;
 mod versions;

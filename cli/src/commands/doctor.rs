@@ -30,7 +30,7 @@ pub(crate) struct Doctor {
     /// Report transactions that have been open longer than this.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     open_s: u64,
-    /// The retention of your workers: failed jobs that go within the hour are reported.
+    /// The retention to assume if none is stored.
     #[command(flatten)]
     retention: Retention,
 }

@@ -76,7 +76,7 @@ pub(crate) struct List {
     /// Maximum number of jobs to list, 1 to 10000.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(crate) limit: u16,
-    /// The retention of your workers, by which failed jobs say until when they can be retried.
+    /// The retention to assume if none is stored.
     #[command(flatten)]
     pub(crate) retention: Retention,
 }

@@ -36,7 +36,7 @@ pub(crate) struct Serve {
     /// Hide args, metadata and errors for this job kind (repeatable).
     #[arg(long = "hide-args", value_name = "KIND")]
     pub(crate) hidden_kinds: Vec<String>,
-    /// The retention of your workers, by which failed jobs say until when they can be retried.
+    /// The retention to assume if none is stored.
     #[command(flatten)]
     pub(crate) retention: super::Retention,
 }

@@ -15,6 +15,7 @@ mod poison;
 mod psql;
 mod python;
 mod recipes;
+mod retention;
 mod reuse;
 mod reuse_protocol;
 mod roles;

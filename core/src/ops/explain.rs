@@ -9,6 +9,7 @@ use super::walk::walk;
 use super::{Ended, Operation, Transaction};
 use crate::job::TerminalSurvey;
 use crate::reply::Reply;
+use crate::retention::StoredRetention;
 use crate::ring::{Ring, RingView};
 use crate::step::ask::SurveyTerminal;
 use crate::step::{Gate, Step};
@@ -59,6 +60,9 @@ impl Observed {
         } else if let Step::FoldRollup { .. } = step {
             let other = found.other.saturating_add(found.compact);
             Reply::Folded { other, failed: found.failed }
+        } else if let Step::ReadRetention = step {
+            // `ExplainPrune` has put it into the prune's floor.
+            Reply::RetentionRead(StoredRetention::default())
         } else if let Step::Truncate { .. } = step {
             Reply::Truncated
         } else if let Step::MarkPruned { .. } = step {
@@ -86,9 +90,10 @@ impl ExplainPrune {
 impl Operation for ExplainPrune {
     type Outcome = String;
 
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<String> {
+    async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<String> {
         let ring = self.prune.ring();
-        let view = tx.ask(WholeRing(ring)).await?;
+        let (view, stored) = tx.ask((WholeRing(ring), self.prune.read_stored())).await?;
+        self.prune.adopt(stored);
         let (held, survey) = match self.prune.choose(&view) {
             Ok(victim) => {
                 let (slot, cutoff) = (victim.segment.slot, victim.cutoff);

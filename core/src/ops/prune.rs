@@ -31,18 +31,19 @@ use core::num::NonZeroU32;
 
 use super::books::{balance, counted, sum};
 use super::gates::{Gates, Held, WholeRing};
-use super::{End, Ended, Operation, Transaction};
+use super::{End, Ended, Operation, Transaction, retention};
 use crate::damage::Miscount;
 use crate::fault::Fault;
 use crate::ids::Generation;
 use crate::job::{TerminalSurvey, WaitingJobs};
 use crate::limits::LOCK_TIMEOUT_MS;
+use crate::retention::StoredRetention;
 use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
 use crate::rules::{Cutoff, Floor};
 use crate::step::Gate;
 use crate::step::ask::{
     CarryForward, CarryWaiting, CountClaims, Exclude, ExcludeWriters, FoldRollup, LockRing,
-    LockSlot, MarkPruned, MeasureWaiting, SurveyTerminal, Truncate,
+    LockSlot, MarkPruned, MeasureWaiting, ReadRetention, SurveyTerminal, Truncate,
 };
 
 /// The default wait for an exclusive lock; never zero, which PostgreSQL takes for "for ever".
@@ -56,6 +57,7 @@ pub struct Prune {
     floor: Floor,
     timeout_ms: NonZeroU32,
     takes_waiting: bool,
+    uses_stored: bool,
 }
 
 /// The result of a prune (`R032-15`). Only `Pruned` changed anything. Maintenance tells the ring's
@@ -87,7 +89,7 @@ pub enum PruneOutcome {
         witness: i64,
     },
     /// The slot holds jobs that are to be kept: dead letters that are still inside the floor; or completed jobs that
-    /// [`KeepCompleted`](super::KeepCompleted) must move first.
+    /// [`KeepCompleted`](super::KeepCompleted) must move first. Also returned if the stored retention grew meanwhile.
     Retained {
         /// The slot.
         slot: Slot,
@@ -186,7 +188,8 @@ impl Prune {
     /// the lease and the claim ring hold none.
     #[must_use]
     pub const fn oldest(ring: Ring, floor: Floor) -> Self {
-        Self { ring, slot: None, floor, timeout_ms: LOCK_TIMEOUT_DEFAULT, takes_waiting: false }
+        let timeout_ms = LOCK_TIMEOUT_DEFAULT;
+        Self { ring, slot: None, floor, timeout_ms, takes_waiting: false, uses_stored: false }
     }
 
     /// Prunes `slot`, for when the oldest one is held (law 7).
@@ -215,6 +218,21 @@ impl Prune {
     pub const fn with_waiting(mut self) -> Self {
         self.takes_waiting = true;
         self
+    }
+
+    /// Uses the stored retention if it is longer than the floor, even if it is raised meanwhile.
+    #[must_use]
+    pub const fn with_stored_retention(mut self) -> Self {
+        self.uses_stored = matches!(self.ring, Ring::Queue | Ring::DeadLetter);
+        self
+    }
+
+    pub(super) fn read_stored(&self) -> Option<ReadRetention> {
+        self.uses_stored.then_some(ReadRetention)
+    }
+
+    pub(super) fn adopt(&mut self, stored: Option<StoredRetention>) {
+        self.floor = stored.unwrap_or_default().floor(self.ring, self.floor);
     }
 
     pub(super) const fn ring(&self) -> Ring {
@@ -284,6 +302,7 @@ impl Prune {
                 let mut waiting = unused(slot, looked)?;
                 if ring == Ring::Queue {
                     (books, waiting) = self.carry_and_fold(tx, victim).await?;
+                    self.hold_retention(tx, slot, books.failed).await?;
                 }
                 let (_, looked) = tx.ask((exclude, self.look(slot))).await?;
                 let now = unused(slot, looked)?;
@@ -295,11 +314,26 @@ impl Prune {
             Ring::DeadLetter => {
                 tx.ask(lock).await?;
                 books = self.drop_dead_letters(tx, victim).await?;
+                let jobs = sum("dead letters of a slot", books.failed, books.other)?;
+                self.hold_retention(tx, slot, jobs).await?;
                 tx.ask(exclude).await?;
             }
         }
         tx.last((Truncate { ring, slot }, MarkPruned { ring, slot })).await?;
         Ok(books)
+    }
+
+    /// Confirms the stored retention before `jobs` are dropped for their age.
+    async fn hold_retention(
+        &self,
+        tx: &mut impl Transaction,
+        slot: Slot,
+        jobs: i64,
+    ) -> Ended<(), PruneOutcome> {
+        if !self.uses_stored || jobs == 0 {
+            return Ok(());
+        }
+        retention::hold(tx, (self.ring, slot), self.floor, jobs, self.timeout_ms.get()).await
     }
 
     /// Folds the slot's dead letters with writers locked out, unless one of them is to be kept.
@@ -438,9 +472,11 @@ fn booked(slot: Slot, found: &TerminalSurvey) -> Result<Books, End<PruneOutcome>
 impl Operation for Prune {
     type Outcome = PruneOutcome;
 
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PruneOutcome> {
+    async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<PruneOutcome> {
         let ring = self.ring;
-        let (_, view) = tx.ask((LockRing { ring }, WholeRing(ring))).await?;
+        let (_, view, stored) =
+            tx.ask((LockRing { ring }, WholeRing(ring), self.read_stored())).await?;
+        self.adopt(stored);
         let victim = self.choose(&view).map_err(End::With)?;
         let Segment { slot, generation } = victim.segment;
         let emptied = self.empty(tx, victim).await;

@@ -127,6 +127,11 @@ impl RingPolicy {
         Self { config, blocked: Vec::new(), last_open: None, full_reported_at: None }
     }
 
+    /// Replaces the configuration, and keeps what is known about blocked slots.
+    pub const fn reconfigure(&mut self, config: RingPolicyConfig) {
+        self.config = config;
+    }
+
     /// Decides the next action for the ring as observed. After anything but `Nothing` and `Full`,
     /// do it and observe again.
     ///

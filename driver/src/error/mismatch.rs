@@ -19,6 +19,8 @@ pub enum Mismatch {
     Checksum { schema: String, version: u32 },
     /// A required part of the installation is missing.
     Damaged { schema: String, damage: Damage },
+    /// An upgrade must replace functions that belong to another role. Migrate once as that role.
+    FunctionsOwner { schema: String, role: String },
 }
 
 impl Mismatch {
@@ -31,6 +33,7 @@ impl Mismatch {
             | Self::Encoding { .. }
             | Self::SchemaNewer { .. }
             | Self::SchemaOlder { .. }
+            | Self::FunctionsOwner { .. }
             | Self::Checksum { .. } => false,
         }
     }
@@ -88,6 +91,11 @@ impl fmt::Display for Mismatch {
             Self::Checksum { schema, version } => write!(
                 f,
                 "schema {schema:?} was migrated with another v{version:03} than this build has: use the build that migrated it"
+            ),
+            Self::FunctionsOwner { schema, role } => write!(
+                f,
+                "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser, which transfers them to the schema's owner",
+                migrate_command(schema)
             ),
             Self::Damaged { schema, damage } => {
                 write!(

@@ -13,8 +13,8 @@ pub(super) struct Found {
     pub(super) is_installed: bool,
     /// Whether this role owns the installation: other roles can't change it.
     pub(super) is_own: bool,
-    /// Whether this role may replace the functions. A superuser's migration may have created them.
-    pub(super) owns_functions: bool,
+    /// The owner of the functions, if this role cannot replace them. A superuser's migration may have created them.
+    pub(super) functions_owner: Option<String>,
     /// The newest migration that was applied; 0 if the list is empty.
     pub(super) version: u32,
     /// The version of the functions, and whether they were made for a schema of this name.
@@ -47,7 +47,7 @@ impl Found {
             schema_exists: row.get(1),
             is_installed: row.get(2),
             is_own: row.get(5),
-            owns_functions: row.get(6),
+            functions_owner: if row.get(6) { None } else { row.get(7) },
             version: 0,
             functions: source.and_then(|source| migrations::installed_functions(source, name)),
             has_open_slot: false,

@@ -5,7 +5,7 @@ grant delete on {schema}.deferred_jobs, {schema}.attempt_state to {role};
 grant insert, update, delete
   on {schema}.workers, {schema}.pauses, {schema}.cancel_requests, {schema}.attempt_progress, {schema}.job_keys,
      {schema}.dead_letter_queues, {schema}.schedules, {schema}.requests, {schema}.request_outcomes,
-     {schema}.time_reports to {role};
+     {schema}.time_reports, {schema}.retentions to {role};
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),

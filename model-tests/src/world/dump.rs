@@ -292,6 +292,10 @@ impl World {
             row! { out, "queue_terminal_live_counts"; ready_slot = c.slot.0, lane_id = c.lane.0,
             counter_bucket = c.bucket.0, state = c.state, count = c.count }
         }
+        for r in t.retentions.seen(&view) {
+            row! { out, "retentions"; jobs = if r.dead_letters { "dead_letter" } else { "failed" },
+            retention_us = r.span.us() }
+        }
         for r in t.rollups.seen(&view) {
             row! { out, "queue_terminal_rollups"; lane_id = r.lane.0,
             pruned_completed_count = r.other, pruned_failed_count = r.failed }

@@ -79,6 +79,7 @@ pub(crate) enum Key {
     Counters(Slot),
     Rollup(LaneId),
     Trust,
+    Retention,
     Queue(QueueName),
     Deferred(JobId),
     /// A row of retryable history, or the tombstone that hides a compact success.

@@ -66,6 +66,7 @@ row! {
     Folded { slot: Slot, lane: LaneId, bucket: Bucket, state: JobState, count: i64 }
     Rollup { lane: LaneId, other: i64, failed: i64 }
     Trust { trusted: bool }
+    Retention { dead_letters: bool, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last
     /// of those that run one after another. `call`: only for a token, the jobs that it
     /// was given for, and those that the call returned.
@@ -97,7 +98,7 @@ tables! {
     leases: Lease, progress: Progress, deferred: Deferred, folded: Folded, rollups: Rollup,
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
     dead_queues: DeadQueue, schedules: Schedule, requests: Request, settled: Settled,
-    time_reports: TimeReport,
+    time_reports: TimeReport, retentions: Retention,
 }
 
 impl Evidence {

@@ -9,10 +9,10 @@ use maud::{Markup, html};
 
 use super::jobs::retry_within;
 use super::query;
-use crate::App;
 use crate::feed::Jobs;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, shown, span, thousands};
+use crate::{App, Retention};
 
 /// Failures that are grouped at most: the oldest, which expire first.
 const LIMIT: u16 = 10_000;
@@ -40,14 +40,13 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         let queues = app.feed.queues(&app.client).await?;
         let filter =
             ListFilter { oldest_first: true, ..ListFilter::newest(JobState::Failed, LIMIT) };
-        Ok((queues, app.feed.list(&app.client, filter).await?))
+        Ok((queues, app.feed.list(&app.client, filter).await?, app.retention().await?))
     };
-    let (queues, failures) = match read.await {
+    let (queues, failures, retention) = match read.await {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
-    let groups = grouped(app, &failures);
-    let retention = app.settings.failed_retention;
+    let groups = grouped(app, retention, &failures);
     let has_all = failures.len() < usize::from(LIMIT);
     let read = counted(failures.len() as i64, "failed job");
     let title = match groups.first() {
@@ -78,7 +77,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
                 tbody { @for group in groups.iter().take(GROUPS_MAX) { (row(app, viewer, group, &groups, queues.now)) } }
             }
             @if groups.len() > GROUPS_MAX { p.soft { (counted((groups.len() - GROUPS_MAX) as i64, "other group")) " with later expiry not shown." } }
-            p.soft { "Errors are grouped with numbers ignored. Failed jobs are retained for at least " (span(retention)) ", dead letters for " (span(app.settings.dead_letter_retention)) ". After that they may be pruned." }
+            p.soft { "Errors are grouped with numbers ignored. Failed jobs are retained for at least " (span(retention.failed)) ", dead letters for " (span(retention.dead_letter)) ". After that they may be pruned." }
         }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(queues.now) }
@@ -113,12 +112,12 @@ fn telling_piece(error: &str, others: &[&str]) -> String {
     best.unwrap_or_default().to_owned()
 }
 
-fn grouped<'a>(app: &App, failures: &'a Jobs) -> Vec<Group<'a>> {
+fn grouped<'a>(app: &App, retention: Retention, failures: &'a Jobs) -> Vec<Group<'a>> {
     let mut groups: BTreeMap<_, Group<'_>> = BTreeMap::new();
     for job in failures.iter().filter_map(|row| row.as_ref().ok()) {
         let error = job.last_error.as_deref().unwrap_or_default();
         let error = without_numbers(app.error_of(&job.kind, error));
-        let Some(expires) = app.retryable_until(job) else { continue };
+        let Some(expires) = retention.retryable_until(job) else { continue };
         let new = Group { jobs: 0, first: job, expires };
         let group = groups.entry((&job.queue, &job.kind, error)).or_insert(new);
         group.jobs += 1;

@@ -8,9 +8,9 @@ use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::query;
-use crate::App;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, indented, shown, span, stamped, start_of, time};
+use crate::{App, Retention};
 
 /// Bytes of args that are shown: a browser could not show the 16 MiB that are allowed.
 const SHOWN_LEN_MAX: usize = 64 * 1_024;
@@ -38,7 +38,7 @@ struct Failed {
 
 pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let section = Section::Jobs;
-    let read = match app.feed.job(&app.client, id).await {
+    let (read, retention) = match tokio::try_join!(app.feed.job(&app.client, id), app.retention()) {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
@@ -55,7 +55,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             }
         }
         h1 { (title) }
-        p.lede { (outlook(app, job, now)) }
+        p.lede { (outlook(retention, job, now)) }
         @if app.settings.may_write { (actions(viewer, job)) }
         (facts(job, now))
         (attempts(app, job))
@@ -83,9 +83,9 @@ fn finding(job: &JobRow) -> String {
 }
 
 /// The next thing that happens to the job.
-fn outlook(app: &App, job: &JobRow, now: Instant) -> Markup {
+fn outlook(retention: Retention, job: &JobRow, now: Instant) -> Markup {
     let ended = job.finalized_at.unwrap_or(job.run_at);
-    let kept_until = app.retryable_until(job).unwrap_or(ended);
+    let kept_until = retention.retryable_until(job).unwrap_or(ended);
     html! {
         @match job.state {
             JobState::Available => { "It has been due for " (stamped(job.run_at, &span(now.since(job.run_at).into()))) "." }

@@ -7,11 +7,11 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::query;
-use crate::App;
 use crate::conditions::{Conditions, Fields, text};
 use crate::feed::{Jobs, Queues};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, shown, span, stamped, thousands, time};
+use crate::{App, Retention};
 
 /// Jobs of one page.
 const LIMIT: u16 = 50;
@@ -104,8 +104,12 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Ok(read) => read,
         Err(why) => return refused(&why),
     };
-    let read = tokio::try_join!(app.feed.queues(&app.client), find(app, filter, asked.is_search));
-    let (queues, (rows, reached)) = match read {
+    let read = tokio::try_join!(
+        app.feed.queues(&app.client),
+        find(app, filter, asked.is_search),
+        app.retention()
+    );
+    let (queues, (rows, reached), retention) = match read {
         Ok(read) => read,
         Err(error) if error.as_user_error().is_some() => return refused(&format!("{error:#}")),
         Err(error) => return layout::unread(section, &error),
@@ -125,7 +129,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         @if app.settings.may_write && asked.can_be_changed() && !rows.is_empty() {
             p.below { a href={ (viewer.root) "failures/change" (asked.link(asked.state, None)) } { "Retry or discard all matching jobs…" } }
         }
-        @if !rows.is_empty() { (table(app, viewer, &asked, &rows, queues.clock())) }
+        @if !rows.is_empty() { (table(app, viewer, &asked, &rows, retention, queues.clock())) }
         p.below {
             @if asked.before.is_some() { a href=(asked.link(asked.state, None)) { "Newest" } }
             @if let Some(last) = rows.last().filter(|_| rows.len() == usize::from(LIMIT)) {
@@ -224,6 +228,7 @@ fn table(
     viewer: &Viewer,
     asked: &Asked<'_>,
     rows: &[Result<JobRow, UnreadableJob>],
+    retention: Retention,
     now: awa::Instant,
 ) -> Markup {
     let (when, has_errors) = match asked.state {
@@ -245,7 +250,7 @@ fn table(
                         td { (shown(&row.queue)) }
                         td.n data-l="Attempts" { (row.attempt.0) " of " (row.max_attempts) }
                         td.n data-l=(when) { (time(instant_of(row), now)) }
-                        @if let Some(until) = app.retryable_until(row) { (retry_within(until, now)) }
+                        @if let Some(until) = retention.retryable_until(row) { (retry_within(until, now)) }
                         @if has_errors { td.wide { @if let Some(error) = &row.last_error { code.cut { (shown(app.error_of(&row.kind, error))) } } } }
                     },
                     Err(bad) => tr { td { (bad.job.0) } td.wide.now colspan="5" { (shown(&bad.to_string())) } },

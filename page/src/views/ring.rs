@@ -13,8 +13,11 @@ use crate::words::{bytes, span, stamped, thousands};
 
 pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     let section = Section::Ring;
-    let slots = app.feed.slots(&app.client, app.settings.failed_retention);
-    let (slots, queues) = match tokio::try_join!(slots, app.feed.queues(&app.client)) {
+    let slots = async {
+        let retention = app.retention().await?.failed;
+        Ok((app.feed.slots(&app.client, retention).await?, retention))
+    };
+    let ((slots, retention), queues) = match tokio::try_join!(slots, app.feed.queues(&app.client)) {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
@@ -29,7 +32,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         h1 { (title) }
         p.lede {
             "Jobs are stored in a ring of slots. A slot is pruned and reused once nothing in it is needed. "
-            "Failed jobs younger than " (span(app.settings.failed_retention)) " are carried over to the open slot."
+            "Failed jobs younger than " (span(retention)) " are carried over to the open slot."
             @if let Some(left) = slots.outlook.full_in.filter(|left| !left.is_zero() && slots.view.pruned_count() > 0) {
                 " If no slot were pruned, the ring would be full in about " (span(left)) "."
             }

@@ -4,4 +4,5 @@
 mod access;
 mod browser;
 mod common;
+mod retention;
 mod views;

@@ -5,6 +5,8 @@
 -- ends later than any lease can was written before the server's clock was set back, and counts as expired.
 -- Losing a lease in a crash does no harm: so the commit doesn't wait for the disk or for a standby.
 --
+-- `version` is the newest schema version that changed what leaders must respect: v045 added the stored retention.
+--
 -- Columns: whether {holder} has it now; milliseconds for which the one that was there before lasts.
 begin isolation level read committed; set local synchronous_commit = off; set local lock_timeout = '1s'; set local search_path = '';
 with present as (
@@ -13,11 +15,12 @@ with present as (
    where l.expires_at between clock_timestamp() and clock_timestamp() + interval '1 min'
 ),
 granted as (
-  insert into {schema}.leadership as l (holder, expires_at)
-  select {holder}, clock_timestamp() + interval '{lease_ms} ms'
+  insert into {schema}.leadership as l (holder, expires_at, version, version_holder)
+  select {holder}, clock_timestamp() + interval '{lease_ms} ms', 45, {holder}
    where not exists (select from present where holder <> {holder})
       on conflict (singleton) do update
-     set holder = excluded.holder, expires_at = excluded.expires_at
+     set holder = excluded.holder, expires_at = excluded.expires_at,
+         version = excluded.version, version_holder = excluded.version_holder
    where l.holder = excluded.holder
       or l.expires_at not between clock_timestamp() and clock_timestamp() + interval '1 min'
   returning true

@@ -47,6 +47,11 @@ pub(super) fn exclude_counters(sql: &Texts, timeout_ms: u32) -> Statement {
     take_locks(sql, sql!("ExcludeCounters"), history.chain(counters), timeout_ms)
 }
 
+pub(super) fn lock_retention(sql: &Texts, timeout_ms: u32) -> Statement {
+    let settings = ("dead_letter_queues".to_owned(), "share row exclusive");
+    take_locks(sql, sql!("LockRetention"), once(settings), timeout_ms)
+}
+
 pub(super) fn truncate(sql: &Texts, ring: Ring, slot: Slot) -> Statement {
     let emptied = listed(children(ring, slot));
     sql.script(sql!("Truncate"), &[("ring", &ring), ("slot", &slot.0), ("children", &emptied)])

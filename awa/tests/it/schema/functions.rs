@@ -215,6 +215,29 @@ async fn functions_of_another_role_are_left_to_it() {
     assert_eq!(db.number(owners).await, 1);
 }
 
+/// The same installation before v045: new programs need the new functions, so the owner is told whom to ask.
+#[tokio::test]
+async fn an_upgrade_names_the_role_that_owns_the_functions() {
+    let db = Database::new().await;
+    let owner = as_role(&db.url, OWNER);
+    awa::migrate(&owner, "awa").await.unwrap();
+    db.execute(BACK_TO_FUNCTIONS_8).await;
+    db.execute(&format!(
+        "alter function awa.functions_version owner to \"{PRODUCER}\";
+         drop table awa.retentions; delete from awa.schema_migrations where version > 44"
+    ))
+    .await;
+    let error = awa::migrate(&owner, "awa").await.unwrap_err();
+    let (schema, role) = ("awa".to_owned(), PRODUCER.to_owned());
+    assert_eq!(error.as_mismatch(), Some(&awa::Mismatch::FunctionsOwner { schema, role }));
+    assert!(error.to_string().contains(&format!("once as {PRODUCER:?}")), "{error}");
+    assert_eq!(db.number("select max(version)::bigint from awa.schema_migrations").await, 44);
+
+    assert_eq!(awa::migrate(&db.url, "awa").await.unwrap().from, Some(44));
+    let client = awa::Client::connect(&owner, "awa").await.unwrap();
+    client.set_failed_retention(Some(Duration::ZERO)).await.unwrap();
+}
+
 /// See the head of `functions.sql`: a running statement applies the old properties to a new body.
 #[tokio::test]
 async fn functions_keep_the_properties_that_statements_bind() {

@@ -155,7 +155,7 @@ impl fmt::Display for BlockedSlot {
                 f,
                 ", and is not tried again: failed tries left {left_bytes} bytes of dead rows, as much as the \
                  slot holds. Remove the cause (the error of each try was logged), then run `awa prune --slot \
-                 {slot}` with the --failed-retention-s of your workers"
+                 {slot}`"
             )?;
         }
         Ok(())

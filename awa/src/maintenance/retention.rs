@@ -1,0 +1,99 @@
+//! Publishes this process's retention, and adapts the ring policies to the stored one.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::ops::ChangeRetention;
+use awa_driver::core::rules::Floor;
+use awa_driver::core::runtime::policy::RingPolicyConfig;
+use awa_driver::core::{Ring, StoredRetention, limits};
+
+use super::{Maintenance, MaintenanceService, Shared};
+use crate::client::Client;
+
+/// The first and the longest wait before publishing is retried.
+const RETRY_FIRST: Duration = Duration::from_secs(1);
+const RETRY_LONGEST: Duration = Duration::from_secs(60);
+
+impl Maintenance {
+    /// The retention of failed jobs in slots of `ring`.
+    pub(crate) const fn retention_of(&self, ring: Ring) -> Duration {
+        match ring {
+            Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention,
+            Ring::DeadLetter => self.dead_letter_retention,
+        }
+    }
+
+    pub(super) fn floor(&self, ring: Ring) -> Floor {
+        Floor::new(self.retention_of(ring).into())
+    }
+
+    pub(super) fn policy(&self, ring: Ring, stored: StoredRetention) -> RingPolicyConfig {
+        let floor = stored.floor(ring, self.floor(ring));
+        match ring {
+            Ring::Queue => {
+                let completed = self.completed_retention.into();
+                RingPolicyConfig::queue(limits::QUEUE_SLOTS as usize, completed, floor)
+            }
+            Ring::DeadLetter => {
+                RingPolicyConfig::dead_letters(limits::DEAD_LETTER_SLOTS as usize, floor.span())
+            }
+            Ring::Lease | Ring::Claim => RingPolicyConfig::transient(),
+        }
+    }
+
+    /// Raises the stored retention to these settings. Logs a failure, and returns whether it succeeded.
+    pub(crate) async fn publish(self, client: &Client) -> bool {
+        let raised = self.raise(client).await;
+        raised.inspect_err(|error| client.log_failed("storing the retention", error)).is_ok()
+    }
+
+    /// Starts a worker's maintenance, which retries publishing if that has failed.
+    pub(crate) fn start(self, client: Client, is_published: bool) -> MaintenanceService {
+        MaintenanceService::start_with(client, self, is_published)
+    }
+
+    pub(super) async fn publish_eventually(self, client: Client) {
+        let mut wait = RETRY_FIRST;
+        while !self.publish(&client).await {
+            tokio::time::sleep(wait).await;
+            wait = RETRY_LONGEST.min(wait * 2);
+        }
+    }
+
+    /// Defaults are not published: they say nothing about what the application needs.
+    async fn raise(self, client: &Client) -> Result<(), Error> {
+        let chosen = |ring| {
+            Some(self.retention_of(ring)).filter(|&own| own != Self::default().retention_of(ring))
+        };
+        let mut own = StoredRetention::default();
+        (own.failed, own.dead_letter) = (chosen(Ring::Queue), chosen(Ring::DeadLetter));
+        if own == StoredRetention::default() {
+            return Ok(());
+        }
+        // Most starts find their values stored, and need no lock.
+        let stored = client.retention().await?;
+        if own.failed > stored.failed || own.dead_letter > stored.dead_letter {
+            client.run_settled(ChangeRetention::raise(own)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Shared {
+    /// Schedules prunes by `stored` from now on. Each prune reads the value again itself.
+    pub(super) fn adopt(&self, stored: StoredRetention) {
+        *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = stored;
+        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        for (ring, policy) in policies.iter_mut() {
+            policy.reconfigure(self.maintenance.policy(*ring, stored));
+        }
+    }
+
+    /// The longer of this process's retention and the stored one, as last read.
+    pub(super) fn retention_of(&self, ring: Ring) -> Duration {
+        let stored = *self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        stored.floor(ring, self.maintenance.floor(ring)).span().into()
+    }
+}

@@ -1,0 +1,205 @@
+//! The retention that is stored in the installation.
+
+use std::time::Duration;
+
+use awa::engine::ops::{Prune, PruneOutcome};
+use awa::engine::rules::Floor;
+use awa::engine::{Ring, Slot};
+use awa::{Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Worker};
+
+use crate::common::faults::soon;
+use crate::common::stepwise::Stepwise;
+use crate::common::{self, Bench, WAIT_MAX, as_role};
+
+const fn days(days: u64) -> Duration {
+    Duration::from_secs(days * 86_400)
+}
+
+fn keeping(failed_retention: Duration) -> Maintenance {
+    Maintenance { failed_retention, ..Maintenance::default() }
+}
+
+async fn worker(client: &Client, maintenance: Maintenance) -> RunningWorker {
+    let worker = Worker::new(client.clone()).queue("q", 1).maintenance(Some(maintenance));
+    worker.fallback(|_| async { Ok(()) }).start().await.unwrap()
+}
+
+async fn stored(bench: &Bench) -> (Option<Duration>, Option<Duration>) {
+    let stored = bench.client.retention().await.unwrap();
+    (stored.failed, stored.dead_letter)
+}
+
+/// Seals a slot of `ring` with three failures that are past the default retention of both rings.
+async fn old_failures(bench: &Bench, ring: Ring) {
+    bench.client.keep_dead_letters("q", ring == Ring::DeadLetter).await.unwrap();
+    bench.fail(3).await;
+    bench.client.rotate(ring).await.unwrap();
+    bench.execute("update S.done_entries set finalized_at = now() - interval '20 days'").await;
+}
+
+async fn set(bench: &Bench, ring: Ring, retention: Option<Duration>) {
+    if ring == Ring::DeadLetter {
+        bench.client.set_dead_letter_retention(retention).await.unwrap();
+    } else {
+        bench.client.set_failed_retention(retention).await.unwrap();
+    }
+}
+
+async fn failed(bench: &Bench) -> i64 {
+    bench.client.counts("q").await.unwrap().failed
+}
+
+async fn findings(bench: &Bench, problem: Problem) -> Vec<Finding> {
+    let found = bench.client.diagnose().await.unwrap();
+    found.into_iter().filter(|finding| finding.problem == problem).collect()
+}
+
+/// R032-16: the role here cannot lead.
+#[tokio::test(flavor = "multi_thread")]
+async fn workers_only_raise_the_stored_retention_and_never_publish_defaults() {
+    let bench = Bench::new().await;
+    let role = "awa tests retention worker";
+    common::make_role(&bench.sql, role).await;
+    common::grant(&bench.sql, &bench.schema, role, awa::Access::Worker).await;
+    let client = Client::connect(as_role(&bench.url, role), &bench.schema).await.unwrap();
+    let dead_letters = Maintenance { dead_letter_retention: days(40), ..keeping(days(2)) };
+    for (maintenance, expected) in [
+        (Maintenance::default(), (None, None)),
+        (keeping(days(1)), (Some(days(1)), None)),
+        (Maintenance::default(), (Some(days(1)), None)),
+        (keeping(days(30)), (Some(days(30)), None)),
+        (dead_letters, (Some(days(30)), Some(days(40)))),
+    ] {
+        let running = worker(&client, maintenance).await;
+        assert_eq!(stored(&bench).await, expected, "{maintenance:?}");
+        running.shutdown(WAIT_MAX).await.unwrap();
+    }
+    set(&bench, Ring::Queue, Some(days(5))).await;
+    set(&bench, Ring::DeadLetter, None).await;
+    assert_eq!(stored(&bench).await, (Some(days(5)), None));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_cannot_store_its_retention_starts_and_retries() {
+    let bench = Bench::new().await;
+    bench.execute("alter table S.retentions add constraint broken check (false)").await;
+    let running = worker(&bench.client, keeping(days(30))).await;
+    assert_eq!(stored(&bench).await, (None, None));
+    bench.execute("alter table S.retentions drop constraint broken").await;
+    bench.until("select count(*) from S.retentions", |rows| rows == 1).await;
+    running.shutdown(WAIT_MAX).await.unwrap();
+}
+
+/// R032-16
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_defaults_keeps_failures_for_the_stored_retention() {
+    let bench = Bench::new().await;
+    bench.enqueue(1).await;
+    bench.complete(1).await;
+    old_failures(&bench, Ring::Queue).await;
+    old_failures(&bench, Ring::DeadLetter).await;
+    let long = Maintenance { dead_letter_retention: days(30), ..keeping(days(30)) };
+    let other = MaintenanceService::start(bench.another_client().await, long);
+    bench.until("select count(*) from S.retentions", |rows| rows == 2).await;
+    other.shutdown().await;
+    let earlier = "set sealed_at = sealed_at - interval '20 days'";
+    bench
+        .execute(&format!(
+            "update S.receipt_completion_batches set finalized_at = now() - interval '20 days';
+             update S.queue_ring_slots {earlier}; update S.dead_letter_ring_slots {earlier}"
+        ))
+        .await;
+
+    let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
+    let mut watch = leader.watch();
+    let tended = watch.wait_for(|s| s.pruned > 0 && s.rings.len() == Ring::ALL.len());
+    soon("a prune", tended).await.unwrap();
+    assert_eq!(failed(&bench).await, 6);
+    let dead_letters = &leader.stats().rings[&Ring::DeadLetter];
+    assert_eq!((dead_letters.sealed, dead_letters.blocked.len()), (1, 0), "not even tried");
+
+    // The running leader notices a lower value.
+    set(&bench, Ring::DeadLetter, None).await;
+    bench.until("select count(*) from S.done_entries", |rows| rows == 3).await;
+    leader.shutdown().await;
+}
+
+/// R032-01, R032-16
+#[tokio::test]
+async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    old_failures(&bench, Ring::Queue).await;
+    set(&bench, Ring::Queue, Some(Duration::MAX)).await;
+    assert_eq!(findings(&bench, Problem::NotSeen).await, []);
+    let plan = client.explain_prune_expired(Ring::Queue, None).await.unwrap();
+    let outcome = client.prune_expired(Ring::Queue, None).await.unwrap();
+    assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 3, .. }), "{outcome}");
+    assert!(plan.contains(&format!("commit: {outcome}")), "{plan}");
+    client.rotate(Ring::Queue).await.unwrap();
+    client.prune_oldest(days(3)).await.unwrap();
+    assert_eq!(failed(&bench).await, 0);
+
+    // A stored value below the default does not shorten it.
+    set(&bench, Ring::Queue, Some(Duration::ZERO)).await;
+    bench.fail(1).await;
+    client.rotate(Ring::Queue).await.unwrap();
+    let outcome = client.prune_expired(Ring::Queue, None).await.unwrap();
+    assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
+}
+
+/// R032-16: before each statement of a prune, a raise either takes effect or waits for the commit.
+#[tokio::test]
+async fn no_prune_drops_failures_after_a_raise_has_returned() {
+    for ring in [Ring::Queue, Ring::DeadLetter] {
+        let bench = Bench::new().await;
+        old_failures(&bench, ring).await;
+        let prune = Prune::oldest(ring, Floor::DEFAULT).with_stored_retention();
+        let prune = prune.waiting(600_000.try_into().unwrap());
+        // From 3 on, the prune has read the old value.
+        for done in 3.. {
+            let mut pruning = Stepwise::begin(&bench, prune.clone()).await;
+            let mut is_locked = false;
+            for _ in 0..done {
+                is_locked |= pruning.next().unwrap().name() == "LockRetention";
+                pruning.step().await.unwrap();
+            }
+            if is_locked {
+                let (_, outcome) = tokio::join!(set(&bench, ring, Some(days(30))), async {
+                    bench.blocked_by(pruning.pid()).await;
+                    assert_eq!(stored(&bench).await, (None, None));
+                    pruning.finish().await.unwrap().unwrap()
+                });
+                assert!(matches!(outcome, PruneOutcome::Pruned { folded_failed: 3, .. }));
+                assert!(done > 4, "{ring}: the lock is taken late");
+                break;
+            }
+            set(&bench, ring, Some(days(30))).await;
+            let outcome = pruning.finish().await.unwrap().unwrap();
+            let slot = Slot(ring.first_slot().0);
+            assert_eq!(outcome, PruneOutcome::Retained { slot, jobs: 3 }, "{ring}, {done}");
+            assert_eq!(failed(&bench).await, 3);
+            set(&bench, ring, None).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
+    let bench = Bench::new().await;
+    bench.fail(1).await;
+    let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
+    soon("the lease", leader.watch().wait_for(|s| s.leading)).await.unwrap();
+    assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
+    set(&bench, Ring::Queue, Some(Duration::from_secs(1_800))).await;
+    assert_eq!(findings(&bench, Problem::FailuresExpire).await.len(), 1);
+    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
+    leader.shutdown().await;
+
+    // Release `618e84e` takes over like this.
+    let takeover = "update S.leadership set holder = 7, expires_at = now() + interval '1 h'";
+    bench.execute(takeover).await;
+    assert_eq!(findings(&bench, Problem::OlderLeader).await.len(), 1);
+    set(&bench, Ring::Queue, None).await;
+    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
+}

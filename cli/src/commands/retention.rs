@@ -1,0 +1,62 @@
+//! Shows and changes the stored retention.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use awa::Maintenance;
+use clap::Args;
+use serde_json::json;
+
+use super::{Done, Place};
+
+#[derive(Debug, Args)]
+pub(crate) struct ChangeRetention {
+    /// Store this retention for failed jobs, even if it is shorter.
+    #[arg(long, value_name = "SECONDS")]
+    failed_retention_s: Option<u64>,
+    /// Store this retention for dead letters and retained completed jobs, even if it is shorter.
+    #[arg(long, value_name = "SECONDS")]
+    dead_letter_retention_s: Option<u64>,
+    /// Remove the stored values, except those given by the other flags.
+    #[arg(long)]
+    reset: bool,
+}
+
+pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done {
+    let client = place.client().await?;
+    let failed = options.failed_retention_s.map(Duration::from_secs);
+    let dead_letter = options.dead_letter_retention_s.map(Duration::from_secs);
+    if options.reset || failed.is_some() {
+        client.set_failed_retention(failed).await?;
+    }
+    if options.reset || dead_letter.is_some() {
+        client.set_dead_letter_retention(dead_letter).await?;
+    }
+    let (stored, default) = (client.retention().await?, Maintenance::default());
+    let text = format!(
+        "Failed jobs:  {}\nDead letters: {}",
+        described(stored.failed, default.failed_retention),
+        described(stored.dead_letter, default.dead_letter_retention),
+    );
+    let value = json!({
+        "failed_retention_s": stored.failed.map(|kept| kept.as_secs()),
+        "dead_letter_retention_s": stored.dead_letter.map(|kept| kept.as_secs()),
+    });
+    place.say(&text, &value)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn described(stored: Option<Duration>, default: Duration) -> String {
+    stored.map_or_else(|| format!("not stored; the default is {}", length(default)), length)
+}
+
+/// The seconds, and the days or hours if they are whole: `259200 s (3 days)`.
+fn length(retention: Duration) -> String {
+    let seconds = retention.as_secs();
+    let units = [(86_400, "day"), (3_600, "hour")];
+    match units.into_iter().find(|&(unit, _)| seconds > 0 && seconds.is_multiple_of(unit)) {
+        Some((unit, name)) if seconds == unit => format!("{seconds} s (1 {name})"),
+        Some((unit, name)) => format!("{seconds} s ({} {name}s)", seconds / unit),
+        None => format!("{seconds} s"),
+    }
+}

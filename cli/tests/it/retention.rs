@@ -1,0 +1,36 @@
+//! The stored retention: `awa retention`, and the commands that read it.
+
+use serde_json::{Value, json};
+
+use crate::common::Bench;
+
+fn stored(failed: Option<u64>, dead_letter: Option<u64>) -> Value {
+    json!({ "failed_retention_s": failed, "dead_letter_retention_s": dead_letter })
+}
+
+#[test]
+fn a_workers_retention_is_stored_shown_lowered_and_reset() {
+    let bench = Bench::new();
+    let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();
+    assert_eq!(json(&["retention"]), stored(None, None));
+    bench.enqueue(r#"{"kind": "k"}"#);
+    let month = "--failed-retention-s=2592000";
+    bench.run(&["work", "q", "--drain", "--exec", "exit 198", month]).done();
+    assert_eq!(json(&["retention"]), stored(Some(2_592_000), None));
+    let shown = bench.run(&["retention"]).done().out;
+    assert!(shown.contains("2592000 s (30 days)") && shown.contains("not stored"), "{shown}");
+
+    let lowered = json(&["retention", "--failed-retention-s=0", "--dead-letter-retention-s=60"]);
+    assert_eq!(lowered, stored(Some(0), Some(60)));
+    let listed = json(&["list", "--state=failed"]);
+    assert_eq!(listed[0]["retryable_until"], listed[0]["finalized_at"], "{listed}");
+
+    // Without flags, a prune uses the stored retention.
+    let forever = format!("--failed-retention-s={}", u64::MAX);
+    assert!(json(&["retention", "--reset", &forever])["dead_letter_retention_s"].is_null());
+    json(&["rotate"]);
+    let plan = json(&["explain", "prune"]);
+    assert!(plan["plan"].as_str().unwrap().contains("cutoff -4713"), "{plan}");
+    assert_eq!(json(&["prune", "--failed-retention-s=0"])["folded_failed"], 1);
+    assert_eq!(json(&["retention", "--reset"]), stored(None, None));
+}

@@ -1,0 +1,2 @@
+-- Reads the stored retention.
+select r.jobs, r.retention_us from {schema}.retentions r
