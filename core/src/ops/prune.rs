@@ -4,7 +4,7 @@
 //!
 //! The ring's lock comes first and is held to the end (`R032-13`), then the slot's row, then the
 //! children (`R032-14`). Gates are probed before any lock on a child, so that a slot in use costs
-//! nobody anything; again once writers are locked out; and again under the exclusive lock.
+//! nobody anything, and again once writers are locked out. That result holds until COMMIT.
 //! Everything that costs in proportion to terminal rows happens while readers and claims go on (law
 //! 14); under the exclusive lock, only a few waiting jobs may be moved before TRUNCATE and COMMIT.
 //! COMMIT is withheld unless the survey, the rows that the carry inserted, the deltas appended with
@@ -297,16 +297,22 @@ impl Prune {
                     free(slot, &tx.ask(Gates(self.gates(slot))).await?)?;
                 }
             }
-            Ring::Lease | Ring::Queue => {
+            Ring::Lease => {
+                let (_, held) = tx.ask((lock, Gates(self.gates(slot)))).await?;
+                free(slot, &held)?;
+                let (_, held) = tx.ask((exclude, Gates(self.gates(slot)))).await?;
+                free(slot, &held)?;
+            }
+            Ring::Queue => {
                 let (_, looked) = tx.ask((lock, self.look(slot))).await?;
-                let mut waiting = unused(slot, looked)?;
-                if ring == Ring::Queue {
-                    (books, waiting) = self.carry_and_fold(tx, victim).await?;
-                    self.hold_retention(tx, slot, books.failed).await?;
-                }
-                let (_, looked) = tx.ask((exclude, self.look(slot))).await?;
-                let now = unused(slot, looked)?;
-                still_waiting(slot, waiting.as_ref(), now.as_ref())?;
+                unused(slot, looked)?;
+                let waiting;
+                (books, waiting) = self.carry_and_fold(tx, victim).await?;
+                self.hold_retention(tx, slot, books.failed).await?;
+                // Only a claim of a waiting job can have opened a receipt since the gates passed.
+                let measure = waiting.as_ref().map(|_| MeasureWaiting { slot });
+                let (_, now) = tx.ask((exclude, measure)).await?;
+                still_waiting(slot, waiting.as_ref(), now.flatten().as_ref())?;
                 if let Some(jobs) = waiting {
                     books.waiting = carry_waiting(tx, victim, &jobs).await?;
                 }

@@ -164,7 +164,6 @@ async fn due_jobs_that_nobody_takes_are_read_once() {
 /// claims go on. The reads under that lock, while claims wait, are the same for two hundred as for
 /// twenty thousand.
 #[tokio::test]
-#[ignore = "prune looks for open receipts under the exclusive lock once more, which reads a row a failed attempt"]
 async fn what_a_prune_does_under_its_lock_does_not_grow_with_failures() {
     for failures in [200, 20_000] {
         let bench = Bench::new().await;
@@ -207,8 +206,9 @@ async fn turn(bench: &Bench, n: usize) {
 async fn left_dead(bench: &mut Bench) -> (i64, i64) {
     // The pinned session is the one that remains.
     bench.settle(1).await;
-    let catalog =
-        "select sum(n_tup_upd + n_tup_del) from pg_stat_sys_tables where schemaname = 'pg_catalog'";
+    // Autovacuum rewrites pg_statistic on its own schedule, whatever the rings do.
+    let catalog = "select sum(n_tup_upd + n_tup_del) from pg_stat_sys_tables
+                    where schemaname = 'pg_catalog' and relname <> 'pg_statistic'";
     (bench.statistic("n_tup_upd + n_tup_del", "").await, bench.number(catalog).await)
 }
 
@@ -228,7 +228,6 @@ async fn cost_of_a_claim(bench: &Bench) -> i64 {
 /// than at the beginning, and what is left dead, in tables and in the catalog, is for the turns of the rings
 /// and not for the jobs: a thousand a turn leave what ten do.
 #[tokio::test]
-#[ignore = "what ten jobs a turn and a thousand leave dead was seen to differ, in the catalog or out of it: not looked into yet"]
 async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
     let mut bench = Bench::new().await;
     let pinned = connect_to(&bench).await;

@@ -81,7 +81,7 @@ async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
             break;
         }
     }
-    assert_eq!(kills, 20, "a prune with carry is 19 statements");
+    assert_eq!(kills, 17, "a prune with carry is 16 statements");
 
     let mut living = Stepwise::begin(&bench, prune()).await;
     assert_eq!(living.finish().await.unwrap().unwrap(), pruned());
@@ -94,7 +94,7 @@ async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
 }
 
 /// H25, R032-13: whatever statement a prune has come to, a rotation waits for it to end: the one failure
-/// is carried eighteen times and always lands in the segment that was open, never in the slot that
+/// is carried sixteen times and always lands in the segment that was open, never in the slot that
 /// is emptied.
 #[tokio::test]
 async fn a_rotation_waits_for_a_prune_at_every_statement() {
@@ -124,7 +124,7 @@ async fn a_rotation_waits_for_a_prune_at_every_statement() {
         assert_eq!(place_of_the_failure(&bench).await, to, "after {done} statements");
         assert_ne!(to.slot, victim.slot);
         if nothing_is_left {
-            assert_eq!(done, 19);
+            assert_eq!(done, 16);
             break;
         }
     }
@@ -345,8 +345,8 @@ async fn modes(bench: &Bench, pid: i32, slot: i32) -> Vec<String> {
 }
 
 /// R032-14: ring, slot, then writers out (SHARE on what they write), then everyone (ACCESS EXCLUSIVE on
-/// all children, of this slot alone) with nothing but TRUNCATE and the mark to do; gates before, under
-/// the first lock and under the second. The transaction's own `lock_timeout` is what it was at each step.
+/// all children, of this slot alone) with nothing but TRUNCATE and the mark to do; gates before and
+/// under the first lock. The transaction's own `lock_timeout` is what it was at each step.
 #[tokio::test]
 async fn locks_are_taken_in_order_late_and_bounded() {
     let bench = Bench::new().await;
@@ -389,7 +389,6 @@ async fn locks_are_taken_in_order_late_and_bounded() {
         &["ExcludeWriters"],
         &gates,
         &["SurveyTerminal", "CarryForward", "FoldRollup", "Exclude"],
-        &gates,
         &["Truncate", "MarkPruned"],
     ];
     assert_eq!(names, order.concat());

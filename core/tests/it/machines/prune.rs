@@ -36,7 +36,7 @@ fn happy() -> Script {
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR],
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR, Reply::Surveyed(FOUND)],
         vec![Reply::Carried { rows: 2, deltas: 2 }, Reply::Folded { other: 43, failed: 1 }],
-        vec![Reply::Locked, CLEAR, CLEAR, CLEAR],
+        vec![Reply::Locked],
         vec![Reply::Truncated, Reply::Marked],
     ]
 }
@@ -49,7 +49,7 @@ fn surveyed(found: TerminalSurvey) -> Script {
 }
 
 /// R032-12 to R032-15, law 14: one transaction; the locks in order; gates before and again after
-/// each of them; nothing but TRUNCATE and the mark under the exclusive lock.
+/// writers are locked out; nothing but TRUNCATE and the mark under the exclusive lock.
 #[test]
 fn a_queue_slot_is_carried_folded_and_truncated() {
     assert_eq!(
@@ -74,9 +74,6 @@ turn 4, ask
   fold the terminal rows of slot 1 into the rollups, cutoff 1970-01-04 04:00:00 UTC
 turn 5, ask
   keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
-  probe for pending ready rows in slot 1
-  probe for open receipts of slot 1
-  probe for active leases of slot 1
 turn 6, last, with COMMIT
   truncate slot 1 of the queue ring
   mark slot 1 of the queue ring pruned
@@ -108,7 +105,7 @@ fn happy_along() -> Script {
         vec![Reply::Locked, waiting(2), CLEAR, CLEAR],
         vec![Reply::Locked, waiting(2), CLEAR, CLEAR, found, waiting(2)],
         vec![carried, Reply::Folded { other: 43, failed: 1 }, waiting(2)],
-        vec![Reply::Locked, waiting(2), CLEAR, CLEAR],
+        vec![Reply::Locked, waiting(2)],
         vec![Reply::WaitingCarried { rows: 2, passed_over: None }],
         vec![Reply::Truncated, Reply::Marked],
     ]
@@ -124,8 +121,6 @@ fn waiting_jobs_go_along() {
 turn 5, ask
   keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
   measure the waiting jobs of slot 1
-  probe for open receipts of slot 1
-  probe for active leases of slot 1
 turn 6, ask
   carry waiting jobs of slot 1 to slot 3 g6
 turn 7, last, with COMMIT
@@ -154,8 +149,8 @@ fn waiting_jobs_that_can_t_go_along_keep_their_slot() {
         (until(2, vec![Reply::Locked, waiting(2), CLEAR, CLEAR, found, waiting(1)]), 77),
         // The fold has counted its success, and the survey has not.
         (until(3, vec![carried, Reply::Folded { other: 44, failed: 1 }, waiting(1)]), 77),
-        (until(4, vec![Reply::Locked, waiting(1), CLEAR, CLEAR]), 77),
-        (until(4, vec![Reply::Locked, waiting(0), CLEAR, CLEAR]), 77),
+        (until(4, vec![Reply::Locked, waiting(1)]), 77),
+        (until(4, vec![Reply::Locked, waiting(0)]), 77),
         (until(5, vec![Reply::WaitingCarried { rows: 0, passed_over: Some(78) }]), 78),
     ] {
         let (slot, reason) = (Slot(1), Gate::PendingReady(Slot(1)));
@@ -228,12 +223,12 @@ fn nothing_to_carry_asks_for_no_carry() {
 }
 
 /// Law 7, R026-13, R026-24: a slot in use is skipped and its gate named, before any child is
-/// locked, with writers locked out, and under the exclusive lock (H07, H23).
+/// locked, and with writers locked out (H07, H23).
 #[test]
 fn a_held_gate_skips_the_slot_wherever_it_is_seen() {
     let gates =
         [Gate::PendingReady(Slot(1)), Gate::OpenReceipts(Slot(1)), Gate::ActiveLeases(Slot(1))];
-    for turn in [1, 2, 4] {
+    for turn in [1, 2] {
         for (i, reason) in gates.into_iter().enumerate() {
             let mut script = happy();
             script.truncate(turn + 1);

@@ -139,7 +139,9 @@ impl<T: Transaction> Transaction for Edited<'_, T> {
             }
             edited.push(step);
         }
-        let mut replies = self.tx.flush(edited, commits).await?;
+        let is_empty = edited.is_empty() && !commits;
+        let mut replies =
+            if is_empty { Vec::new() } else { self.tx.flush(edited, commits).await? };
         for place in places {
             if self.twist != Twist::ShutsClaimsFirst {
                 replies.insert(place, Reply::Locked);

@@ -59,9 +59,9 @@ pub(super) fn ring() -> Vec<Case> {
     ]
 }
 
-/// Prunes whose survey and fold disagree, because jobs came and ended between them: the operation reports that.
+/// Prunes that miss a job which arrives or is claimed while they check their gates.
 pub(super) fn unbalanced() -> Vec<Case> {
-    let case = |id, wrong, mutation| Case {
+    let case = |id, wrong, mutation, breaks| Case {
         id,
         wrong,
         scene: Scene {
@@ -69,8 +69,8 @@ pub(super) fn unbalanced() -> Vec<Case> {
             mutation,
             ..Scene::default()
         },
-        breaks: promise::NO_FAULT,
-        by_ledger: Some(promise::NO_FAULT),
+        breaks,
+        by_ledger: Some(breaks),
         study_steps: None,
     };
     vec![
@@ -78,11 +78,13 @@ pub(super) fn unbalanced() -> Vec<Case> {
             "B10, half",
             "prune doesn't shut writers out before it surveys",
             Mutation::WritersNotExcluded,
+            promise::PRUNE_TAKES_ONLY_DEAD,
         ),
         case(
             "gates swapped",
             "prune looks for attempts before it looks for waiting jobs",
             Mutation::GatesSwapped,
+            promise::NO_FAULT,
         ),
     ]
 }
