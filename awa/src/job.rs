@@ -374,12 +374,10 @@ impl JobParts {
         object(self.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str())))
     }
 
-    /// The key of a job that runs in turn with others that have it.
-    fn turn(&self) -> Option<Turn> {
+    /// The payload member that makes a worker consult the job's key before starting it.
+    fn turn(&self) -> Option<(&'static str, String)> {
         let Unique { key: Some(key), until: Some(until) } = &self.unique else { return None };
-        let replaced = *until == Until::Replaced;
-        (replaced || *until == Until::InTurn)
-            .then(|| Turn { key: key_digest(&self.kind, key), replaced })
+        Turn { key: key_digest(&self.kind, key), until: *until }.mark()
     }
 
     /// Metadata, tags, deadline, turn and trace as the text that is stored; `None` for a job that has none of them.
@@ -388,7 +386,7 @@ impl JobParts {
         let tags = || ("tags", Value::from(self.tags.clone()).to_string());
         let tags = (!self.tags.is_empty()).then(tags);
         let deadline = self.deadline.map(|span| ("deadline_us", span.as_micros().to_string()));
-        let turn = self.turn().map(|turn| ("turn", turn.to_string()));
+        let turn = self.turn();
         let trace = self.trace_parent.as_deref();
         let trace = trace.map(|parent| ("traceparent", Value::from(parent).to_string()));
         let all = deadline.into_iter().chain(turn).chain(trace).chain(metadata).chain(tags);

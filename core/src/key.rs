@@ -1,10 +1,11 @@
 //! Unique keys of jobs.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use crate::ids::JobId;
+use crate::ids::{JobId, Xid};
 use crate::job::NewJob;
 use crate::time::Instant;
 
@@ -43,6 +44,20 @@ impl fmt::Display for JobKey {
 /// In SQL, the `until` argument of `awa.enqueue_keyed` and `awa.enqueue_job` selects the same modes
 /// for the same keys: `started`, `in_turn`, `replaced`, `done`, `forever`, or `period` with its
 /// length in another argument.
+///
+/// # `Started` and `InTurn`
+///
+/// After an enqueue commits, an attempt with that key starts later, even if the enqueue stored
+/// nothing. A handler therefore sees whatever the enqueuing transaction changed, unless the waiting
+/// job is cancelled or fails without starting.
+///
+/// The waiting job does not start while such a transaction is open. It is deferred without counting
+/// the attempt, twice. The third time it starts, and its worker enqueues a copy that takes over the
+/// key and the wait. Each further copy waits twice as long, up to about 20 s, so a constantly busy
+/// key or a long transaction causes a run that often.
+///
+/// This needs workers newer than release `618e84e`, and for `Started` newer Rust producers too.
+/// All jobs of the key must use the same mode.
 ///
 /// # `InTurn` and `Replaced`
 ///
@@ -139,4 +154,26 @@ pub struct KeyedNewJob {
     pub run_at: Option<Instant>,
     /// Its key, and how long it holds it.
     pub key: Option<(JobKey, Until)>,
+}
+
+/// The reply to [`Step::EnqueueUnique`](crate::Step::EnqueueUnique).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum UniqueEnqueue {
+    /// The jobs with free keys were enqueued.
+    Done {
+        /// For each job, its id and `true`, or the holder of its key and `false`.
+        jobs: Vec<(JobId, bool)>,
+        /// The transaction that the new jobs belong to, if there are any.
+        xid: Option<Xid>,
+    },
+    /// Nothing was done, because an earlier call used the token.
+    Repeated {
+        /// The digest of that call's jobs.
+        of: JobsDigest,
+        /// The ids that it returned.
+        jobs: Vec<JobId>,
+    },
+    /// Nothing was done, because the transaction has this isolation level instead of READ COMMITTED.
+    WrongIsolation(String),
 }

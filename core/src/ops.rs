@@ -47,6 +47,7 @@ mod retention;
 mod retry;
 mod rollup;
 mod rotate;
+mod start;
 mod walk;
 
 pub use cancel::*;
@@ -76,6 +77,7 @@ pub use retention::*;
 pub use retry::*;
 pub use rollup::*;
 pub use rotate::*;
+pub use start::*;
 pub use walk::*;
 
 /// An operation of the engine as a plain value: one transaction.

@@ -12,7 +12,7 @@ use crate::job::{
     ClaimedJob, JobRow, Lane, Location, OverdueAttempt, QueueCounts, ReadyRef, Receipt, SlotLoad,
     TerminalRef, TerminalSurvey, WaitingJobs,
 };
-use crate::key::{JobKey, JobsDigest, RetakenKey};
+use crate::key::{JobKey, JobsDigest, RetakenKey, UniqueEnqueue};
 use crate::pause::Pause;
 use crate::queue::ListedQueue;
 use crate::request::Request;
@@ -217,6 +217,8 @@ replies! {
     WorkerCancelsFound(cancels: Vec<(AttemptId, Span)>);
     /// The stored retention.
     RetentionRead(stored: StoredRetention);
+    /// The result of an enqueue with unique keys or a token.
+    UniqueEnqueued(result: UniqueEnqueue);
 }
 
 /// The result of a poll.

@@ -29,12 +29,14 @@ use crate::worker::WorkerProcess;
 
 mod gate;
 mod properties;
+mod table;
 mod text;
 
 #[allow(deprecated)]
 pub use crate::compat::plan_text;
 
 pub use gate::Gate;
+use table::steps;
 pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
@@ -45,77 +47,16 @@ struct Properties {
     locks_tables: bool,
     long_work: bool,
     waits: bool,
+    self_contained: bool,
 }
 
-const PLAIN: Properties =
-    Properties { any_snapshot: false, locks_tables: false, long_work: false, waits: false };
-
-/// Defines steps: `Name { fields } -> Answer [properties]: "text", arguments of the text;`, where the answer is one of
-/// [`crate::reply::answers`].
-macro_rules! steps {
-    ($(
-        $(#[$doc:meta])*
-        $name:ident $({ $($field:ident: $type:ty),+ })? -> $answer:ident $([$($property:ident),+])?:
-            $text:literal $(, $argument:expr)*;
-    )+) => {
-        /// One set operation on the storage. Arguments are ids, instants and small closed rules.
-        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-        pub enum Step {
-            $(
-                $(#[$doc])*
-                #[doc = concat!("\n\nAnswered by [`", stringify!($answer), "`](crate::reply::answers::", stringify!($answer), ").")]
-                $name $({ $($field: $type),+ })?,
-            )+
-        }
-
-        impl Step {
-            /// The names of all steps but [`Step::Probe`], which has one for each [`Gate`].
-            pub const NAMES: &[&str] = &[$(stringify!($name)),+];
-
-            /// The step's name, as its `.sql` file and the model call it.
-            #[must_use]
-            pub const fn name(&self) -> &'static str {
-                if let Self::Probe { gate } = self {
-                    return gate.step_name();
-                }
-                match self { $(Self::$name { .. } => stringify!($name),)+ }
-            }
-
-            /// The kind of the step's answer.
-            #[must_use]
-            pub const fn answer(&self) -> Kind {
-                match self { $(Self::$name { .. } => Kind::$answer,)+ }
-            }
-
-            const fn properties(&self) -> Properties {
-                match self {
-                    $(Self::$name { .. } => Properties { $($($property: true,)+)? ..PLAIN },)+
-                }
-            }
-        }
-
-        impl fmt::Display for Step {
-            #[allow(unused_variables, reason = "a text may leave a field out")]
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                match self {
-                    $(Self::$name $({ $($field),+ })? => write!(f, $text $(, $argument)*),)+
-                }
-            }
-        }
-
-        /// Each step as a question, which knows the type of its answer.
-        pub mod ask {
-            #[allow(clippy::wildcard_imports, reason = "the types of all fields")]
-            use super::*;
-            use crate::ops::question;
-
-            $(question! {
-                #[doc = concat!("Asks for [`Step::", stringify!($name), "`].")]
-                $name $({ $($field: $type),+ })? -> $answer
-            })+
-        }
-    };
-}
+const PLAIN: Properties = Properties {
+    any_snapshot: false,
+    locks_tables: false,
+    long_work: false,
+    waits: false,
+    self_contained: false,
+};
 
 steps! {
     // --- Rings ---
@@ -489,4 +430,16 @@ steps! {
     StoreRetention { dead_letters: bool, span: Option<Span>, only_raises: bool } -> Marked:
         "{} the retention of {}{}", if *only_raises { "raise" } else { "reset" },
         if *dead_letters { "dead letters" } else { "failed jobs" }, If(" to ", span.as_ref());
+
+    // --- Unique keys, continued: new steps are appended, so that existing variants keep their order ---
+    /// Take the token and the distinct keys of these jobs as `TakeKeys` does, and enqueue the jobs whose keys are free. The
+    /// token's `told` names jobs by their index in `jobs`. With `shares`, held keys that coalesce jobs are share-locked for the
+    /// rest of the transaction, so that `AwaitProducers` waits for it.
+    EnqueueUnique { jobs: Vec<KeyedNewJob>, token: Option<KeptToken>, wait_ms: u32, shares: bool }
+        -> UniqueEnqueued [waits, self_contained]:
+        "enqueue {} jobs with unique keys{}, unless they exist", jobs.len(),
+        if token.is_some() { " and a token" } else { "" };
+    /// Wait until no other transaction has locked the key, and lock it; do nothing if a newer job has the key.
+    AwaitProducers { key: JobKey, job: JobId, wait_ms: u32 } -> Locked [waits]:
+        "wait {wait_ms} ms at most for the producers of job {job}";
 }

@@ -413,7 +413,8 @@ impl Embedded {
         mut transaction: impl Executor,
         steps: &[Step],
     ) -> Result<Vec<Reply>, Error> {
-        if let Some(step) = steps.iter().find(|step| !step.fits_any_snapshot()) {
+        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !step.is_self_contained();
+        if let Some(step) = steps.iter().find(needs_check) {
             fresh_snapshots(&mut transaction, step).await?;
         }
         let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
@@ -423,6 +424,11 @@ impl Embedded {
         if let Some(Reply::Refused(refusal)) = replies.last() {
             let at = steps.get(replies.len() - 1).map_or_else(String::new, Step::to_string);
             return Err(Error::refused(at, *refusal));
+        }
+        for (step, reply) in steps.iter().zip(&replies) {
+            if let Reply::UniqueEnqueued(awa_core::UniqueEnqueue::WrongIsolation(level)) = reply {
+                return Err(Error::isolation(step.to_string(), level.clone()));
+            }
         }
         Ok(replies)
     }

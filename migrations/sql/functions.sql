@@ -9,6 +9,8 @@
 -- rest of that statement runs the new body with the old properties. They are recorded in functions.frozen and must not
 -- change: to get other ones, add a function and call it from the old one.
 
+-- Each search path names pg_temp last. Otherwise the caller's temporary schema would come first for type names.
+
 -- Records which functions exist already, because their privileges are the owner's to decide.
 do {quote}
 begin
@@ -33,7 +35,7 @@ create or replace aggregate {schema}.concat(anycompatiblearray) (
 -- owner's, not those of the role that rotates.
 create or replace function {schema}.tell_rotation() returns trigger
 language plpgsql security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 begin
   perform setval({open_segment_seq}, new.generation * 1024 + new.current_slot), nextval({strays_seq});
@@ -45,7 +47,7 @@ end
 -- have anything in it, and a text beyond 1 GB can't be told from others before it is unpacked.
 create or replace function {schema}.claim_error(attempt smallint, run_lease bigint, args jsonb, payload jsonb) returns text
 language plpgsql stable
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   bytes bigint;
@@ -69,7 +71,7 @@ end
 -- ever.
 create or replace function {schema}.end_of_period(length bigint) returns timestamptz
 language sql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
   select case when length is null then 'infinity'::timestamptz
               else to_timestamp((div((extract(epoch from clock_timestamp()) * 1000000)::numeric, length) + 1) * length / 1000000)
@@ -86,7 +88,7 @@ as {quote}
 create or replace function {schema}.key_holders(keys bytea[], asked text default 'held')
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
-set search_path = '' set jit = off set max_parallel_workers_per_gather = 0
+set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
 set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 #variable_conflict use_column
@@ -189,49 +191,104 @@ begin
 end
 {quote};
 
--- Finds the jobs that hold unique keys, and locks the other keys to the end of the transaction. Each statement has a snapshot
--- of its own: who holds a key is asked again once it is locked. The answer from before the wait would make two jobs of a key
--- whose first producer has just committed. Locks of keys that turn out to be held are given back by the end of their
--- subtransaction, so that their callers hold up nobody.
-create or replace function {schema}.take_keys(keys bytea[], wait_ms bigint) returns table (key bytea, job_id bigint)
+-- Finds the jobs that hold unique keys, and locks the other keys until the transaction ends. Each statement has its own snapshot,
+-- so holders are looked up again after locking. No subtransaction is kept: PostgreSQL caches only 64 of their ids.
+--
+-- With `shares`, a key that coalesces jobs ('started' or 'turn') is share-locked even if it is held. Its waiting job then cannot
+-- start before this transaction ends (see await_producers). FOR KEY SHARE does not block other producers.
+create or replace function {schema}.take_keys(keys bytea[], wait_ms bigint, shares boolean)
+returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
-set search_path = '' set lock_timeout = 0
+set search_path = pg_catalog, pg_temp set lock_timeout = 0 set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 #variable_conflict use_column
 declare
-  free      bytea[] := keys;
-  held      bytea[];
-  holders   bigint[];
-  is_locked boolean := false;
+  pending bytea[] := keys;
+  seen    bigint[];
+  shared  bytea[];
+  unsafe  bytea[];
+  held    bytea[];
+  holders bigint[];
+  free    record;
 begin
   perform set_config('lock_timeout', take_keys.wait_ms::text, true);
-  select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(free) as h;
-  loop
-    return query select u.key, u.job_id from unnest(held, holders) as u (key, job_id);
-    free := array(select u.key from unnest(free) as u (key)
-                   where not exists (select from unnest(held) as h (key) where h.key = u.key)
-                   order by u.key);
-    exit when cardinality(free) = 0;
-    begin
-      -- Locks a row also if its WHERE is false, without changing it, and makes it anew if it is deleted meanwhile.
+  <<look>> loop
+    -- Waits for uncommitted writers without locking their rows. The comments inside statements appear in the context of a lock timeout.
+    with created as (
+      /* waits for another transaction that enqueues the same unique key or token */
       insert into {schema}.job_keys (key)
-      select u.key from unnest(free) as u (key) order by u.key
-          on conflict (key) do update set job_id = null where false;
-      is_locked := true;
-      select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(free) as h;
-      exit when held is null;
-      raise exception using errcode = 'AWA01', message = 'gives the locks back';
-    exception
-      when sqlstate 'AWA01' then
-        is_locked := false;
-      when lock_not_available then
-        if is_locked then
-          raise;
-        end if;
-        raise exception using errcode = '55P03', message =
-          'another transaction enqueues the same unique key or token, and has not ended: roll back, and try again';
-    end;
+      select u.key from unnest(pending) as u (key) order by u.key
+          on conflict (key) do nothing
+      returning key
+    )
+    select array(select unnest(pending) except select c.key from created c) into pending;
+    exit when cardinality(pending) = 0;
+    if take_keys.shares then
+      shared := array(select k.key from {schema}.job_keys k
+                       where k.key = any (pending) and k.until in ('started', 'turn') for key share);
+    end if;
+    seen := array(select (select k.job_id from {schema}.job_keys k where k.key = u.key) from unnest(pending) as u (key));
+    select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
+    if take_keys.shares and held is not null then
+      -- Keys that began to coalesce after the share locks were taken. They get the exclusive lock instead.
+      unsafe := array(select unnest(held)
+                      except select unnest(shared)
+                      except select k.key from {schema}.job_keys k where k.key = any (held) and k.until in ('done', 'time'));
+      select array_agg(u.key), array_agg(u.job_id) into held, holders
+        from unnest(held, holders) as u (key, job_id) where u.key <> all (unsafe);
+    end if;
+    return query select u.key, u.job_id from unnest(held, holders) as u (key, job_id);
+    select array_agg(u.key order by u.key), array_agg(u.job_id order by u.key) into pending, seen
+      from unnest(pending, seen) as u (key, job_id) where u.key not in (select unnest(held));
+    exit when pending is null;
+
+    -- A producer that loses a race must not keep the key locked, or the other losers would queue behind its whole transaction. So a
+    -- key is locked only if nobody has got to it first. Otherwise the wait is rolled back, and the search starts over.
+    for free in select * from unnest(pending, seen) as u (key, job_id) loop
+      perform from {schema}.job_keys k
+        where k.key = free.key and k.job_id is not distinct from free.job_id for no key update skip locked;
+      continue when found;
+      begin
+        perform from {schema}.job_keys k
+          /* waits for another transaction that enqueues the same unique key or token */
+          where k.key = free.key for no key update;
+        raise exception using errcode = 'AWA01', message = 'releases the lock';
+      exception when sqlstate 'AWA01' then
+        continue look;
+      end;
+    end loop;
+    return query select h.key, h.job_id from {schema}.key_holders(pending) as h;
+    exit;
   end loop;
+end
+{quote};
+
+create or replace function {schema}.take_keys(keys bytea[], wait_ms bigint) returns table (key bytea, job_id bigint)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set lock_timeout = 0
+as {quote}
+begin
+  return query select h.key, h.job_id from {schema}.take_keys(take_keys.keys, take_keys.wait_ms, true) as h;
+end
+{quote};
+
+-- Waits until no open transaction relies on this job to see its changes (see take_keys). Once a newer job has the key, that job waits
+-- instead. It polls because new sharers overtake a blocked FOR UPDATE, and each of them restarts its lock timeout.
+create or replace function {schema}.await_producers(key bytea, job bigint, wait_ms bigint) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+begin
+  for poll in 0 .. await_producers.wait_ms / 5 loop
+    if poll > 0 then
+      perform pg_sleep(0.005);
+    end if;
+    perform from {schema}.job_keys k where k.key = await_producers.key and k.job_id = await_producers.job for update skip locked;
+    if found or not exists (select from {schema}.job_keys k where k.key = await_producers.key and k.job_id = await_producers.job) then
+      return;
+    end if;
+  end loop;
+  raise lock_not_available using message = 'a transaction that enqueued this job''s unique key is still open';
 end
 {quote};
 
@@ -242,7 +299,7 @@ end
 -- second in all, at most. First it waits for a prune, if there is one, which the retry would otherwise do with all keys locked.
 create or replace function {schema}.retake_keys(keys bytea[]) returns table (key bytea, job_id bigint)
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 #variable_conflict use_column
 declare
@@ -257,7 +314,7 @@ begin
     return;
   end if;
   lock table {schema}.done_entries in row exclusive mode;
-  locked := array(select k.key from {schema}.job_keys k where k.key = any (retake_keys.keys) order by k.key for update skip locked);
+  locked := array(select k.key from {schema}.job_keys k where k.key = any (retake_keys.keys) order by k.key for no key update skip locked);
   busy := array(select k.key from {schema}.job_keys k where k.key = any (retake_keys.keys) and k.key <> all (locked));
   perform set_config('lock_timeout', '10ms', true);
   for one in select u.key from unnest(retake_keys.keys) as u (key) where u.key <> all (locked || busy) order by u.key loop
@@ -286,18 +343,26 @@ end
 create or replace function {schema}.hold_keys(keys bytea[], jobs bigint[], lanes bigint[], until text[], periods bigint[])
 returns bigint
 language plpgsql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
-  n bigint;
+  seqscan constant text := current_setting('enable_seqscan');
+  n       bigint := 0;
+  h       record;
 begin
-  update {schema}.job_keys k
-     set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
-         free_at = case h.until when 'time' then {schema}.end_of_period(h.period) end
-    from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
-         as h (key, job_id, lane_id, until, period)
-   where k.key = h.key;
-  get diagnostics n = row_count;
+  -- One index probe per key, even if the cached plan dates from an empty table.
+  perform set_config('enable_seqscan', 'off', true);
+  for h in
+    select * from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
+                  as u (key, job_id, lane_id, until, period)
+  loop
+    update {schema}.job_keys k
+       set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
+           free_at = case h.until when 'time' then {schema}.end_of_period(h.period) end
+     where k.key = h.key;
+    n := n + found::int;
+  end loop;
+  perform set_config('enable_seqscan', seqscan, true);
   if n <> cardinality(hold_keys.keys) then
     raise exception '% of % unique keys were not taken', cardinality(hold_keys.keys) - n, cardinality(hold_keys.keys);
   end if;
@@ -308,7 +373,7 @@ end
 -- Whether an attempt has not ended. Without its claim it has: a claim is removed once all its attempts have.
 create or replace function {schema}.is_open(slot int, receipt bigint) returns boolean
 language plpgsql volatile
-set search_path = '' set enable_seqscan = off set plan_cache_mode = force_generic_plan
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 declare
   batch constant bigint := receipt - receipt % 4096;
@@ -327,7 +392,7 @@ end
 create or replace function {schema}.take_turn(key bytea, job bigint, slot int, receipt bigint, replaced boolean, wait_ms bigint)
 returns table (taken boolean, newest bigint)
 language plpgsql volatile
-set search_path = '' set lock_timeout = 0
+set search_path = pg_catalog, pg_temp set lock_timeout = 0
 as {quote}
 #variable_conflict use_column
 declare
@@ -362,9 +427,12 @@ end
 -- microseconds.
 create or replace function {schema}.keep_token(token bytea, digest bytea, lasts bigint, jobs bigint[]) returns boolean
 language plpgsql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
+declare
+  seqscan constant text := current_setting('enable_seqscan');
 begin
+  perform set_config('enable_seqscan', 'off', true);
   update {schema}.job_keys k
      set job_id = keep_token.jobs[1], until = 'time', digest = keep_token.digest, jobs = keep_token.jobs,
          free_at = clock_timestamp() + keep_token.lasts * interval '1 microsecond'
@@ -372,6 +440,7 @@ begin
   if not found then
     raise exception 'the token of an enqueue was not taken';
   end if;
+  perform set_config('enable_seqscan', seqscan, true);
   return true;
 end
 {quote};
@@ -379,9 +448,104 @@ end
 -- Finds the ids that an enqueue with this token has returned, and the digest of its jobs.
 create or replace function {schema}.read_token(token bytea) returns table (digest bytea, jobs bigint[])
 language sql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
   select k.digest, k.jobs from {schema}.job_keys k where k.key = read_token.token and k.free_at > clock_timestamp() and k.jobs is not null
+{quote};
+
+-- The library's enqueue with unique keys or a token: see EnqueueUnique.sql. It is one statement so that its locks cover all of its
+-- work, even outside a transaction block. It joins no arrays, because a cached plan cannot know their sizes.
+create or replace function {schema}.enqueue_unique(
+  lanes bigint[], kinds text[], args jsonb[], max_attempts smallint[], payloads jsonb[], run_at timestamptz[],
+  keys bytea[], until text[], periods bigint[],
+  token bytea, digest bytea, lasts bigint, told bigint[], wait_ms bigint, shares boolean,
+  out jobs bigint[], out is_new boolean[], out xid xid8, out known bytea, out isolation text
+)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+#variable_conflict use_variable
+declare
+  states    constant text[] := array['started', 'turn', 'done'];
+  holders   bigint[];
+  ready     bigint[];
+  deferred  bigint[];
+  has_lanes boolean;
+begin
+  if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    isolation := current_setting('transaction_isolation');
+    return;
+  end if;
+  -- The token may expire between the two queries.
+  while token is not null and exists (select from {schema}.take_keys(array[token], wait_ms, false)) loop
+    select t.digest, t.jobs into known, jobs from {schema}.read_token(token) as t;
+    if found then
+      return;
+    end if;
+  end loop;
+
+  holders := array(
+    select h.job_id
+      from (select u.place, max(u.job_id) over (partition by u.key) as job_id
+              from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
+                     union all
+                    select t.key, t.job_id, null from {schema}.take_keys(array_remove(keys, null), wait_ms, shares) as t
+                   ) as u (key, job_id, place)) as h
+     where h.place is not null
+     order by h.place);
+
+  if array_position(holders, null) is not null then
+    -- If a lane was deleted, the slot or the lane is NULL and the insert fails: an error, not a lost job.
+    has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
+    if array_position(run_at, null) is not null then
+      with stored as (
+        insert into {schema}.ready_entries as r
+               (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
+        select case when has_lanes then (select s.current_slot from {schema}.queue_ring_state s) end,
+               (select s.generation from {schema}.queue_ring_state s),
+               j.lane_id, j.kind, j.args, j.max_attempts, j.payload,
+               case when j.until = any (states) then j.key end, array_position(states, j.until)
+          from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, holders) with ordinality
+               as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, holder, place)
+         where j.holder is null and j.run_at is null
+         order by j.place
+        returning r.job_id
+      )
+      select array_agg(s.job_id order by s.job_id) into ready from stored s;
+    end if;
+    if cardinality(array_remove(run_at, null)) > 0 then
+      with stored as (
+        insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
+        select case when has_lanes then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload,
+               case when j.until = any (states) then j.key end, array_position(states, j.until)
+          from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, holders) with ordinality
+               as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, holder, place)
+         where j.holder is null and j.run_at is not null
+         order by j.place
+        returning d.job_id
+      )
+      select array_agg(s.job_id order by s.job_id) into deferred from stored s;
+    end if;
+    xid := pg_current_xact_id();
+  end if;
+
+  -- Ids ascend in insertion order.
+  select coalesce(array_agg(coalesce(j.holder, case when j.run_at is null then ready[j.number] else deferred[j.number] end)
+                            order by j.place), '{}'),
+         coalesce(array_agg(j.holder is null order by j.place), '{}')
+    into jobs, is_new
+    from (select u.*, row_number() over (partition by u.holder is null, u.run_at is null order by u.place) as number
+            from unnest(holders, run_at) with ordinality as u (holder, run_at, place)) as j;
+  if xid is not null then
+    perform {schema}.hold_keys(array_agg(j.key), array_agg(j.job_id), array_agg(j.lane_id), array_agg(j.until), array_agg(j.period))
+       from unnest(keys, jobs, lanes, until, periods, is_new) as j (key, job_id, lane_id, until, period, is_new)
+      where j.is_new and j.key is not null;
+  end if;
+  if token is not null then
+    perform {schema}.keep_token(token, digest, lasts,
+                                array(select jobs[t.place] from unnest(told) with ordinality as t (place, number) order by t.number));
+  end if;
+end
 {quote};
 
 create or replace view {schema}.terminal_jobs as
@@ -514,7 +678,7 @@ create or replace function {schema}.counts(
   out pruned_failed    bigint
 )
 language plpgsql volatile
-set search_path = '' set jit = off set max_parallel_workers_per_gather = 0
+set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
 as {quote}
 #variable_conflict use_column
 declare
@@ -700,7 +864,7 @@ comment on function {schema}.counts(text) is
 -- back at once. Runs with the rights of its owner, so that a role that may read no jobs can be allowed to ask for a state.
 create or replace function {schema}.job_state(job bigint) returns text
 language plpgsql volatile security definer
-set search_path = '' set jit = off set max_parallel_workers_per_gather = 0
+set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
 as {quote}
 #variable_conflict use_column
 declare
@@ -867,7 +1031,7 @@ create or replace function {schema}.insert_job(
   until        text default null
 ) returns bigint
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   -- Unicode's control characters, and its separators of lines and paragraphs.
@@ -882,6 +1046,8 @@ declare
   -- As a worker reads it from jobs that run in turn with others of their unique keys.
   turn    constant jsonb := case when until in ('in_turn', 'replaced') then
                               jsonb_build_object('key', encode(held, 'hex'), 'replaced', until = 'replaced') end;
+  -- Makes the worker wait for the key's producers before it starts the job.
+  barrier constant text := case when until = 'started' then encode(held, 'hex') end;
   -- How the key is held, if that hinders a retry.
   states  constant bigint := case when held is not null then
                                array_position(array['started', 'in_turn', 'done'], coalesce(until, 'done')) end;
@@ -983,8 +1149,8 @@ begin
     raise exception '%', wrong using errcode = '22023';
   end if;
 
-  if time_us is not null or turn is not null then
-    body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('deadline_us', time_us, 'turn', turn));
+  if time_us is not null or turn is not null or barrier is not null then
+    body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('deadline_us', time_us, 'turn', turn, 'barrier', barrier));
   end if;
   if insert_job.run_at > now() then
     insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
@@ -1032,7 +1198,7 @@ comment on function {schema}.enqueue(text, text, jsonb, int, timestamptz, int, i
 -- text that it has; `jsonb` doesn't know how a number was spelled.
 create or replace function {schema}.digest_text(document jsonb) returns text
 language plpgsql immutable
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 begin
   return case jsonb_typeof(digest_text.document)
@@ -1070,7 +1236,7 @@ create or replace function {schema}.enqueue_job(
   out outcome  text
 )
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   control constant text := E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]';
@@ -1174,7 +1340,7 @@ create or replace function {schema}.enqueue_once(
   out outcome  text
 )
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 begin
   if enqueue_once.token is null then
@@ -1209,7 +1375,7 @@ create or replace function {schema}.enqueue_keyed(
   out is_new   boolean
 )
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 begin
   if enqueue_keyed.key is null then
@@ -1227,7 +1393,7 @@ comment on function {schema}.enqueue_keyed(text, text, text, jsonb, text, interv
 
 create or replace function {schema}.notify_workers(queue text) returns void
 language plpgsql volatile
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   lanes text;
@@ -1251,7 +1417,7 @@ comment on function {schema}.notify_workers(text) is
 -- lock that others wait for, and run with the rights of their owner, so that a role needs no other right.
 create or replace function {schema}.cancel(job bigint, grace interval default '10 s') returns bigint
 language plpgsql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   request bigint;
@@ -1276,7 +1442,7 @@ comment on function {schema}.cancel(bigint, interval) is
 
 create or replace function {schema}.retry(job bigint) returns bigint
 language plpgsql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   request bigint;
@@ -1294,7 +1460,7 @@ comment on function {schema}.retry(bigint) is
 -- For a job that ran, the stored outcome is `stopping` and the job's number: what became of it is looked up.
 create or replace function {schema}.request_outcome(request bigint) returns text
 language plpgsql volatile security definer
-set search_path = ''
+set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   stored   text;
@@ -1325,6 +1491,8 @@ comment on function {schema}.request_outcome(bigint) is
 do {quote}
 declare
   signatures constant text[] := array[
+    'await_producers(bytea, bigint, bigint)', 'take_keys(bytea[], bigint, boolean)',
+    'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
     'can_be_read(jsonb, timestamptz)', 'cancel(bigint, interval)', 'claim_error(smallint, bigint, jsonb, jsonb)',
     'concat(anycompatiblearray)', 'counts(text)', 'digest_text(jsonb)', 'end_of_period(bigint)',
     'enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[])',
@@ -1382,10 +1550,10 @@ begin
         ('requests', 'SELECT', array['request_outcome', 'job_state']),
         -- Only producers can take unique keys, and only readers can ask for their holders, too. Every insert of a job calls
         -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
-        ('ready_entries', 'INSERT', keyed || array['can_be_read']),
+        ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique']),
         ('ready_entries', 'SELECT', array['key_holders']),
         -- Workers.
-        ('lease_claim_batches', 'INSERT', array['take_turn', 'is_open', 'retake_keys'])
+        ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys'])
       ) as r (relname, privilege_type, functions)
       join granted g on g.relname = r.relname and g.privilege_type = r.privilege_type
       join pg_catalog.pg_proc p on p.oid = any (own) and p.proname = any (r.functions)

@@ -133,6 +133,17 @@ fn ways_in() -> Result<Vec<Step>, UserError> {
                 told: vec![ToldJob::Exists(JobId(5)), ToldJob::New(0)],
             }),
         },
+        Step::EnqueueUnique {
+            jobs: vec![keyed(None, Until::InTurn)],
+            token: Some(KeptToken {
+                token: JobKey([6; 32]),
+                of: JobsDigest([9; 32]),
+                told: vec![ToldJob::New(0)],
+            }),
+            wait_ms: 100,
+            shares: true,
+        },
+        Step::AwaitProducers { key, job: JobId(5), wait_ms: 50 },
         Step::ReadToken { token: JobKey([8; 32]) },
         Step::FreeKeys { keys: vec![key] },
         Step::ForgetKeys { after: Some(key), limit: 100 },

@@ -35,6 +35,7 @@ mod schedule;
 mod session;
 mod table;
 mod times;
+mod unique;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -228,7 +229,13 @@ impl World {
             Step::Wake { lanes: _ } => Ok(Reply::Woken),
             Step::WakeCommitted { waiting } => Ok(self.still_open(waiting)),
             Step::FindHolders { keys } => self.find_holders(s, keys),
-            Step::TakeKeys { keys, wait_ms: _ } => self.take_keys(s, keys),
+            Step::TakeKeys { keys, wait_ms: _ } => {
+                self.take_keys(s, keys, true).map(Reply::HoldersFound)
+            }
+            Step::EnqueueUnique { jobs, token, wait_ms: _, shares } => {
+                self.enqueue_unique(s, jobs, token.as_ref(), *shares).map(Reply::UniqueEnqueued)
+            }
+            Step::AwaitProducers { key, job, wait_ms: _ } => self.await_producers(s, *key, *job),
             Step::EnqueueKeyed { jobs, token } => self.enqueue_keyed(s, jobs, token.as_ref()),
             Step::ReadToken { token } => Ok(self.read_token(s, *token)),
             Step::TakeTurn { key, of, replaced, wait_ms: _ } => {

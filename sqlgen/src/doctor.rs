@@ -4,7 +4,7 @@
 use std::fmt::Display;
 
 use awa_core::SchemaName;
-use awa_core::ops::OUT_OF_TURN;
+use awa_core::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
 
 use crate::Sql;
 use crate::template::{Template, Words, quoted, quoted_literal, template};
@@ -122,7 +122,7 @@ impl Sql {
                 spelled(template!("doctor/Queues"), &[("queues", &queues)])
             }
             Look::Kinds => {
-                let out_of_turn = quoted_literal(OUT_OF_TURN);
+                let out_of_turn = [OUT_OF_TURN, AWAITS_PRODUCERS].map(quoted_literal).join(", ");
                 spelled(template!("doctor/Kinds"), &[("out_of_turn", &out_of_turn)])
             }
             Look::Failures(failed_us, dead_us) => {

@@ -210,6 +210,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::EnqueueKeyed { jobs, token } => keys::enqueue_keyed(sql, jobs, token.as_ref()),
         Step::ReadToken { token } => sql.bind(sql!("ReadToken"), values![*token]),
+        Step::EnqueueUnique { jobs, token, wait_ms, shares } => {
+            keys::enqueue_unique(sql, jobs, token.as_ref(), (*wait_ms, *shares))
+        }
+        Step::AwaitProducers { key, job, wait_ms } => {
+            sql.bind(sql!("AwaitProducers"), values![*key, job.0, i64::from(*wait_ms)])
+        }
         Step::TakeTurn { key, of, replaced, wait_ms } => {
             let (slot, receipt) = (of.claim_slot.0, of.id().0);
             let values = values![*key, of.job.0, slot, receipt, *replaced, i64::from(*wait_ms)];

@@ -188,6 +188,7 @@ impl Sql {
     #[must_use]
     pub const fn ignores_search_path(step: &Step) -> bool {
         step.fits_any_snapshot()
+            || step.is_self_contained()
             || matches!(step, Step::PauseQueue { .. } | Step::ResumeQueue { .. })
     }
 

@@ -68,9 +68,12 @@ impl Client {
     ///
     /// # In your own transaction
     /// The transaction ([`Enqueue::tx`]) must be READ COMMITTED. Keep it short: it blocks other
-    /// producers of the same new keys, each for up to 5 s. A job that already exists may start
-    /// before you commit and miss your changes. To prevent that, enqueue after the commit, with
-    /// [`Until::Started`](crate::Until::Started).
+    /// producers of the same new keys, each for up to 5 s. With
+    /// [`Until::Started`](crate::Until::Started) and [`Until::InTurn`](crate::Until::InTurn), an
+    /// attempt of the key starts after you commit, so a handler sees your changes. With other modes,
+    /// a job that already exists may run before the commit.
+    ///
+    /// The call is one statement, so it is also atomic on a connection with no open transaction.
     ///
     /// At a stricter isolation level, the call does nothing and fails with [`Error::as_isolation`].
     /// After a 5 s wait for a key, or a deadlock, it fails with [`Error::as_refusal`]; roll back
@@ -159,7 +162,7 @@ impl Client {
     ) -> Result<EnqueuedKeyed, Error> {
         let began = Instant::now();
         loop {
-            match self.run(enqueue.clone()).await? {
+            match self.run(enqueue.clone().alone()).await? {
                 Ok(done) => return Ok(done?),
                 Err(refusal) if began.elapsed() >= WAIT => {
                     return Err(busy(names, refusal, "try again once it has ended"));

@@ -1,37 +1,38 @@
-//! Jobs that run one after another, because they have one unique key.
+//! The payload mark of jobs whose unique key decides when they may start.
 
-use std::fmt;
-
-use awa_driver::core::{ClaimedJob, JobKey};
+use awa_driver::core::{ClaimedJob, JobKey, Until};
 use serde::Deserialize;
 
 /// Begins the error of a job that was cancelled because another one replaced it.
 pub(crate) const REPLACED: &str = "replaced by a newer job with the same key";
 
-/// The key of a job that runs in turn with others that have it. The job's payload names it, so that its worker asks
-/// whether the job may run, and workers of other jobs need not ask.
+/// A key that a worker must consult before it starts the job. It is named in the payload, so that other jobs pay nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Turn {
     pub(crate) key: JobKey,
-    /// Whether the newest job of the key replaces it.
-    pub(crate) replaced: bool,
-}
-
-/// As JSON.
-impl fmt::Display for Turn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(r#"{"key":""#)?;
-        self.key.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        write!(f, r#"","replaced":{}}}"#, self.replaced)
-    }
+    pub(crate) until: Until,
 }
 
 impl Turn {
+    /// The name and JSON value of the payload member, if the mode needs one. `Started` has its own name, because workers of
+    /// release `618e84e` would take a `turn` for `InTurn`.
+    pub(crate) fn mark(self) -> Option<(&'static str, String)> {
+        let key = || self.key.0.map(|byte| format!("{byte:02x}")).concat();
+        let turn = |replaced| ("turn", format!(r#"{{"key":"{}","replaced":{replaced}}}"#, key()));
+        match self.until {
+            Until::Started => Some(("barrier", format!("\"{}\"", key()))),
+            Until::InTurn => Some(turn(false)),
+            Until::Replaced => Some(turn(true)),
+            Until::Done | Until::For(_) | Until::Forever => None,
+        }
+    }
+
     /// Reads the turn of a job. Rows may have been inserted by hand: one that can't be read is none.
     pub(crate) fn of(job: &ClaimedJob) -> Option<Self> {
         #[derive(Deserialize)]
         struct Payload {
-            turn: Text,
+            turn: Option<Text>,
+            barrier: Option<String>,
             #[serde(default)]
             errors: Vec<Entry>,
         }
@@ -44,9 +45,16 @@ impl Turn {
             key: String,
             replaced: bool,
         }
-        let payload = job.payload.as_deref().filter(|text| text.contains("\"turn\""))?;
-        let Payload { turn: Text { key, replaced }, errors } =
-            serde_json::from_str(payload).ok()?;
+        let is_marked = |text: &&str| text.contains("\"turn\"") || text.contains("\"barrier\"");
+        let payload = job.payload.as_deref().filter(is_marked)?;
+        let Payload { turn, barrier, errors } = serde_json::from_str(payload).ok()?;
+        // A job that was replaced runs again only if an operator retried it.
+        let is_retried = errors.iter().any(|entry| entry.error.starts_with(REPLACED));
+        let (key, until) = match turn {
+            Some(Text { key, replaced }) if replaced && !is_retried => (key, Until::Replaced),
+            Some(Text { key, .. }) => (key, Until::InTurn),
+            None => (barrier?, Until::Started),
+        };
         let mut digest = [0; 32];
         if key.len() != 2 * digest.len() {
             return None;
@@ -54,8 +62,6 @@ impl Turn {
         for (place, byte) in digest.iter_mut().enumerate() {
             *byte = u8::from_str_radix(key.get(2 * place..2 * place + 2)?, 16).ok()?;
         }
-        // A job that was replaced runs again only if an operator retried it.
-        let is_retried = errors.iter().any(|entry| entry.error.starts_with(REPLACED));
-        Some(Self { key: JobKey(digest), replaced: replaced && !is_retried })
+        Some(Self { key: JobKey(digest), until })
     }
 }

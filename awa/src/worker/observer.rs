@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::ops::{Finished, OUT_OF_TURN};
+use awa_driver::core::ops::{AWAITS_PRODUCERS, Finished, OUT_OF_TURN};
 use awa_driver::core::{Ending, JobState};
 
 use super::Worker;
@@ -184,7 +184,11 @@ fn kind(end: &Finished, ran: Option<Ran>) -> OutcomeKind {
         (_, Some((By::Deadline, _))) => OutcomeKind::DeadlineExceeded,
         (_, Some((_, Again::Elsewhere))) => OutcomeKind::Unsupported,
         (_, Some((_, Again::Never))) => OutcomeKind::FailedPermanently,
-        (Ending::Snooze { why: Some(why), .. }, _) if why == OUT_OF_TURN => OutcomeKind::OutOfTurn,
+        (Ending::Snooze { why: Some(why), .. }, _)
+            if why == OUT_OF_TURN || why == AWAITS_PRODUCERS =>
+        {
+            OutcomeKind::OutOfTurn
+        }
         (Ending::Snooze { .. }, _) => OutcomeKind::Snoozed,
         (Ending::Retry { .. } | Ending::Failed { .. }, _) => OutcomeKind::Failed,
     }

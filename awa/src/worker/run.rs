@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ops::{Finished, OUT_OF_TURN};
+use awa_driver::core::ops::{AWAITS_PRODUCERS, Finished, OUT_OF_TURN};
 use awa_driver::core::runtime::overdue::may_begin;
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{ClaimedJob, Ending, QueueName, Span};
@@ -377,7 +377,8 @@ fn finished(job: &ClaimedJob, handled: &Result<(), Failure>, unsupported_limit: 
         Again::After(delay) => Finished::failed(job, error.as_bytes(), Some((*delay).into())),
         Again::Snooze(delay) => Finished::snoozed(job, (*delay).into()),
         Again::Elsewhere => {
-            let times = put_off_before(job, |why| why != OUT_OF_TURN) + 1;
+            let times =
+                put_off_before(job, |why| why != OUT_OF_TURN && why != AWAITS_PRODUCERS) + 1;
             Finished::unsupported(job, error, times, unsupported_limit)
         }
     }

@@ -1,45 +1,120 @@
-//! Asks whether a job may run that has to wait for others with its unique key.
+//! Asks whether a job with a unique key may start.
 
-use awa_driver::core::ask::TakeTurn;
-use awa_driver::core::ops::{Finished, OUT_OF_TURN};
-use awa_driver::core::{ClaimedJob, JobId};
-use tokio::time::Instant;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::ask::LocateJob;
+use awa_driver::core::ops::{
+    AWAITS_PRODUCERS, Finished, KeyedStart, OUT_OF_TURN, StartKeyed, producer_waits,
+};
+use awa_driver::core::{ClaimedJob, JobId, Kind, Location, NewJob, Refusal, Until};
+use serde_json::value::{RawValue, to_raw_value};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
+use crate::job::held::HeldJob;
 use crate::job::turn::{REPLACED, Turn};
 use crate::worker::run::put_off_before;
 
 /// Milliseconds to wait for producers that enqueue the same key. Then the job is put off.
 const WAIT_MS: u32 = 250;
+/// Milliseconds that the first try waits.
+const FIRST_WAIT_MS: u32 = 10;
+/// Bounds the connections in a long wait, so that a transaction with many keys does not hold up claims and outcomes.
+static LONG_WAITS: Semaphore = Semaphore::const_new(2);
 
-/// The end of an attempt that must not run: another job with its unique key runs, or has replaced this one. `None`: the handler
-/// may run.
-pub(super) async fn refused(client: &Client, job: &ClaimedJob, turn: Turn) -> Option<Finished> {
-    let Turn { key, replaced } = turn;
+/// The payload members that a producer sets. The rest describes attempts, and is not copied to a successor.
+const ENQUEUED_WITH: [&str; 6] =
+    ["barrier", "deadline_us", "metadata", "tags", "traceparent", "turn"];
+
+/// The payload member that counts the jobs before this one in a chain of successors.
+const PREDECESSORS: &str = "predecessors";
+
+/// The end of an attempt that must not run: a producer of its unique key is open, or another job with the key runs or has replaced
+/// this one. `None`: the handler may run.
+pub(super) async fn refused(client: &Client, job: &HeldJob, turn: Turn) -> Option<Finished> {
     let asked = Instant::now();
-    let take = TakeTurn { key, of: job.receipt, replaced, wait_ms: WAIT_MS };
-    let (taken, newest) = match client.run(take).await {
-        Ok(Ok(answer)) => answer,
+    let waits = put_off_before(job, |why| why == AWAITS_PRODUCERS);
+    match start(client, job, turn, waits).await {
+        Ok(Ok(KeyedStart::Run { .. })) => {
+            // A process that was frozen meanwhile may have been given up, and its turn with it.
+            let is_late = asked.elapsed() > client.heartbeats().beat_every.into();
+            is_late.then(|| Finished::out_of_turn(job, 1))
+        }
+        Ok(Ok(KeyedStart::Replaced { by })) => {
+            Some(Finished::cancelled(job, replaced_by(job, by).as_bytes()))
+        }
+        Ok(Ok(_out_of_turn)) => {
+            let times = put_off_before(job, |why| why == OUT_OF_TURN) + 1;
+            Some(Finished::out_of_turn(job, times))
+        }
         Ok(Err(refusal)) => {
             tracing::debug!(job = job.receipt.job.0, %refusal, "a producer has the job's unique key");
-            return Some(Finished::out_of_turn(job, 1));
+            Some(Finished::awaits_producers(job, waits.saturating_add(1)))
         }
         // The turn may have been taken: then it ends with this attempt.
         Err(error) => {
             client.log_failed("asking whether a job may run", &error);
-            return Some(Finished::out_of_turn(job, 1));
+            Some(Finished::out_of_turn(job, 1))
         }
+    }
+}
+
+/// Waits for the key's producers. If the job has already been deferred for them too often, starts it with a successor.
+async fn start(
+    client: &Client,
+    job: &HeldJob,
+    Turn { key, until }: Turn,
+    waits: u32,
+) -> Result<Result<KeyedStart, Refusal>, Error> {
+    let claim = job.attempt_id().claim();
+    let start = |wait_ms| StartKeyed::new(key, until, job.receipt, wait_ms).in_claim(claim);
+    let mut started = client.run(start(FIRST_WAIT_MS)).await?;
+    if started.is_err()
+        && let Ok(_permit) =
+            timeout(Duration::from_millis(WAIT_MS.into()), LONG_WAITS.acquire()).await
+    {
+        started = client.run(start(WAIT_MS)).await?;
+    }
+    if started.is_ok() || until == Until::Replaced {
+        return Ok(started);
+    }
+    let payload = job.payload.as_deref().and_then(successor_payload);
+    let Some((_, payload)) = payload.filter(|(before, _)| waits >= producer_waits(*before)) else {
+        return Ok(started);
     };
-    if taken {
-        // A process that was frozen meanwhile may have been given up, and its turn with it.
-        let is_late = asked.elapsed() > client.heartbeats().beat_every.into();
-        return is_late.then(|| Finished::out_of_turn(job, 1));
+    let Ok(Some(Location::Running(at))) = client.run(LocateJob { job: job.receipt.job }).await?
+    else {
+        return Ok(started);
+    };
+    let successor = NewJob {
+        lane: at.lane,
+        kind: Kind::existing(&job.kind)?,
+        args: job.args.clone(),
+        max_attempts: job.max_attempts,
+        payload: Some(payload),
+    };
+    let started = client.run(start(FIRST_WAIT_MS).with_successor(successor)).await?;
+    if let Ok(KeyedStart::Run { successor: Some(successor) }) = started {
+        tracing::info!(
+            job = job.receipt.job.0,
+            successor = successor.0,
+            "started a job while producers of its unique key are open; its successor will see their changes"
+        );
+        client.wake(vec![at.lane]);
     }
-    if replaced && newest != Some(job.receipt.job) {
-        return Some(Finished::cancelled(job, replaced_by(job, newest).as_bytes()));
-    }
-    let times = put_off_before(job, |why| why == OUT_OF_TURN) + 1;
-    Some(Finished::out_of_turn(job, times))
+    Ok(started)
+}
+
+/// Returns how many predecessors a job has, and its successor's payload. The payload is a JSON object, because [`Turn::of`] has read it.
+fn successor_payload(payload: &str) -> Option<(u32, String)> {
+    let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_str(payload).ok()?;
+    let before: u32 = members.get(PREDECESSORS).and_then(|n| n.get().parse().ok()).unwrap_or(0);
+    members.retain(|name, _| ENQUEUED_WITH.contains(&name.as_str()));
+    members.insert(PREDECESSORS.to_owned(), to_raw_value(&before.saturating_add(1)).ok()?);
+    Some((before, serde_json::to_string(&members).ok()?))
 }
 
 fn replaced_by(job: &ClaimedJob, newest: Option<JobId>) -> String {

@@ -1,6 +1,8 @@
 //! Unique keys.
 
+mod changes;
 mod key_races;
 mod keys;
+mod one_statement;
 mod sql_keys;
 mod turns;

@@ -109,6 +109,13 @@ impl Finished {
         Self::ended(job, Ending::Snooze { why, times, delay })
     }
 
+    /// A job that waits for the producers of its unique key to commit, for the `times`-th time in a row.
+    #[must_use]
+    pub fn awaits_producers(job: &ClaimedJob, times: u32) -> Self {
+        let (why, delay) = (Some(super::AWAITS_PRODUCERS.into()), turn_pause(1));
+        Self::ended(job, Ending::Snooze { why, times, delay })
+    }
+
     /// A job that its worker process can't run because of `why`, for the `times`-th time in a row:
     /// it is put off, or fails once this has lasted for `limit` (`rules::unsupported_pause`).
     #[must_use]

@@ -1,20 +1,21 @@
 //! Enqueues jobs with unique keys.
 //!
 //! Producers of one key wait for one another: only when the first one's transaction has ended is it
-//! known whether its job exists. Those whose key is held by a committed job wait for nobody, and hold up nobody.
+//! known whether its job exists. A producer whose key is held by a committed job blocks no other producer.
 //! The token of a call that may be repeated is held in the same way, by all jobs of the call.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec;
+use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
 
 use super::books::{balance, len};
 use super::enqueue::{distinct, within_bounds};
-use super::{End, Ended, Operation, Stop, Transaction};
+use super::{Ended, Operation, Transaction, unexpected};
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, Xid};
-use crate::key::{JobKey, JobsDigest, KeptToken, KeyedNewJob, ToldJob, Until};
-use crate::step::ask::{self, ReadToken, TakeKeys};
+use crate::key::{JobKey, JobsDigest, KeptToken, KeyedNewJob, ToldJob, UniqueEnqueue, Until};
+use crate::reply::Reply;
+use crate::step::ask::EnqueueUnique;
 
 /// The result of enqueuing a job with a unique key or idempotency token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -43,6 +44,7 @@ pub struct EnqueueKeyed {
     jobs: Vec<KeyedNewJob>,
     wait_ms: u32,
     token: Option<(JobKey, JobsDigest)>,
+    shares: bool,
 }
 
 /// The result of [`EnqueueKeyed`].
@@ -64,7 +66,14 @@ impl EnqueueKeyed {
     /// More than [`ENQUEUE_ROWS_MAX`](crate::limits::ENQUEUE_ROWS_MAX) jobs.
     pub fn new(jobs: Vec<KeyedNewJob>, wait_ms: u32) -> Result<Self, UserError> {
         within_bounds(&jobs)?;
-        Ok(Self { jobs, wait_ms, token: None })
+        Ok(Self { jobs, wait_ms, token: None, shares: true })
+    }
+
+    /// Declares that the transaction contains nothing but this enqueue. It then has no changes that a waiting job could miss,
+    /// and takes no lock on keys that are held.
+    #[must_use]
+    pub fn alone(self) -> Self {
+        Self { shares: false, ..self }
     }
 
     /// Enqueues the jobs only once for `token`, within [`TOKEN_LASTS`](crate::limits::TOKEN_LASTS): after that, the same call
@@ -80,56 +89,34 @@ impl EnqueueKeyed {
     }
 }
 
-/// Whether a job is enqueued, before ids are drawn.
-#[derive(Clone, Copy)]
-enum Fate {
-    /// It is the new job with this index.
-    New(usize),
-    /// Its key is held by this job.
-    Exists(JobId),
-    /// Its key goes to the new job with this index.
-    Follows(usize),
-}
-
-/// Selects the jobs that are new: without a key, or the first with a key that nobody holds. Of those that replace one another, the
-/// last.
-fn select(
-    jobs: Vec<KeyedNewJob>,
-    holders: &BTreeMap<JobKey, JobId>,
-) -> (Vec<Fate>, Vec<KeyedNewJob>) {
-    let (mut fates, mut new) = (Vec::with_capacity(jobs.len()), Vec::new());
-    let mut taken = BTreeMap::new();
+/// Selects one candidate for each key, which is the first job or the last of those that replace one another, and all jobs without
+/// a key. Also returns, for each job, the index of its candidate and whether it is that candidate.
+fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
+    let (mut candidates, mut places) = (Vec::new(), Vec::with_capacity(jobs.len()));
+    let mut by_key = BTreeMap::new();
     for job in jobs {
-        let key = job.key.map(|(key, _)| key);
-        if let Some(holder) = key.and_then(|key| holders.get(&key)) {
-            fates.push(Fate::Exists(*holder));
+        let Some((key, until)) = job.key else {
+            places.push((candidates.len(), true));
+            candidates.push(job);
             continue;
-        }
-        let same: Option<(usize, usize)> = key.and_then(|key| taken.get(&key)).copied();
-        if let Some((place, by)) = same {
-            let is_newest = matches!(job.key, Some((_, Until::Replaced)));
-            fates.push(if is_newest { Fate::New(place) } else { Fate::Follows(place) });
-            if is_newest {
-                fates[by] = Fate::Follows(place);
-                taken.extend(key.map(|key| (key, (place, fates.len() - 1))));
-                new[place] = job;
+        };
+        match by_key.entry(key) {
+            Entry::Vacant(entry) => {
+                entry.insert(places.len());
+                places.push((candidates.len(), true));
+                candidates.push(job);
             }
-            continue;
-        }
-        taken.extend(key.map(|key| (key, (new.len(), fates.len()))));
-        fates.push(Fate::New(new.len()));
-        new.push(job);
-    }
-    (fates, new)
-}
-
-impl Fate {
-    const fn told(self) -> ToldJob {
-        match self {
-            Self::New(place) | Self::Follows(place) => ToldJob::New(place),
-            Self::Exists(job) => ToldJob::Exists(job),
+            Entry::Occupied(mut entry) if until == Until::Replaced => {
+                let replaced = entry.insert(places.len());
+                let (place, _) = places[replaced];
+                places[replaced] = (place, false);
+                places.push((place, true));
+                candidates[place] = job;
+            }
+            Entry::Occupied(entry) => places.push((places[*entry.get()].0, false)),
         }
     }
+    (candidates, places)
 }
 
 impl Operation for EnqueueKeyed {
@@ -137,64 +124,41 @@ impl Operation for EnqueueKeyed {
     type Outcome = Result<EnqueuedKeyed, UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { jobs, wait_ms, token } = self;
-        if let Some((token, of)) = token
-            && let Some(known) = take_token(tx, token, wait_ms).await?
-        {
-            return Err(End::With(repeated(of, known)));
+        let Self { jobs, wait_ms, token, shares } = self;
+        if jobs.is_empty() {
+            return Ok(Ok(EnqueuedKeyed { jobs: Vec::new(), lanes: Vec::new(), xid: None }));
         }
-        let keys: BTreeSet<JobKey> =
-            jobs.iter().filter_map(|job| job.key).map(|(key, _)| key).collect();
-        let keys = keys.into_iter().collect::<Vec<_>>();
-        let take = (!keys.is_empty()).then_some(TakeKeys { keys, wait_ms });
-        let holders = tx.ask(take).await?.unwrap_or_default().into_iter().collect();
-        let (fates, new) = select(jobs, &holders);
-        let count = len(&new);
-        let lanes = new.iter().filter(|job| job.run_at.is_none()).map(|job| job.job.lane);
-        let lanes = distinct(lanes.collect());
-        let told = || fates.iter().map(|fate| fate.told()).collect();
-        let token = token.map(|(token, of)| KeptToken { token, of, told: told() });
-        let (ids, xid) = if new.is_empty() && token.is_none() {
-            (Vec::new(), None)
-        } else {
-            let (ids, xid) = tx.last(ask::EnqueueKeyed { jobs: new, token }).await?;
-            (ids, Some(xid))
+        let (jobs, places) = select(jobs);
+        let ready_in: Vec<_> =
+            jobs.iter().map(|job| job.run_at.is_none().then_some(job.job.lane)).collect();
+        let told = || places.iter().map(|(place, _)| ToldJob::New(*place)).collect();
+        let kept = token.map(|(token, of)| KeptToken { token, of, told: told() });
+        let reply = tx.last(EnqueueUnique { jobs, token: kept, wait_ms, shares }).await?;
+        let (stored, xid) = match (reply, token) {
+            (UniqueEnqueue::Done { jobs, xid }, _) => (jobs, xid),
+            (UniqueEnqueue::Repeated { of: known, jobs }, Some((_, of))) => {
+                return Ok(repeated(of, known, jobs));
+            }
+            (reply @ (UniqueEnqueue::Repeated { .. } | UniqueEnqueue::WrongIsolation(_)), _) => {
+                return Err(unexpected("EnqueueUnique", Some(&Reply::UniqueEnqueued(reply))).into());
+            }
         };
-        balance("ids of enqueued jobs", count, len(&ids))?;
-        let jobs = fates.into_iter().filter_map(|fate| match fate {
-            Fate::New(place) => ids.get(place).copied().map(EnqueueOutcome::New),
-            Fate::Follows(place) => ids.get(place).copied().map(EnqueueOutcome::Exists),
-            Fate::Exists(job) => Some(EnqueueOutcome::Exists(job)),
+        balance("ids of enqueued jobs", len(&ready_in), len(&stored))?;
+        let lanes =
+            ready_in.iter().zip(&stored).filter_map(|(lane, (_, is_new))| lane.filter(|_| *is_new));
+        let jobs = places.iter().map(|(place, is_candidate)| match stored[*place] {
+            (job, true) if *is_candidate => EnqueueOutcome::New(job),
+            (job, _) => EnqueueOutcome::Exists(job),
         });
-        let done = Ok(EnqueuedKeyed { jobs: jobs.collect(), lanes, xid });
-        // Nothing was changed: the keys that were held are not locked.
-        if xid.is_none() { Err(End::With(done)) } else { Ok(done) }
-    }
-}
-
-/// Locks a token for the rest of the transaction, or reads what the call returned that used it. Waits for another call
-/// with the same token: only when that has ended is it known whether its jobs exist.
-async fn take_token<T: Transaction>(
-    tx: &mut T,
-    token: JobKey,
-    wait_ms: u32,
-) -> Result<Option<(JobsDigest, Vec<JobId>)>, Stop> {
-    loop {
-        if tx.ask(TakeKeys { keys: vec![token], wait_ms }).await?.is_empty() {
-            return Ok(None);
-        }
-        // Its time may have ended since.
-        let known = tx.ask(ReadToken { token }).await?;
-        if known.is_some() {
-            return Ok(known);
-        }
+        Ok(Ok(EnqueuedKeyed { jobs: jobs.collect(), lanes: distinct(lanes.collect()), xid }))
     }
 }
 
 /// The outcome of a call whose token is known.
 fn repeated(
     of: JobsDigest,
-    (known, jobs): (JobsDigest, Vec<JobId>),
+    known: JobsDigest,
+    jobs: Vec<JobId>,
 ) -> Result<EnqueuedKeyed, UserError> {
     if known != of {
         return Err(UserError::TokenReused);

@@ -1,4 +1,4 @@
-//! Changes the stored retention, and makes prunes respect it (`R032-16`).
+//! Changes the stored retention, and makes prunes respect it (`R032-18`).
 //!
 //! A prune reads the retention when it begins, and can then run for minutes. A change does not wait
 //! for that. Instead the prune locks the retention shortly before it truncates, reads it again, and

@@ -17,6 +17,13 @@ impl Step {
         self.properties().any_snapshot
     }
 
+    /// Whether the step checks the isolation level and sets its search path itself, so that it needs no other statement in a
+    /// caller's transaction.
+    #[must_use]
+    pub const fn is_self_contained(&self) -> bool {
+        self.properties().self_contained
+    }
+
     /// Whether the step locks tables that others use, so that a refusal is normal while they use
     /// them for long.
     #[must_use]
@@ -55,7 +62,7 @@ impl Step {
         if let Self::SaveClaimedProgress { of, .. } = self {
             return of.iter().map(|(_, progress)| progress.as_ref().map_or(0, String::len)).sum();
         }
-        if let Self::EnqueueKeyed { jobs, .. } = self {
+        if let Self::EnqueueKeyed { jobs, .. } | Self::EnqueueUnique { jobs, .. } = self {
             return jobs.iter().map(|keyed| job(&keyed.job)).sum();
         }
         if let Self::CloseAttempts { exits } = self {

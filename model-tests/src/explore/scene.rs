@@ -61,6 +61,8 @@ pub struct State {
     pub turns: Vec<Receipt>,
     /// The newest job with a key.
     newest: Option<JobId>,
+    /// Whether an enqueue has committed since an attempt last started.
+    unseen: bool,
     /// Jobs whose attempts were to be cancelled, but for those that were retried since.
     pub asked: BTreeSet<JobId>,
     /// Jobs that must not begin, because their cancel was committed before they were claimed.
@@ -221,6 +223,7 @@ impl Model for Scene {
             hand: Vec::new(),
             turns: Vec::new(),
             newest: None,
+            unseen: false,
             asked: BTreeSet::new(),
             never: BTreeSet::new(),
             crashes_left: self.crashes,

@@ -86,23 +86,26 @@ impl World {
     }
 
     /// Applied again after a wait, it looks again, as each statement of the SQL function does.
-    pub(crate) fn take_keys(&mut self, s: SessionId, keys: &[JobKey]) -> Done<Reply> {
+    pub(super) fn take_keys(
+        &mut self,
+        s: SessionId,
+        keys: &[JobKey],
+        shares: bool,
+    ) -> Done<Vec<(JobKey, JobId)>> {
+        if shares && self.mutation != Mutation::HeldKeyNotShared {
+            self.share_keys(s, keys)?;
+        }
         self.pass(s)?;
         if self.mutation == Mutation::KeySoughtBeforeWait {
             self.keep_now(s);
         }
         let held = self.holders(self.view(s), keys, Asked::Held);
         let is_held = |key: &JobKey| held.iter().any(|(held, _)| held == key);
-        for key in keys {
-            if is_held(key) {
-                // Locked while the session waited for another key.
-                self.locks.give_back(s, &Key::Job(*key));
-            } else {
-                self.lock(s, Key::Job(*key))?;
-            }
+        for key in keys.iter().filter(|key| !is_held(key)) {
+            self.lock(s, Key::Job(*key))?;
         }
         let view = self.view_of_claim(s);
-        Ok(Reply::HoldersFound(self.holders(view, keys, Asked::Held)))
+        Ok(self.holders(view, keys, Asked::Held))
     }
 
     pub(crate) fn enqueue_keyed(
@@ -111,6 +114,15 @@ impl World {
         jobs: &[KeyedNewJob],
         token: Option<&KeptToken>,
     ) -> Done<Reply> {
+        let given = self.store_keyed(s, jobs)?;
+        if let Some(token) = token {
+            self.keep_token(s, token, &given);
+        }
+        Ok(Reply::KeyedEnqueued { jobs: given, xid: self.xid(s) })
+    }
+
+    /// Enqueues jobs, and gives them their keys.
+    pub(super) fn store_keyed(&mut self, s: SessionId, jobs: &[KeyedNewJob]) -> Done<Vec<JobId>> {
         let held = |keyed: &KeyedNewJob| {
             let (key, until) = keyed.key?;
             Some((key, held_until(until))).filter(|(_, until)| KEY_STATES.contains(until))
@@ -129,18 +141,20 @@ impl World {
                 self.hold_key(s, *key, *until, (id, job.lane));
             }
         }
-        if let Some(KeptToken { token, of, told }) = token {
-            let id = |told: &ToldJob| match told {
-                ToldJob::New(place) => given[*place],
-                ToldJob::Exists(job) => *job,
-            };
-            let jobs: Vec<_> = told.iter().map(id).collect();
-            let free_at = Some(self.now.after(limits::TOKEN_LASTS.into()));
-            let (job, call) = (jobs.first().copied(), Some((*of, jobs)));
-            let (lane, turn) = (None, None);
-            self.set_key(s, KeyRow { key: *token, job, lane, until: "time", free_at, turn, call });
-        }
-        Ok(Reply::KeyedEnqueued { jobs: given, xid: self.xid(s) })
+        Ok(given)
+    }
+
+    pub(super) fn keep_token(&mut self, s: SessionId, kept: &KeptToken, given: &[JobId]) {
+        let KeptToken { token, of, told } = kept;
+        let id = |told: &ToldJob| match told {
+            ToldJob::New(place) => given[*place],
+            ToldJob::Exists(job) => *job,
+        };
+        let jobs: Vec<_> = told.iter().map(id).collect();
+        let free_at = Some(self.now.after(limits::TOKEN_LASTS.into()));
+        let (job, call) = (jobs.first().copied(), Some((*of, jobs)));
+        let (lane, turn) = (None, None);
+        self.set_key(s, KeyRow { key: *token, job, lane, until: "time", free_at, turn, call });
     }
 
     fn set_key(&mut self, s: SessionId, row: KeyRow) {
@@ -325,7 +339,8 @@ impl World {
             };
             let runs = row.turn.is_some_and(|turn| self.job_of(&view, turn).is_some())
                 && self.mutation != Mutation::TurnForgottenWithKey;
-            !lives && !runs && !self.locks.held_by_other(s, &Key::Job(row.key))
+            let is_locked = |key| self.locks.held_by_other(s, &key);
+            !lives && !runs && !is_locked(Key::Job(row.key)) && !is_locked(Key::Sharers(row.key))
         });
         for row in &page {
             self.lock(s, Key::Job(row.key))?;

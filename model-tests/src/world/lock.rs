@@ -90,6 +90,8 @@ pub(crate) enum Key {
     Cancel(JobId, RunLease),
     /// A unique key.
     Job(JobKey),
+    /// The part of a unique key's row lock that `FOR KEY SHARE` and `FOR UPDATE` conflict on.
+    Sharers(JobKey),
     Pause(Option<QueueName>),
     Schedule(String),
     Request(RequestId),
@@ -177,14 +179,6 @@ impl Locks {
 
     pub(crate) fn goes_on(&mut self, s: SessionId) {
         self.waiting.remove(&s);
-    }
-
-    /// Releases one lock, as the end of a savepoint does.
-    pub(crate) fn give_back(&mut self, s: SessionId, key: &Key) {
-        if let Some(holders) = self.held.get_mut(key) {
-            holders.retain(|(by, _)| *by != s);
-        }
-        self.held.retain(|_, holders| !holders.is_empty());
     }
 
     /// Releases a session's locks at the end of its transaction.

@@ -130,6 +130,8 @@ mutations! {
     RequestsSoughtLast,
     /// Completed jobs that are moved to the dead letters stay in their slot, too.
     KeptCompletedStay,
+    /// A producer that finds a waiting job doesn't lock its key, so the job may start before the producer commits.
+    HeldKeyNotShared,
 }
 
 impl Mutation {

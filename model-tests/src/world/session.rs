@@ -16,7 +16,7 @@ pub(crate) struct Txn {
     pub(crate) xid: Option<Xid>,
     /// Whether the transaction was undone and waits for its ROLLBACK.
     aborted: bool,
-    repeatable: bool,
+    pub(super) repeatable: bool,
     /// The snapshot of the first statement, kept for all others (REPEATABLE READ); or one that
     /// mutation B6 keeps for the claim.
     kept: Option<Snapshot>,

@@ -194,6 +194,11 @@ fn wrong_turns_are_caught() {
     catches(turns());
 }
 
+#[test]
+fn missed_changes_are_caught() {
+    catches(keys::changes());
+}
+
 /// H82: a wrong way to fire a schedule.
 #[test]
 fn wrong_schedules_are_caught() {
@@ -213,6 +218,7 @@ fn all() -> Vec<Case> {
         locks(),
         keys(),
         turns(),
+        keys::changes(),
         moves(),
         dead_letters(),
         schedules(),

@@ -344,7 +344,7 @@ fn is_citation(word: &str) -> bool {
 #[test]
 fn every_requirement_and_hazard_has_a_test_that_cites_it() {
     let (cited, requirements) = (citations(), requirements());
-    assert_eq!(requirements.len(), 32 + 18, "{requirements:?}");
+    assert_eq!(BTreeSet::from_iter(&requirements).len(), 32 + 18, "{requirements:?}");
     let hazards = HAZARDS.iter().map(|n| format!("H{n:02}"));
     let missing: Vec<_> =
         requirements.into_iter().chain(hazards).filter(|id| !cited.contains_key(id)).collect();

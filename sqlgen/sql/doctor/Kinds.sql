@@ -6,7 +6,7 @@ select l.queue, d.kind, count(*) as jobs, (extract(epoch from min(d.created_at))
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
  where d.run_at <= statement_timestamp() + interval '61 min' and d.state = 'scheduled'
    and d.payload -> 'snoozed' ->> 'lease' = d.run_lease::text
-   and d.payload -> 'snoozed' ->> 'why' <> {out_of_turn}
+   and d.payload -> 'snoozed' ->> 'why' not in ({out_of_turn})
  group by l.queue, d.kind
  order by min(d.created_at)
  limit 100

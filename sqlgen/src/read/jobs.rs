@@ -3,7 +3,7 @@
 use awa_core::{
     Asked, Attempt, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, LaneId, LaneSeq,
     Location, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring, RunLease, Shard,
-    Slot, TerminalRef, Unreadable, UnreadableJob, WorkerId,
+    Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, WorkerId,
 };
 
 use super::{instant, span};
@@ -131,6 +131,19 @@ pub(super) fn token<R: Row>(row: &R) -> Result<(JobsDigest, Vec<JobId>), Misshap
     let of = of.try_into().map_err(|_| Misshapen::new("jobs without their digest"))?;
     let jobs: Vec<i64> = row.get("jobs")?;
     Ok((JobsDigest(of), jobs.into_iter().map(JobId).collect()))
+}
+
+pub(super) fn unique_enqueue<R: Row>(row: &R) -> Result<UniqueEnqueue, Misshapen> {
+    if let Some(level) = row.get("isolation")? {
+        return Ok(UniqueEnqueue::WrongIsolation(level));
+    }
+    let jobs = row.get::<Vec<i64>>("jobs")?.into_iter().map(JobId);
+    if let Some(JobKey(digest)) = key(row, "known")? {
+        return Ok(UniqueEnqueue::Repeated { of: JobsDigest(digest), jobs: jobs.collect() });
+    }
+    let jobs = jobs.zip(row.get::<Vec<bool>>("is_new")?).collect();
+    let xid = row.get::<Option<crate::row::Xid8>>("xid")?.map(|xid| xid.0);
+    Ok(UniqueEnqueue::Done { jobs, xid })
 }
 
 pub(super) fn key<R: Row>(row: &R, name: &str) -> Result<Option<JobKey>, Misshapen> {

@@ -1,4 +1,4 @@
-//! Renders the step that enqueues jobs with unique keys.
+//! Renders the steps that enqueue jobs with unique keys.
 
 use awa_core::limits::TOKEN_LASTS;
 use awa_core::{KeptToken, KeyedNewJob, Span, ToldJob, Until};
@@ -6,12 +6,10 @@ use awa_core::{KeptToken, KeyedNewJob, Span, ToldJob, Until};
 use super::jobs::columns;
 use super::{Texts, sql};
 use crate::Statement;
+use crate::encode::Values;
 
-pub(super) fn enqueue_keyed(
-    sql: &Texts,
-    jobs: &[KeyedNewJob],
-    token: Option<&KeptToken>,
-) -> Statement {
+/// Parameters 1 to 9 of both statements.
+fn keyed_columns(jobs: &[KeyedNewJob]) -> Values {
     let until = |job: &KeyedNewJob| match job.key {
         None => (None, None),
         Some((_, Until::Started)) => (Some("started"), None),
@@ -21,11 +19,37 @@ pub(super) fn enqueue_keyed(
         Some((_, Until::For(period))) => (Some("time"), Some(Span::from(period).us())),
         Some((_, Until::Forever)) => (Some("time"), None),
     };
-    let values = columns(jobs.iter().map(|job| &job.job))
+    columns(jobs.iter().map(|job| &job.job))
         .many(jobs.iter().map(|job| job.run_at))
         .many(jobs.iter().map(|job| job.key.map(|(key, _)| key)))
         .many(jobs.iter().map(|job| until(job).0))
-        .many(jobs.iter().map(|job| until(job).1));
+        .many(jobs.iter().map(|job| until(job).1))
+}
+
+pub(super) fn enqueue_unique(
+    sql: &Texts,
+    jobs: &[KeyedNewJob],
+    token: Option<&KeptToken>,
+    (wait_ms, shares): (u32, bool),
+) -> Statement {
+    let places = token.iter().flat_map(|token| &token.told).map(|told| match told {
+        ToldJob::New(place) => Some(*place as i64 + 1),
+        ToldJob::Exists(_) => None,
+    });
+    let values = keyed_columns(jobs)
+        .one(token.map(|kept| kept.token))
+        .one(token.map(|kept| kept.of))
+        .one(Span::from(TOKEN_LASTS).us())
+        .many(places);
+    sql.bind(sql!("EnqueueUnique"), values.one(i64::from(wait_ms)).one(shares))
+}
+
+pub(super) fn enqueue_keyed(
+    sql: &Texts,
+    jobs: &[KeyedNewJob],
+    token: Option<&KeptToken>,
+) -> Statement {
+    let values = keyed_columns(jobs);
     let Some(KeptToken { token, of, told }) = token else {
         return sql.bind(sql!("EnqueueKeyed").part("keyed"), values);
     };

@@ -1,6 +1,7 @@
 //! Calls that run on a caller's connection, for any client library. `awa-sqlx` includes this file in
 //! its tests.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use awa::engine::Executor;
@@ -16,6 +17,8 @@ use super::harness::{Cut, Effect, Observer, Subject, drop_everywhere};
 pub const IN_TRANSACTION: &[(&str, Effect)] = &[
     ("Enqueue::tx", Effect::Atomic),
     ("Enqueue::tx mixed", Effect::Atomic),
+    ("Enqueue::tx keyed", Effect::Atomic),
+    ("Enqueue::tx token", Effect::Atomic),
     ("OnJobs::tx", Effect::Atomic),
     ("OnQueue::tx pause", Effect::Atomic),
     ("OnQueue::tx resume", Effect::Atomic),
@@ -90,10 +93,14 @@ struct InTransaction<'a, C> {
 
 impl<C: Connection> InTransaction<'_, C> {
     async fn call(&mut self) -> Result<(), awa::Error> {
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let fresh = format!("in a transaction {}", CALLS.fetch_add(1, Ordering::Relaxed));
         let (client, tx) = (self.client, self.on.executor());
         match self.name {
             "Enqueue::tx" => client.enqueue(job()).tx(tx).await.map(drop),
             "Enqueue::tx mixed" => client.enqueue_many(mixed()).tx(tx).await.map(drop),
+            "Enqueue::tx keyed" => client.enqueue(job().key(&fresh)).tx(tx).await.map(drop),
+            "Enqueue::tx token" => client.enqueue_once(&fresh, mixed()).tx(tx).await.map(drop),
             "OnJobs::tx" => client.retry(self.job).tx(tx).await.map(drop),
             "OnQueue::tx pause" => client.pause(Some("q"), "ops", "test", None).tx(tx).await,
             "OnQueue::tx resume" => client.resume(Some("q")).tx(tx).await,

@@ -31,7 +31,7 @@ fn are_repeated(told: &[EnqueueOutcome]) -> bool {
 /// the jobs, which exist once.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_outcome_is_settled_by_the_same_call() {
-    let inserts = |m: &Message<'_>| m.transaction_ran("into \"tested_schema\".ready_entries");
+    let inserts = |m: &Message<'_>| m.transaction_ran("\"tested_schema\".enqueue_unique(");
     let cuts = |proxy: &Proxy, is_done: bool| {
         if !is_done {
             return proxy.on(ToServer, inserts, Cut);

@@ -54,7 +54,7 @@ async fn findings(bench: &Bench, problem: Problem) -> Vec<Finding> {
     found.into_iter().filter(|finding| finding.problem == problem).collect()
 }
 
-/// R032-16: the role here cannot lead.
+/// R032-18: the role here cannot lead.
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_only_raise_the_stored_retention_and_never_publish_defaults() {
     let bench = Bench::new().await;
@@ -90,7 +90,7 @@ async fn a_worker_that_cannot_store_its_retention_starts_and_retries() {
     running.shutdown(WAIT_MAX).await.unwrap();
 }
 
-/// R032-16
+/// R032-18
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_defaults_keeps_failures_for_the_stored_retention() {
     let bench = Bench::new().await;
@@ -124,7 +124,7 @@ async fn a_leader_with_defaults_keeps_failures_for_the_stored_retention() {
     leader.shutdown().await;
 }
 
-/// R032-01, R032-16
+/// R032-01, R032-18
 #[tokio::test]
 async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
     let bench = Bench::new().await;
@@ -148,7 +148,7 @@ async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
 }
 
-/// R032-16: before each statement of a prune, a raise either takes effect or waits for the commit.
+/// R032-18: before each statement of a prune, a raise either takes effect or waits for the commit.
 #[tokio::test]
 async fn no_prune_drops_failures_after_a_raise_has_returned() {
     for ring in [Ring::Queue, Ring::DeadLetter] {

@@ -183,3 +183,27 @@ async fn a_repair_runs_no_foreign_code() {
     assert!(migrated.renewed.len() > 1, "{migrated:?}");
     assert_no_foreign_code_ran(&bench).await;
 }
+
+/// A caller's temporary schema must not supply type names to functions that run with their owner's privileges.
+#[tokio::test]
+async fn functions_search_the_temporary_schema_last() {
+    let bench = Bench::new().await;
+    let unsafe_paths = format!(
+        "select count(*) from pg_proc p
+          where p.pronamespace = '\"{}\"'::regnamespace and (p.prosecdef or p.proconfig is not null)
+            and not 'search_path=pg_catalog, pg_temp' = any (coalesce(p.proconfig, '{{}}'))",
+        bench.schema
+    );
+    assert_eq!(bench.number(&unsafe_paths).await, 0);
+    bench
+        .execute(
+            "create temp table text (); create temp table bytea (); create temp table jsonb ()",
+        )
+        .await;
+    let job =
+        bench.number("select job_id from S.enqueue_job('q', 'k', key => 'a', token => 't')").await;
+    let state = format!(
+        "select count(*) where S.job_state({job}) = 'available' and S.request_outcome(1) = 'unknown'"
+    );
+    assert_eq!(bench.number(&state).await, 1);
+}

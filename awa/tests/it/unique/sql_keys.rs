@@ -200,7 +200,9 @@ async fn producers_wait_for_one_another_in_sql() {
     let busy = bench.sql.query(&bench.spelled(key), &[]).await.unwrap_err();
     let busy = busy.as_db_error().unwrap();
     assert_eq!(busy.code(), &SqlState::LOCK_NOT_AVAILABLE);
-    assert!(busy.message().starts_with("another transaction enqueues the same unique key"));
+    assert!(
+        busy.where_().unwrap().contains("another transaction that enqueues the same unique key")
+    );
 
     let other = connect_to(&bench).await;
     let commits = async {

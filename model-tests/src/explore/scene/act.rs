@@ -142,6 +142,7 @@ impl Scene {
                 RunningOperation::RescueSilent(Driving::new(s, rescue))
             }
             Task::TakeTurn(job) => RunningOperation::TakeTurn(self.take_turn(state, a, job)?),
+            Task::Start { job, successor } => self.start(state, a, job, successor)?,
             Task::EnqueueKeyed { lane, .. } | Task::EnqueueOnce { lane } => {
                 let enqueue = self.enqueue_keyed(state, a, lane);
                 RunningOperation::EnqueueKeyed(Driving::new(s, enqueue))
@@ -388,6 +389,7 @@ impl State {
             Doing::Running(
                 RunningOperation::Commit(_)
                 | RunningOperation::EnqueueKeyed(_)
+                | RunningOperation::Start(_)
                 | RunningOperation::Fire(_),
                 _,
             ) => {

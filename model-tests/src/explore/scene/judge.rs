@@ -59,6 +59,8 @@ pub mod promise {
         ONE_WAITS = "OneWaits";
         /// The newest job of a key is not replaced.
         NEWEST_KEPT = "NewestKept";
+        /// After an enqueue that coalesces jobs commits, an attempt of its key starts.
+        CHANGE_SEEN = "ChangeSeen";
         /// A token has enqueued jobs once.
         ONCE_A_TOKEN = "OnceAToken";
         /// A due time of a schedule has one job at most.

@@ -1,12 +1,14 @@
 //! Producers whose jobs have one unique key, and retries of such jobs.
 
 use awa_core::ask::TakeTurn;
-use awa_core::ops::{EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeysTaken, PieceOutcome};
-use awa_core::{JobId, JobKey, JobsDigest, KeyedNewJob, Receipt, Until};
+use awa_core::ops::{
+    EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeyedStart, KeysTaken, PieceOutcome, StartKeyed,
+};
+use awa_core::{JobId, JobKey, JobsDigest, KeyedNewJob, LaneId, Receipt, Until};
 
 use super::judge::promise;
 use super::produce::{digest, ledger_lane, number};
-use super::{Outcome, Scene, State, Task};
+use super::{Outcome, RunningOperation, Scene, State, Task};
 use crate::drive::Driving;
 use crate::explore::Broken;
 use crate::ledger::{NewJob, Retried, Scope, State as Shown};
@@ -16,6 +18,8 @@ use crate::world::SessionId;
 const LIVES: [Shown; 4] = [Shown::Available, Shown::Scheduled, Shown::Retryable, Shown::Running];
 /// The key of all jobs in a scene that has keys, or their token.
 const KEY: JobKey = JobKey([1; 32]);
+/// The lane of successors.
+const SUCCESSORS: LaneId = LaneId(1);
 
 impl Scene {
     /// The operation that enqueues a job with the key; the Ledger is told that it begins.
@@ -59,12 +63,44 @@ impl Scene {
         a: u8,
         job: JobId,
     ) -> Option<Driving<TakeTurn>> {
-        let is_open = |of: &Receipt| state.ledger.is_live(number(job), of.run_lease.0);
-        let mut attempts = state.hand.iter().map(|claimed| claimed.receipt);
-        let of = attempts.find(|of| of.job == job && is_open(of))?;
-        state.actors[usize::from(a)].asks_for = Some(of);
+        let of = state.ask_for(a, job)?;
         let replaced = self.until() == Some(Until::Replaced);
         Some(Driving::new(SessionId(a), TakeTurn { key: KEY, of, replaced, wait_ms: 0 }))
+    }
+
+    /// The operation that starts the open attempt of a job; `None`: there is none.
+    pub(super) fn start(
+        &self,
+        state: &mut State,
+        a: u8,
+        job: JobId,
+        successor: bool,
+    ) -> Option<RunningOperation> {
+        let start = StartKeyed::new(KEY, self.until()?, state.ask_for(a, job)?, 0);
+        state.told(|ledger| ledger.begin_enqueue(a.into()));
+        let job = self.new_job(a, SUCCESSORS.0);
+        Some(RunningOperation::Start(Driving::new(
+            SessionId(a),
+            if successor { start.with_successor(job) } else { start },
+        )))
+    }
+
+    fn has_started(&self, state: &mut State, a: u8, did: Option<KeyedStart>) {
+        let of = state.actors[usize::from(a)].asks_for.take();
+        let (Some(of), Some(KeyedStart::Run { successor })) = (of, did) else {
+            return state.told(|ledger| ledger.abort_enqueue(a.into()));
+        };
+        state.takes_turn(of);
+        state.unseen = false;
+        match successor {
+            Some(job) => self.has_stored(state, a, job, SUCCESSORS),
+            None => state.told(|ledger| ledger.abort_enqueue(a.into())),
+        }
+    }
+
+    /// Whether the scene's workers start jobs as [`Task::Start`] does.
+    fn has_starts(&self) -> bool {
+        self.actors.iter().flatten().any(|task| matches!(task, Task::Start { .. }))
     }
 
     /// Checks that at most one job has not ended, if all jobs have the same key.
@@ -76,7 +112,13 @@ impl Scene {
         }
         let runs = |of: &&Receipt| state.ledger.is_live(number(of.job), of.run_lease.0);
         let running: Vec<_> = state.turns.iter().filter(runs).map(|of| of.job).collect();
-        if running.len() > 1 {
+        let mut live = LIVES.into_iter().flat_map(|shown| state.in_state(shown, None));
+        if state.unseen && live.all(|job| running.contains(&job)) {
+            let detail =
+                "an enqueue has committed, and no job of its key is yet to start".to_owned();
+            return Err(Broken { name: promise::CHANGE_SEEN, detail });
+        }
+        if running.len() > 1 && self.until() != Some(Until::Started) {
             let detail = format!("{running:?} run, and have one key");
             return Err(Broken { name: promise::ONE_AT_A_TIME, detail });
         }
@@ -98,6 +140,7 @@ impl Scene {
                 self.has_enqueued_keyed(state, a, did.ok().and_then(Result::ok));
             }
             Outcome::TakeTurn(did) => state.has_asked(a, did.ok()),
+            Outcome::Start(did) => self.has_started(state, a, did.ok()),
             Outcome::Fire(did) => state.has_fired(a, did.ok().and_then(Result::ok).flatten()),
             outcome => state.has_cancelled(a, &outcome),
         }
@@ -105,23 +148,11 @@ impl Scene {
 
     /// Reports an enqueue with a key to the Ledger; `None`: it was refused.
     fn has_enqueued_keyed(&self, state: &mut State, a: u8, did: Option<EnqueuedKeyed>) {
+        state.unseen |= did.is_some() && self.has_starts();
         let lane = did.as_ref().and_then(|did| did.lanes.first().copied());
         match (did.and_then(|did| did.jobs.first().copied()), lane) {
             (Some(EnqueueOutcome::New(job)), Some(lane)) => {
-                let new = NewJob {
-                    job: number(job),
-                    lane: ledger_lane(lane),
-                    kind: 1,
-                    body: digest(&self.new_job(a, lane.0).args),
-                    max_attempts: 2,
-                    run_at_us: None,
-                };
-                state.told(|ledger| ledger.commit_enqueue(a.into(), &[new]));
-                self.check_successor(state, job);
-                state.newest = Some(job);
-                state.jobs.push((job, lane));
-                state.jobs.sort();
-                return;
+                return self.has_stored(state, a, job, lane);
             }
             (Some(EnqueueOutcome::Exists(job) | EnqueueOutcome::Repeated(job)), _)
                 if state.jobs.iter().all(|(known, _)| *known != job) =>
@@ -132,6 +163,22 @@ impl Scene {
             (Some(_) | None, _) => {}
         }
         state.told(|ledger| ledger.abort_enqueue(a.into()));
+    }
+
+    fn has_stored(&self, state: &mut State, a: u8, job: JobId, lane: LaneId) {
+        let new = NewJob {
+            job: number(job),
+            lane: ledger_lane(lane),
+            kind: 1,
+            body: digest(&self.new_job(a, lane.0).args),
+            max_attempts: 2,
+            run_at_us: None,
+        };
+        state.told(|ledger| ledger.commit_enqueue(a.into(), &[new]));
+        self.check_successor(state, job);
+        state.newest = Some(job);
+        state.jobs.push((job, lane));
+        state.jobs.sort();
     }
 }
 
@@ -157,14 +204,27 @@ impl State {
         self.told(|ledger| ledger.retry(Scope::Queue(1), &report, false));
     }
 
+    /// Notes that an actor asks about the open attempt of a job, if there is one.
+    fn ask_for(&mut self, a: u8, job: JobId) -> Option<Receipt> {
+        let is_open = |of: &Receipt| self.ledger.is_live(number(job), of.run_lease.0);
+        let mut attempts = self.hand.iter().map(|claimed| claimed.receipt);
+        let of = attempts.find(|of| of.job == job && is_open(of))?;
+        self.actors[usize::from(a)].asks_for = Some(of);
+        Some(of)
+    }
+
+    fn takes_turn(&mut self, of: Receipt) {
+        self.turns.push(of);
+        self.turns.sort();
+        self.turns.dedup();
+    }
+
     /// Notes the answer to [`Task::TakeTurn`], and checks that no job is replaced by an older one.
     fn has_asked(&mut self, a: u8, did: Option<(bool, Option<JobId>)>) {
         let of = self.actors[usize::from(a)].asks_for.take();
         let (Some(of), Some((taken, newest))) = (of, did) else { return };
         if taken {
-            self.turns.push(of);
-            self.turns.sort();
-            self.turns.dedup();
+            self.takes_turn(of);
         } else if newest != Some(of.job)
             && self.newest == Some(of.job)
             && self.ledger.is_live(number(of.job), of.run_lease.0)

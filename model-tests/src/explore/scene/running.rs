@@ -4,7 +4,8 @@ use awa_core::ask::{AppendRequests, Beat, ForgetKeys, PollLanes, ResumeQueue, Ta
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeleteCompleted, Ended, EnqueueKeyed,
     FireSchedule, ForceCancel, KeepCompleted, Lost, MoveJob, MovePiece, Promote, Prune,
-    RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, Turn,
+    RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
+    Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
@@ -84,6 +85,7 @@ running_operations! {
     Fire: FireSchedule,
     Pause: BeginPause,
     Resume: ResumeQueue,
+    Start: StartKeyed,
 }
 
 /// An operation with a [`Twist`]: steps that lock something are removed from its flushes, and it is told

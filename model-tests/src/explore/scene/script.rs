@@ -116,6 +116,14 @@ pub enum Task {
     Replicate,
     /// Fails over to the standby: commits that it didn't replay are gone, and every connection breaks.
     FailOver,
+    /// Starts the newest attempt of a job with the scene's key, as a worker does. It can't begin before the job is claimed.
+    /// In a scene with this task, an attempt must start after each enqueue commits.
+    Start {
+        /// The job.
+        job: JobId,
+        /// Whether it enqueues a successor instead of waiting for producers.
+        successor: bool,
+    },
 }
 
 impl Task {
@@ -128,7 +136,11 @@ impl Task {
     /// Whether it enqueues jobs.
     pub(super) const fn produces(&self) -> bool {
         let keyed = matches!(self, Self::EnqueueKeyed { .. } | Self::EnqueueOnce { .. });
-        keyed || matches!(self, Self::Enqueue(_) | Self::Commit | Self::Fire)
+        keyed
+            || matches!(
+                self,
+                Self::Enqueue(_) | Self::Commit | Self::Fire | Self::Start { successor: true, .. }
+            )
     }
 
     /// A claim of at most `limit` jobs of `lane`, without a deadline.

@@ -24,7 +24,12 @@ fn who(scene: &Scene, a: u8) -> String {
         ) => "P",
         Some(Task::Claim { .. } | Task::ClaimFromCursor { .. } | Task::Poll { .. }) => "C",
         Some(
-            Task::Close(_) | Task::Commit | Task::Beat | Task::TakeTurn(_) | Task::CancelClaimed,
+            Task::Close(_)
+            | Task::Commit
+            | Task::Beat
+            | Task::TakeTurn(_)
+            | Task::Start { .. }
+            | Task::CancelClaimed,
         ) => "W",
         Some(
             Task::Rotate(_)

@@ -255,7 +255,7 @@ pub const SPARED: Witness<State> = ("a worker keeps its jobs", |before, after| {
 pub const KEY_AWAITED: Witness<State> = ("a producer waits for a key", |before, after| {
     both(before, after).any(|(was, is)| match is {
         Doing::Running(running, _) => {
-            was == is && matches!(running.next_step(), Some(Step::TakeKeys { .. }))
+            was == is && matches!(running.next_step(), Some(Step::EnqueueUnique { .. }))
         }
         Doing::Nothing | Doing::Producing(_) | Doing::Unconfirmed(..) => false,
     })
@@ -284,6 +284,19 @@ pub const KEY_FREED: Witness<State> = ("a key gets another job", |_, after| afte
 /// An attempt must not run: another one of its key does, or its job is replaced.
 pub const TURN_REFUSED: Witness<State> = ("an attempt is not let run", |before, after| {
     ended(before, after, |running| matches!(running, RunningOperation::TakeTurn(_)))
+        && before.crashes_left == after.crashes_left
+        && before.turns == after.turns
+});
+
+/// A job starts while a producer is open, and leaves a successor.
+pub const SUCCESSOR_STORED: Witness<State> = ("a job starts with a successor", |before, after| {
+    ended(before, after, |running| matches!(running, RunningOperation::Start(_)))
+        && before.jobs != after.jobs
+});
+
+/// A job does not start, because a producer is open or another job of its key runs.
+pub const START_REFUSED: Witness<State> = ("a job may not start", |before, after| {
+    ended(before, after, |running| matches!(running, RunningOperation::Start(_)))
         && before.crashes_left == after.crashes_left
         && before.turns == after.turns
 });

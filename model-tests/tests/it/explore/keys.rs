@@ -119,4 +119,30 @@ fn jobs_of_a_key_run_in_turn() {
     }
 }
 
+/// After an enqueue commits, an attempt of its key starts: whether the waiting job waits for the producers, leaves a successor, or
+/// finds that a newer job has its key.
+#[test]
+fn an_attempt_starts_after_each_enqueue() {
+    let start = |job, successor| Task::Start { job: JobId(job), successor };
+    for until in [Until::Started, Until::InTurn] {
+        for (successor, witness) in
+            [(false, sometimes::START_REFUSED), (true, sometimes::SUCCESSOR_STORED)]
+        {
+            let scene = Scene {
+                actors: vec![
+                    vec![keyed(until), keyed(until)],
+                    vec![keyed(until)],
+                    vec![CLAIM, start(1, successor)],
+                    vec![CLAIM, start(2, false)],
+                ],
+                crashes: 1,
+                prologue: vec![Opening::Tasks(0, 1)],
+                witnesses: vec![sometimes::KEY_HELD, sometimes::KEY_FREED, witness],
+                ..Scene::default()
+            };
+            exhausts(&format!("{until:?}, successor: {successor}"), &scene);
+        }
+    }
+}
+
 large!(jobs_of_a_key_run_in_turn);

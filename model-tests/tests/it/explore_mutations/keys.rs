@@ -133,3 +133,21 @@ pub(super) fn turns() -> Vec<Case> {
         ),
     ]
 }
+
+/// A waiting job starts before a producer that relies on it commits.
+pub(super) fn changes() -> Vec<Case> {
+    let case = |(id, until)| {
+        let start = Task::Start { job: JobId(1), successor: false };
+        let scene = Scene {
+            actors: vec![vec![keyed(until)], vec![keyed(until)], vec![CLAIM, start]],
+            crashes: 1,
+            prologue: vec![Opening::Tasks(0, 1)],
+            mutation: Mutation::HeldKeyNotShared,
+            ..Scene::default()
+        };
+        let (wrong, breaks) =
+            ("a producer that finds a waiting job takes no lock", promise::CHANGE_SEEN);
+        Case { id, wrong, scene, breaks, by_ledger: Some(breaks), study_steps: None }
+    };
+    [("change, in turn", Until::InTurn), ("change, started", Until::Started)].map(case).into()
+}

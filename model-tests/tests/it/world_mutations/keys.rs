@@ -3,6 +3,7 @@
 use awa_core::ask::{AppendRequests, ForgetKeys, TakeTurn};
 use awa_core::ops::{
     CancelClaimed, EnqueueKeyed, EnqueueOutcome, Finish, Finished, RetryFailed, RunRequests,
+    StartKeyed,
 };
 use awa_core::{
     Asked, ClaimedJob, JobFilter, JobKey, KeyedNewJob, RequestId, Span, TerminalFilter, Until,
@@ -24,6 +25,7 @@ pub(super) const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::TurnSoughtBeforeWait, begins_during_a_wait, &["TwoRun"]),
     (Mutation::TurnForgottenByProducer, enqueued_while_one_runs, &["TwoRun"]),
     (Mutation::TurnForgottenWithKey, forgotten_while_one_runs, &["TwoRun"]),
+    (Mutation::HeldKeyNotShared, starts_before_the_commit, &["ChangeMissed"]),
     (Mutation::RequestsSoughtLast, cancelled_beside_a_claim, &["CancelledJobBegins"]),
 ];
 
@@ -42,9 +44,7 @@ fn enqueue_until(until: Until) -> EnqueueKeyed {
 /// A producer has enqueued, and another one of the same key has begun.
 fn raced(w: &mut World) -> [Driving<EnqueueKeyed>; 2] {
     let [mut first, mut second] = [A, B].map(|s: SessionId| Driving::new(s, enqueue()));
-    for _ in 0..2 {
-        assert_eq!(first.step(w), Progress::Stepped);
-    }
+    assert_eq!(first.step(w), Progress::Stepped);
     second.step(w);
     [first, second]
 }
@@ -102,9 +102,7 @@ fn newer_job_is_undone(w: &mut World) -> Verdict {
     add(w, Until::Replaced);
     let old = claim_all(w).remove(0);
     let mut newer = Driving::new(A, enqueue_until(Until::Replaced));
-    for _ in 0..2 {
-        assert_eq!(newer.step(w), Progress::Stepped);
-    }
+    assert_eq!(newer.step(w), Progress::Stepped);
     let mut asks = ask(B, &old, true);
     asks.step(w);
     newer.crash(w);
@@ -143,9 +141,7 @@ fn claimed_again(w: &mut World) -> ClaimedJob {
 fn begins_during_a_wait(w: &mut World) -> Verdict {
     let first = claimed_again(w);
     let mut third = Driving::new(A, enqueue_until(Until::InTurn));
-    for _ in 0..2 {
-        assert_eq!(third.step(w), Progress::Stepped);
-    }
+    assert_eq!(third.step(w), Progress::Stepped);
     let mut waits = ask(D, &first, false);
     waits.step(w);
     finish(w, &mut third).unwrap().unwrap();
@@ -161,6 +157,17 @@ fn forgotten_while_one_runs(w: &mut World) -> Verdict {
     add(w, Until::InTurn);
     let third = claim_all(w).remove(0);
     two_run(may_run(w, &third, false))
+}
+
+fn starts_before_the_commit(w: &mut World) -> Verdict {
+    add(w, Until::InTurn);
+    let mut producer = Driving::new(A, enqueue_until(Until::InTurn));
+    assert_eq!(producer.step(w), Progress::Stepped);
+    let waiting = claim_all(w).remove(0);
+    let started = run(w, B, StartKeyed::new(KEY, Until::InTurn, waiting.receipt, 0)).unwrap();
+    let told = finish(w, &mut producer).unwrap().unwrap().jobs[0];
+    assert_eq!(told, EnqueueOutcome::Exists(waiting.receipt.job));
+    started.is_ok().then(|| "ChangeMissed".to_owned())
 }
 
 fn two_run(is_let_run: bool) -> Verdict {

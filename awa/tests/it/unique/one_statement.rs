@@ -1,0 +1,99 @@
+//! An enqueue with unique keys or a token is one statement, and uses no subtransaction.
+
+use awa::{EnqueueOutcome, Job, Until};
+use futures_util::future::join_all;
+
+use crate::common::{Bench, connect_to, job};
+
+fn keyed(number: i64) -> Job {
+    job(number).key(&number.to_string())
+}
+
+/// Outside a transaction block, locks end with their statement.
+#[tokio::test(flavor = "multi_thread")]
+async fn bare_connections_store_each_key_and_token_once() {
+    let bench = Bench::new().await;
+    let producers = (0..4).map(|_| async {
+        let connection = connect_to(&bench).await;
+        let mut ids = Vec::new();
+        for number in 0..25 {
+            ids.push(bench.client.enqueue(keyed(number)).tx(&connection).await.unwrap());
+            let once = bench.client.enqueue_once(&number.to_string(), [job(number)]);
+            ids.push(once.tx(&connection).await.unwrap()[0].id());
+        }
+        ids
+    });
+    let ids = join_all(producers).await;
+    assert!(ids.iter().all(|told| *told == ids[0]), "{ids:?}");
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 50);
+}
+
+/// Ready, scheduled, repeated, held and plain jobs in one call each get their own id, also when the call is repeated.
+#[tokio::test]
+async fn a_mixed_call_returns_ids_in_order() {
+    let bench = Bench::new().await;
+    let held = bench.client.enqueue(keyed(1)).await.unwrap();
+    let later = |job: Job| job.run_in(std::time::Duration::from_secs(3600));
+    let jobs = [later(keyed(2)), keyed(1), job(3), keyed(2), later(job(4)), keyed(5)];
+    let told = bench.client.enqueue_once("call", jobs.clone()).await.unwrap();
+    assert_eq!([told[1], told[3]], [held, told[0].id()].map(EnqueueOutcome::Exists));
+    for (place, args) in [(0, "2"), (2, "3"), (4, "4"), (5, "5")] {
+        let EnqueueOutcome::New(id) = told[place] else { panic!("{told:?}") };
+        assert_eq!(bench.client.load(id).await.unwrap().unwrap().args.unwrap(), args);
+    }
+    let repeated: Vec<_> = told.iter().map(|job| EnqueueOutcome::Repeated(job.id())).collect();
+    assert_eq!(bench.client.enqueue_once("call", jobs).await.unwrap(), repeated);
+}
+
+/// PostgreSQL caches 64 subtransaction ids per transaction, and every session slows down beyond that.
+#[tokio::test]
+async fn a_transaction_keeps_its_settings_and_writes_under_its_own_id() {
+    let bench = Bench::new().await;
+    let mut connection = connect_to(&bench).await;
+    let transaction = connection.transaction().await.unwrap();
+    let settings = "select string_agg(name || setting, ' ' order by name) from pg_settings where setting <> reset_val";
+    let before: Option<String> = transaction.query_one(settings, &[]).await.unwrap().get(0);
+    let by_sql = bench.spelled("select S.enqueue_job('q', 'k', key => 'sql', token => 'sql')");
+    for _ in 0..2 {
+        transaction.execute(&by_sql, &[]).await.unwrap();
+        let jobs = [keyed(1), keyed(2).unique(Until::InTurn)];
+        bench.client.enqueue_once("rust", jobs.clone()).tx(&transaction).await.unwrap();
+        bench.client.enqueue_keyed(jobs).tx(&transaction).await.unwrap();
+    }
+    assert_eq!(
+        transaction.query_one(settings, &[]).await.unwrap().get::<_, Option<String>>(0),
+        before
+    );
+    let own: String =
+        transaction.query_one("select pg_current_xact_id()::text", &[]).await.unwrap().get(0);
+    transaction.commit().await.unwrap();
+    let next = bench.number("select pg_current_xact_id()::text::bigint").await;
+    let written = "select count(*) from S.job_keys where xmin::text = ";
+    assert_eq!(bench.number(&format!("{written}'{own}'")).await, 5);
+    assert_eq!(next, own.parse::<i64>().unwrap() + 1, "no subtransaction took an id");
+}
+
+/// The winner has locked a free key and not yet written it, so both losers reach the lock.
+#[tokio::test(flavor = "multi_thread")]
+async fn losers_of_a_reused_key_do_not_wait_for_each_other() {
+    let bench = Bench::new().await;
+    bench.client.enqueue(keyed(1)).await.unwrap();
+    bench.complete(1).await;
+    let mut connections = join_all((0..3).map(|_| connect_to(&bench))).await;
+    let mut open = Vec::new();
+    for connection in &mut connections {
+        open.push(connection.transaction().await.unwrap());
+    }
+    let winner = open.remove(0);
+    winner.execute(&bench.spelled("select from S.job_keys for no key update"), &[]).await.unwrap();
+    let losers =
+        join_all(open.iter().map(|tx| bench.client.enqueue(keyed(1)).tx(tx).into_future()));
+    let wins = async {
+        bench.blocked(2).await;
+        let job = bench.client.enqueue(keyed(1)).tx(&winner).await.unwrap();
+        winner.commit().await.unwrap();
+        job
+    };
+    let (lost, job) = tokio::join!(losers, wins);
+    assert_eq!(lost.into_iter().map(Result::unwrap).collect::<Vec<_>>(), [job, job]);
+}
