@@ -1,5 +1,6 @@
 //! Soak test: random load, random faults on workers, sessions, server and locks, and an auditor
-//! that judges the queue by the server's logical decoding.
+//! that judges the queue by the server's logical decoding. A second audit checks what handlers
+//! and producers observed.
 //!
 //! The verdict does not depend on how fast the machine is: slow operations are waited for.
 
@@ -9,12 +10,15 @@ mod change;
 mod clock;
 mod crew;
 mod drain;
+mod events;
 mod faults;
+mod features;
 mod journal;
 mod load;
 mod pgoutput;
 mod plan;
 mod slot;
+mod witness;
 mod worker;
 
 use std::path::PathBuf;
@@ -32,16 +36,21 @@ use tokio::time::Instant;
 use auditor::{Auditor, Tally, Violation, Wrong};
 use clock::At;
 use crew::Crew;
+use events::Events;
 use faults::Ground;
+use features::Producers;
 use journal::Journal;
 use load::Told;
 use slot::Slot;
+use witness::Witness;
 
 pub(crate) use worker::run as work;
 
 /// The schema that Awa is installed in.
 const SCHEMA: &str = "awa";
-const QUEUES: [&str; 2] = ["left", "right"];
+const OPERATED_QUEUES: [&str; 2] = ["left", "right"];
+const FEATURES_QUEUE: &str = "features";
+const QUEUES: [&str; 3] = [OPERATED_QUEUES[0], OPERATED_QUEUES[1], FEATURES_QUEUE];
 /// Short, so that jobs of workers that were killed or frozen run again many times a run.
 const DEADLINE: Duration = Duration::from_secs(5);
 /// Shorter than a turn of the ring, so that failures are carried, and dropped later.
@@ -67,7 +76,8 @@ pub(crate) struct Soak {
     /// PostgreSQL's major version; any that is there unless told.
     #[arg(long)]
     postgres: Option<u32>,
-    /// The file that keeps the changes of all jobs; deleted if nothing is wrong.
+    /// The file that keeps the changes of all jobs; deleted if nothing is wrong. So is the file
+    /// beside it, with `.events` appended, that keeps what handlers observed.
     #[arg(long, default_value = "target/bench/soak.log")]
     journal: PathBuf,
 }
@@ -84,9 +94,15 @@ impl Soak {
         let server = self.server()?;
         let url = server.url().to_owned();
         let slot = install(&url).await?;
+        let journal = Journal::create(&self.journal)?;
+        let mut events = self.journal.clone().into_os_string();
+        events.push(".events");
+        let events = Arc::new(Events::create(events.as_ref())?);
         let audit = Audit {
             auditor: Auditor::new(FAILED_RETENTION),
-            journal: Journal::create(&self.journal)?,
+            witness: Witness::default(),
+            events: Arc::clone(&events),
+            journal,
             slot,
             violations: Vec::new(),
         };
@@ -98,17 +114,21 @@ impl Soak {
             client.declare_queue(queue, load::SHARDS).await?;
         }
         let proxy = Proxy::to(&server)?;
-        let crew = Crew::start(&proxy.url(), WORKERS)?;
+        let crew = Crew::start(&proxy.url(), WORKERS, events.file.try_clone()?)?;
         let ground = Arc::new(Ground { url: url.clone(), proxy, crew });
-        let told = tokio::select! {
-            told = self.load(&ground, &plan, lasts) => told?,
+        let load_and_drain = async {
+            let told = self.load(&ground, &plan, lasts, events).await?;
+            println!("{}  load and faults have ended; the queue drains", At::now());
+            anyhow::Ok((told, drain::drained(&url, DRAIN_WITHIN).await))
+        };
+        let (told, drained) = tokio::select! {
+            done = load_and_drain => done?,
+            Err(error) = ground.crew.supervise() => return Err(error),
             early = &mut audit => {
                 early??;
                 bail!("the audit ended before the run");
             }
         };
-        println!("{}  load and faults have ended; the queue drains", At::now());
-        let drained = drain::drained(&url, DRAIN_WITHIN).await;
         ground.crew.stop().await?;
         ended.send_replace(true);
         let mut audit = audit.await??;
@@ -116,6 +136,7 @@ impl Soak {
             println!("the queue did not drain within {} s", DRAIN_WITHIN.as_secs());
         }
         audit.compare(&Client::connect(&url, SCHEMA).await?, &told).await?;
+        audit.judge_observations(!lasts.is_zero())?;
         audit.verdict(self.seed, plan.len())
     }
 
@@ -137,6 +158,7 @@ impl Soak {
         ground: &Arc<Ground>,
         plan: &[plan::Planned],
         lasts: Duration,
+        events: Arc<Events>,
     ) -> Result<Arc<Told>> {
         let began = Instant::now();
         let told = Arc::new(Told::default());
@@ -147,6 +169,8 @@ impl Soak {
             busy.spawn(load::produce(url, self.seed, number, Arc::clone(&told), stopped.clone()));
         }
         let (url, seed) = (&ground.url, self.seed);
+        Producers::new(ground.proxy.url(), Arc::clone(&told), events)
+            .spawn(&mut busy, seed, &stopped);
         busy.spawn(load::operate(url.clone(), seed, Arc::clone(&told), stopped.clone()));
         busy.spawn(load::turn(url.clone(), seed, Arc::clone(&told), stopped));
         ground.inflict(plan, began).await?;
@@ -170,6 +194,8 @@ async fn install(url: &str) -> Result<Slot> {
 /// The auditor with what it reads from and writes to.
 struct Audit {
     auditor: Auditor,
+    witness: Witness,
+    events: Arc<Events>,
     journal: Journal,
     slot: Slot,
     violations: Vec<Violation>,
@@ -182,7 +208,8 @@ impl Audit {
             let is_last = *ended.borrow();
             let commits = self.slot.read().await?;
             for commit in &commits {
-                let audited = self.auditor.commit(commit);
+                let mut audited = self.auditor.commit(commit);
+                audited.violations.extend(self.witness.commit(commit));
                 self.journal.note(commit, &audited)?;
                 for violation in &audited.violations {
                     println!("{}  {}", commit.at, told(violation));
@@ -214,14 +241,25 @@ impl Audit {
         Ok(())
     }
 
+    /// Judges what handlers and producers observed.
+    fn judge_observations(&mut self, had_load: bool) -> Result<()> {
+        let (violations, coverage) = self.witness.finish(&self.events.read()?);
+        println!("observed: {coverage}");
+        self.violations.extend(violations);
+        if had_load && coverage.has_gaps() {
+            self.violations.push(Violation { job: None, wrong: Wrong::Untested });
+        }
+        Ok(())
+    }
+
     /// Prints the totals, or the violations with the history of their jobs.
     fn verdict(mut self, seed: u64, faults: usize) -> Result<bool> {
         let tally = self.auditor.tally();
         let Tally { enqueued, dropped, deleted, .. } = tally;
-        let [left, right] = QUEUES.map(|queue| self.auditor.counts(queue));
-        let completed = left.completed + right.completed;
-        let failed = left.failed + right.failed;
-        let cancelled = left.cancelled + right.cancelled;
+        let counts = QUEUES.map(|queue| self.auditor.counts(queue));
+        let completed: i64 = counts.iter().map(|counts| counts.completed).sum();
+        let failed: i64 = counts.iter().map(|counts| counts.failed).sum();
+        let cancelled: i64 = counts.iter().map(|counts| counts.cancelled).sum();
         println!(
             "{faults} faults; {} attempts, {} of them after a success that could not be stored; {} retries; \
              {} slots emptied, {} rows carried",
@@ -238,6 +276,7 @@ impl Audit {
         }
         if self.violations.is_empty() {
             self.journal.discard()?;
+            std::fs::remove_file(&self.events.path)?;
             return Ok(true);
         }
         for violation in self.violations.iter().take(STORIES) {
@@ -248,6 +287,7 @@ impl Audit {
         }
         let (broken, journal) = (self.violations.len(), self.journal.path().display());
         println!("\nseed {seed}: {broken} promises broken; all changes are in {journal}");
+        println!("all observations are in {}", self.events.path.display());
         Ok(false)
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use awa::QueueCounts;
 
+pub(crate) use job::is_rescue;
 use job::{Job, Leave, Place};
 pub(crate) use wrong::{Violation, Wrong};
 
@@ -133,7 +134,10 @@ impl Auditor {
             Change::Deferred { job, lane, retried, kind, error } => {
                 audited.told.push((*job, place));
                 self.note_error(*job, error);
-                self.tally.retried += u64::from(*retried);
+                // A rescue that records a worker's death writes the row twice.
+                let place_of_retry = Place::Deferred { retried: true };
+                let known = self.jobs.get(job).filter(|job| job.places.contains(&place_of_retry));
+                self.tally.retried += u64::from(*retried && known.is_none());
                 let is_new = !retried;
                 self.put(
                     *job,
@@ -176,7 +180,9 @@ impl Auditor {
             | Change::Withdrawn { .. }
             | Change::Hidden { .. }
             | Change::Emptied { .. }
-            | Change::Ordered { .. } => {}
+            | Change::Ordered { .. }
+            | Change::Updated { .. }
+            | Change::Applied { .. } => {}
         }
     }
 
@@ -213,7 +219,7 @@ impl Auditor {
                 audited.told.push((*job, place));
                 let _ = self.take(*job, |place| matches!(place, Place::Deferred { .. }));
             }
-            Change::Claimed { job, seq, slot, receipt, claim_slot, attempt, deadline } => {
+            Change::Claimed { job, seq, slot, receipt, claim_slot, attempt, deadline, .. } => {
                 audited.told.push((*job, place));
                 self.tally.attempts += 1;
                 self.receipts.insert(*receipt, *job);
@@ -264,9 +270,8 @@ impl Auditor {
             Change::Ordered { job } => {
                 audited.told.push((*job, place));
                 if !self.jobs.contains_key(job) {
-                    audited
-                        .violations
-                        .push(Violation { job: Some(*job), wrong: Wrong::NotEnqueued });
+                    let wrong = Wrong::NotEnqueued;
+                    audited.violations.push(Violation { job: Some(*job), wrong });
                 }
             }
             Change::Lane { .. }
@@ -275,7 +280,9 @@ impl Auditor {
             | Change::Ended { .. }
             | Change::Emptied { .. }
             | Change::Pruned { .. }
-            | Change::Handled { .. } => {}
+            | Change::Handled { .. }
+            | Change::Updated { .. }
+            | Change::Applied { .. } => {}
         }
     }
 

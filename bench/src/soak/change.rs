@@ -47,6 +47,7 @@ pub(crate) enum Change {
         claim_slot: i32,
         attempt: i16,
         deadline: Option<At>,
+        worker: Option<i64>,
     },
     /// An attempt ended.
     Closed { receipt: i64 },
@@ -75,6 +76,10 @@ pub(crate) enum Change {
     Handled { job: i64, attempt: i16, succeeds: bool },
     /// A producer's own row says that its transaction enqueued this job.
     Ordered { job: i64 },
+    /// A producer updated a key's row, in a transaction that enqueued a job of that key.
+    Updated { key: i64, version: i64 },
+    /// A handler inserted its row, in its attempt's transaction.
+    Applied { job: i64 },
 }
 
 /// Translates a row that was inserted or updated.
@@ -143,6 +148,8 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
             succeeds: row.get("succeeds")?,
         }],
         "ordered" => vec![Change::Ordered { job: row.get("job")? }],
+        "versions" => vec![Change::Updated { key: row.get("key")?, version: row.get("version")? }],
+        "applied" => vec![Change::Applied { job: row.get("job")? }],
         name => anyhow::bail!("table {name} is published, and nothing is known of it"),
     })
 }
@@ -186,7 +193,7 @@ fn parent_and_slot(table: &str) -> (&str, Option<i32>) {
 fn claimed(row: &Row) -> Result<Vec<Change>> {
     let batch: i64 = row.get("batch_id")?;
     let (slot, claim_slot) = (row.get("ready_slot")?, row.get("claim_slot")?);
-    let deadline = row.get("deadline_at")?;
+    let (deadline, worker) = (row.get("deadline_at")?, row.get("worker_id")?);
     let seqs: Vec<i64> = row.get("lane_seqs")?;
     let jobs: Option<Vec<i64>> = row.get("job_ids")?;
     let attempts: Vec<i16> = row.get("attempts")?;
@@ -194,7 +201,7 @@ fn claimed(row: &Row) -> Result<Vec<Change>> {
         let job = jobs.as_ref().map_or(Some(seq), |jobs| jobs.get(place).copied());
         let attempt = one_or_each(&attempts, place).context("a claim without attempts")?;
         let job = job.context("a claim without a job")?;
-        Ok(Change::Claimed { job, seq, slot, receipt, claim_slot, attempt, deadline })
+        Ok(Change::Claimed { job, seq, slot, receipt, claim_slot, attempt, deadline, worker })
     });
     claims.collect()
 }

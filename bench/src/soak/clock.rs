@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 const TO_2000: i64 = 946_684_800;
 
 /// An instant, in microseconds since 2000.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub(crate) struct At(pub(crate) i64);
 
 impl At {

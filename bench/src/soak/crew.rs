@@ -1,9 +1,12 @@
 //! Starts worker processes, disturbs them, and starts them again.
 
+use std::convert::Infallible;
+use std::fs::File;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
@@ -14,14 +17,33 @@ const STOP_WITHIN: Duration = Duration::from_secs(60);
 /// Worker processes. Each has one fault at a time.
 pub(crate) struct Crew {
     url: String,
+    output: File,
     workers: Vec<Mutex<Child>>,
 }
 
 impl Crew {
-    /// Starts `workers` workers, which reach the server by `url`.
-    pub(crate) fn start(url: &str, workers: usize) -> Result<Self> {
-        let workers = (0..workers).map(|_| Ok(Mutex::new(spawn(url)?)));
-        Ok(Self { url: url.to_owned(), workers: workers.collect::<Result<_>>()? })
+    /// Starts `workers` workers, which reach the server by `url` and append their events to `output`.
+    pub(crate) fn start(url: &str, workers: usize, output: File) -> Result<Self> {
+        let workers = (0..workers).map(|_| Ok(Mutex::new(spawn(url, &output)?)));
+        let workers = workers.collect::<Result<_>>()?;
+        Ok(Self { url: url.to_owned(), output, workers })
+    }
+
+    /// Restarts workers that a job has killed. Fails if a worker exits in any other way.
+    pub(crate) async fn supervise(&self) -> Result<Infallible> {
+        loop {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            // A worker that a fault has locked gets its turn afterwards.
+            for mut worker in self.workers.iter().filter_map(|worker| worker.try_lock().ok()) {
+                if let Some(status) = worker.try_wait()? {
+                    ensure!(
+                        status.signal() == Some(Signal::KILL.as_raw()),
+                        "a worker ended: {status}"
+                    );
+                    *worker = spawn(&self.url, &self.output)?;
+                }
+            }
+        }
     }
 
     fn worker(&self, which: u64) -> &Mutex<Child> {
@@ -32,7 +54,7 @@ impl Crew {
     pub(crate) async fn kill(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         worker.kill().await?;
-        *worker = spawn(&self.url)?;
+        *worker = spawn(&self.url, &self.output)?;
         Ok(())
     }
 
@@ -48,7 +70,7 @@ impl Crew {
     pub(crate) async fn replace(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         end(&mut worker).await?;
-        *worker = spawn(&self.url)?;
+        *worker = spawn(&self.url, &self.output)?;
         Ok(())
     }
 
@@ -61,11 +83,12 @@ impl Crew {
     }
 }
 
-fn spawn(url: &str) -> Result<Child> {
+fn spawn(url: &str, output: &File) -> Result<Child> {
     Command::new(std::env::current_exe()?)
         .args(["soak-worker", url])
         // Standard input stays open for as long as this process lives.
         .stdin(Stdio::piped())
+        .stdout(output.try_clone()?)
         .kill_on_drop(true)
         .spawn()
         .context("starting a worker")

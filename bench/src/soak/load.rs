@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::soak::auditor::TRASH;
 use crate::soak::chance::Chance;
 use crate::soak::worker::{Args, KINDS};
-use crate::soak::{DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA};
+use crate::soak::{DEADLINE, FAILED_RETENTION, OPERATED_QUEUES, SCHEMA};
 
 /// Shards of each queue.
 pub(crate) const SHARDS: i64 = 2;
@@ -43,7 +43,7 @@ impl Told {
     }
 
     /// Reports errors that are bugs or faults of Awa. Others are expected, since the server comes and goes.
-    fn hear<T>(&self, answer: Result<T, Error>) -> Option<T> {
+    pub(crate) fn hear<T>(&self, answer: Result<T, Error>) -> Option<T> {
         if let Err(error) = &answer
             && (error.is_bug() || error.as_fault().is_some())
         {
@@ -116,7 +116,8 @@ fn job(chance: &mut Chance) -> Result<Job> {
         "slow" => chance.below(DEADLINE.as_millis() as u64 * 5 / 4),
         _ => chance.below(20),
     };
-    let job = Job::new(kind, &Args { ms }).queue(chance.of(&QUEUES)).max_attempts(ATTEMPTS);
+    let job =
+        Job::new(kind, &Args { ms }).queue(chance.of(&OPERATED_QUEUES)).max_attempts(ATTEMPTS);
     Ok(job.priority(chance.of(&[1, 2])).shard(chance.below(SHARDS as u64) as i64))
 }
 
@@ -154,7 +155,7 @@ async fn within_own_transaction(
 /// Enqueues by the SQL function, as a service in any other language would.
 async fn by_function(url: &str, told: &Told, chance: &mut Chance) -> Result<()> {
     let sql = awa::connect(url).await?;
-    let (kind, queue) = (chance.of(&KINDS), chance.of(&QUEUES));
+    let (kind, queue) = (chance.of(&KINDS), chance.of(&OPERATED_QUEUES));
     let call = "select awa.enqueue($1, $2, '{\"ms\": 5}', max_attempts => 5)";
     let job: i64 = sql.query_one(call, &[&queue, &kind]).await?.get(0);
     told.note([JobId(job)]);
@@ -184,11 +185,13 @@ pub(crate) async fn operate(
         match (chance.below(12), job) {
             (0..=3, Some(job)) => drop(told.hear(client.cancel_waiting(job).await)),
             (4, Some(job)) => drop(told.hear(client.retry(job).await)),
-            (5, _) => drop(told.hear(client.retry_failed_by_queue(chance.of(&QUEUES)).await)),
+            (5, _) => {
+                drop(told.hear(client.retry_failed_by_queue(chance.of(&OPERATED_QUEUES)).await))
+            }
             (6, _) => drop(told.hear(client.retry_failed_by_kind(chance.of(&KINDS)).await)),
             (7, _) => drop(told.hear(client.discard_failed(trash.clone()).await)),
             (8, Some(job)) => delete(client, job, &told).await,
-            (9, _) => drop(told.hear(client.counts(chance.of(&QUEUES)).await)),
+            (9, _) => drop(told.hear(client.counts(chance.of(&OPERATED_QUEUES)).await)),
             (10, _) => drop(told.hear(client.rollup().await)),
             (_, _) => drop(told.hear(client.rebuild_counts().await)),
         }

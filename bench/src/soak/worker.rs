@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use awa::tokio_postgres::{Client as Sql, NoTls};
+use awa::tokio_postgres::types::ToSql;
+use awa::tokio_postgres::{Client as Sql, NoTls, Row};
 use awa::{Attempt, Client, Failure, Maintenance, Worker};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
+use crate::soak::features::{self, Task};
 use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA};
 
 /// Jobs of a queue that a worker runs at a time.
@@ -65,6 +67,13 @@ async fn start(url: &str) -> Result<awa::RunningWorker> {
             async move { handle(kind, &attempt, &args, &notes).await }
         });
     }
+    for kind in [features::KIND, features::TRANSACTS] {
+        let notes = Arc::clone(&notes);
+        worker = worker.handler_of(kind, move |attempt, task: Task| {
+            let notes = Arc::clone(&notes);
+            async move { features::handlers::handle(&attempt, task, &notes).await }
+        });
+    }
     Ok(worker.start().await?)
 }
 
@@ -90,21 +99,34 @@ async fn handle(kind: &str, attempt: &Attempt, args: &Args, notes: &Notes) -> Re
 }
 
 /// Writes the results that handlers announce, on one connection at a time.
-struct Notes {
+pub(crate) struct Notes {
     url: String,
     sql: Mutex<Option<Arc<Sql>>>,
 }
 
 impl Notes {
+    pub(crate) fn url(&self) -> &str {
+        &self.url
+    }
+
     /// Writes a handler's result. Returns when it is committed, however often the connection is lost.
-    async fn insist(&self, attempt: &Attempt, succeeds: bool) {
-        while self.note(attempt, succeeds).await.is_err() {
+    pub(crate) async fn insist(&self, attempt: &Attempt, succeeds: bool) {
+        let insert = "insert into soak.handled values ($1, $2, $3) returning job";
+        self.query(insert, &[&attempt.job().0, &attempt.number(), &succeeds]).await;
+    }
+
+    /// Retries a statement until it returns its one row.
+    pub(crate) async fn query(&self, text: &str, values: &[&(dyn ToSql + Sync)]) -> Row {
+        loop {
+            if let Ok(row) = self.try_query(text, values).await {
+                return row;
+            }
             *self.sql.lock().await = None;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
-    async fn note(&self, attempt: &Attempt, succeeds: bool) -> Result<()> {
+    async fn try_query(&self, text: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Row> {
         let sql = {
             let mut sql = self.sql.lock().await;
             match &*sql {
@@ -117,9 +139,6 @@ impl Notes {
                 }
             }
         };
-        let insert = "insert into soak.handled (job, attempt, succeeds) values ($1, $2, $3)";
-        let (job, number) = (attempt.job().0, attempt.number());
-        sql.execute(insert, &[&job, &number, &succeeds]).await?;
-        Ok(())
+        Ok(sql.query_one(text, values).await?)
     }
 }

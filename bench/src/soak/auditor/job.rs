@@ -9,6 +9,11 @@ const RESCUED: &str = "the attempt was not over by its deadline";
 /// The error of an attempt that its own worker stopped. The worker measures the deadline from before its claim.
 const STOPPED: &str = "the handler did not finish by its deadline";
 
+/// Whether a rescue stored this error. It may say more, if it suspects the job of killing workers.
+pub(crate) fn is_rescue(error: &str) -> bool {
+    error.ends_with(RESCUED) || error.contains("its worker fell silent")
+}
+
 /// A job that is retained.
 pub(super) struct Job {
     pub(super) lane: i64,
@@ -78,14 +83,16 @@ impl Job {
             Place::Ready { .. }
             | Place::Running { .. }
             | Place::Ended { end: End::Cancelled, .. } => None,
+            // The attempt was not counted: the job waits for its turn, or its worker died.
+            Place::Deferred { retried: false } => None,
             Place::Ended { end: End::Completed, .. } => {
                 let ran = self.handled.contains(&(number, true));
                 (!ran).then_some(Wrong::NeverRan { attempt: number })
             }
-            Place::Deferred { .. } | Place::Ended { end: End::Failed, .. } => {
+            Place::Deferred { retried: true } | Place::Ended { end: End::Failed, .. } => {
                 match self.error.as_deref() {
                     Some(STOPPED) => None,
-                    Some(RESCUED) => {
+                    Some(error) if is_rescue(error) => {
                         let early = at.before(deadline?)?;
                         Some(Wrong::TakenAway { attempt: number, early })
                     }

@@ -48,7 +48,16 @@ impl History {
     /// A claim with a deadline in 5 s.
     fn claimed(&self, job: i64, receipt: i64) -> Change {
         let deadline = Some(At(self.at).after(Duration::from_secs(5)));
-        Change::Claimed { job, seq: job, slot: 1, receipt, claim_slot: 2, attempt: 1, deadline }
+        Change::Claimed {
+            job,
+            seq: job,
+            slot: 1,
+            receipt,
+            claim_slot: 2,
+            attempt: 1,
+            deadline,
+            worker: None,
+        }
     }
 
     fn succeed(&mut self, job: i64, receipt: i64) -> &mut Self {
@@ -203,6 +212,19 @@ fn an_attempt_that_is_rescued_before_its_deadline_is_found() {
     let rescued = retried(1, "the attempt was not over by its deadline");
     history.commit([rescued, Change::Closed { receipt: 101 }]);
     history.assert(&[(1, Wrong::TakenAway { attempt: 1, early: Duration::from_secs(2) })]);
+}
+
+#[test]
+fn uncounted_attempts_and_recorded_deaths_are_accepted() {
+    let mut history = History::new();
+    let kind = "quick".to_owned();
+    let snoozed = Change::Deferred { job: 1, lane: LANE, retried: false, kind, error: None };
+    history.enqueue(1).claim(1, 101).commit([snoozed, Change::Closed { receipt: 101 }]);
+    history.enqueue(3).claim(3, 103).sleep(Duration::from_secs(5));
+    let rescued = || retried(3, "the job may kill its worker; its worker fell silent: process 1");
+    let closed = Change::Closed { receipt: 103 };
+    history.commit([rescued(), closed, Change::Undeferred { job: 3 }, rescued()]).assert(&[]);
+    assert_eq!(history.auditor.tally().retried, 1);
 }
 
 #[test]

@@ -43,6 +43,22 @@ pub(crate) enum Wrong {
     Miscounted(String),
     /// Awa reported that its own books don't balance, or a bug.
     Reported(String),
+    /// No handler read the last committed version of a key's row.
+    MissedChange { key: i64, version: i64, seen: i64 },
+    /// The job started while another job of its `InTurn` key ran.
+    Overlapped { key: i64, other: i64 },
+    /// A token stored the same job twice.
+    StoredTwice { token: i64, other: i64 },
+    /// A handler's rows and its job's completion did not commit together, exactly once.
+    Torn { rows: u32, completed: bool },
+    /// The job started after its cancellation was confirmed.
+    StartedCancelled { late: Duration },
+    /// The job failed permanently because another job killed its worker.
+    FailedForAnother { killer: i64 },
+    /// The job failed for killing its worker, with an error that does not say so.
+    Unexplained { error: String },
+    /// The load never exercised some guarantee, so the audit says nothing about it.
+    Untested,
 }
 
 impl Display for Wrong {
@@ -81,6 +97,29 @@ impl Display for Wrong {
             Self::NotDrained(place) => write!(f, "has not ended: {place}"),
             Self::Miscounted(what) => write!(f, "counts differ: {what}"),
             Self::Reported(what) => write!(f, "Awa reported: {what}"),
+            Self::MissedChange { key, version, seen } => {
+                write!(f, "key {key} has version {version}, but handlers saw only version {seen}")
+            }
+            Self::Overlapped { key, other } => {
+                write!(f, "started while job {other} of key {key} ran")
+            }
+            Self::StoredTwice { token, other } => {
+                write!(f, "duplicates job {other} of token {token}")
+            }
+            Self::Torn { rows, completed } => {
+                let has = if *completed { "has" } else { "has not" };
+                write!(f, "{has} completed, but its handler committed {rows} rows")
+            }
+            Self::StartedCancelled { late } => {
+                write!(f, "started {late:?} after its cancellation was confirmed")
+            }
+            Self::FailedForAnother { killer } => {
+                write!(f, "failed permanently because job {killer} killed its worker")
+            }
+            Self::Unexplained { error } => {
+                write!(f, "killed its worker, but failed with {error:?}")
+            }
+            Self::Untested => write!(f, "the load did not exercise every feature"),
         }
     }
 }
