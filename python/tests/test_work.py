@@ -238,3 +238,10 @@ def test_a_lost_django_connection_fails_no_later_job(work, options):
     errors, output = work(DJANGO.replace("DATABASE'", json.dumps(DJANGO_DATABASE | options) + "'"), kinds)
     assert errors == [None] * len(kinds)
     assert "Traceback" not in output
+
+
+def test_without_reuse_the_error_names_the_flag():
+    program = [sys.executable, "-c", "import awa; awa.work({})"]
+    ended = subprocess.run(program, input='{"to": "ada"}', capture_output=True, text=True, check=False)
+    assert ended.returncode == 1
+    assert "--reuse" in ended.stderr

@@ -24,7 +24,7 @@ impl Client {
     }
 
     /// Replaces the stored retention of failed jobs, in whole seconds, and returns the new values.
-    /// `None` removes it.
+    /// `None` removes it, and anything from 292,000 years up to `Duration::MAX` means for ever.
     ///
     /// A process with a longer setting still applies it while it leads, and raises the stored value
     /// when it restarts. To shorten the retention, change your workers first.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use crate::worker::completions::Ends;
 use crate::worker::deadlines::Deadlines;
 use crate::worker::holdings::Holdings;
 use crate::worker::observer::Ran;
+use crate::worker::suspects::Isolation;
 use crate::worker::times::Times;
 use crate::worker::{blocking, measure, suspects, turns};
 
@@ -72,18 +74,14 @@ impl Runner {
         stop: StopSignal,
     ) {
         let is_over = stop.borrow().is_some() || self.cancels.has(job.attempt_id());
-        if !is_over
-            && let Some(turn) = Turn::of(&job)
-            // Few jobs have one, and the future of each attempt would have room for it.
-            && let Some(finished) = Box::pin(turns::refused(&self.client, &job, turn)).await
-        {
-            return self.skip(queue, &job, finished).await;
-        }
-        let _isolation = if !is_over && suspects::is_suspect(&job) {
-            match Box::pin(suspects::isolate(&self, &job)).await {
-                Ok(isolation) => Some(isolation),
-                Err(snooze) => return self.skip(queue, &job, *snooze).await,
-            }
+        let turn = Turn::of(&job);
+        // Few jobs need admission, and the future of each attempt would have room for it.
+        let _isolation = if !is_over && (turn.is_some() || suspects::is_suspect(&job)) {
+            let ControlFlow::Continue(isolation) = Box::pin(self.admit(queue, &job, turn)).await
+            else {
+                return;
+            };
+            isolation
         } else {
             None
         };
@@ -140,6 +138,31 @@ impl Runner {
         }
         if self.ends.send(Finished { progress, ..finished }, job.claimed_at).await {
             let _ = self.events.send(over());
+        }
+    }
+
+    /// Consults the job's unique key and isolates a suspect. Ends the attempt if the job may not start.
+    async fn admit(
+        &self,
+        queue: QueueNo,
+        job: &Arc<HeldJob>,
+        turn: Option<Turn>,
+    ) -> ControlFlow<(), Option<Box<Isolation>>> {
+        if let Some(turn) = turn
+            && let Some(finished) = turns::refused(&self.client, job, turn).await
+        {
+            self.skip(queue, job, finished).await;
+            return ControlFlow::Break(());
+        }
+        if !suspects::is_suspect(job) {
+            return ControlFlow::Continue(None);
+        }
+        match suspects::isolate(self, job).await {
+            Ok(isolation) => ControlFlow::Continue(Some(Box::new(isolation))),
+            Err(snooze) => {
+                self.skip(queue, job, *snooze).await;
+                ControlFlow::Break(())
+            }
         }
     }
 

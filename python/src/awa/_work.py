@@ -41,6 +41,8 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
     with _take_input() as jobs, _take_responses() as responses, closing(EventLoop()) as loop:
         for line in jobs:
             job = json.loads(line)
+            if not isinstance(job, dict) or not job.keys() >= {"job", "kind", "attempt", "args"}:
+                raise SystemExit("awa.work did not receive a job: run it under `awa work --exec .. --reuse`")
             attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"])
             _refresh_django(loop, check=True)
             code, error = _run(handlers, attempt, loop)

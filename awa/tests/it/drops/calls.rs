@@ -62,6 +62,7 @@ const READS: &[Case] = cases! { |s|
     "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);
     "Client::list", Waiting, Nothing => s.client.list(available());
     "Client::search Search::advance", Waiting, Nothing => search(s);
+    "Client::retention", Any, Nothing => s.client.retention();
     "Client::queues", Any, Nothing => s.client.queues();
     "Client::workers", Any, Nothing => s.client.workers();
     "Client::schedules", Any, Nothing => s.client.schedules();
@@ -97,6 +98,8 @@ const SETTINGS: &[Case] = cases! { |s|
         => s.client.keep_dead_letters("other", true);
     "Client::keep_completed", Sql("delete from S.dead_letter_queues"), Atomic
         => s.client.keep_completed("other", true);
+    "Client::set_failed_retention Client::set_dead_letter_retention", Sql("delete from S.retentions"), Atomic
+        => s.client.set_failed_retention(Some(HOUR));
     "Client::accept_copy", Any, Nothing => s.client.accept_copy();
     "Client::pause_schedule", Schedule { is_paused: false }, Atomic => s.client.pause_schedule("yearly", "ops");
     "Client::resume_schedule", Schedule { is_paused: true }, Atomic => s.client.resume_schedule("yearly");
@@ -110,6 +113,8 @@ const RING: &[Case] = cases! { |s|
     "Client::rotate", Sealed, Atomic => s.client.rotate(Ring::Queue);
     "Client::prune Client::prune_oldest", Sealed, Atomic => s.client.prune_oldest(Duration::ZERO);
     "Client::explain_prune", Sealed, Nothing => s.client.explain_prune(Ring::Queue, None, HOUR);
+    "Client::prune_expired", Sealed, Atomic => s.client.prune_expired(Ring::Queue, None);
+    "Client::explain_prune_expired", Sealed, Nothing => s.client.explain_prune_expired(Ring::Queue, None);
     "Client::rollup", Sealed, Nothing => s.client.rollup();
     "Client::rebuild_counts", Failed, Nothing => s.client.rebuild_counts();
     "Client::promote_due", Due, Atomic => s.client.promote_due(10);
