@@ -57,6 +57,10 @@ const FIRST: [(&str, &str); 2] = [("retry 512", "CloseAttempts"), ("rescue 512",
 /// Steps whose reads grow with the data, and the data that they read.
 const READS_MORE: &[(&str, &str)] = &[
     ("ReadCounts", "the backlog, and a row for each claim and each flush that is retained"),
+    (
+        "ReadNextDue",
+        "the rows just promoted, which jitter scatters over the heap; `BLOCKS` bounds it",
+    ),
     ("FindOverdue", "claims that are past their deadline, until their slot is pruned"),
 ];
 
@@ -78,6 +82,7 @@ const BLOCKS: &[(&str, &str, i64)] = &[
     ("fail 512", "CloseAttempts", 2400),
     ("retry 512", "CloseAttempts", 2400),
     ("poll", "PollLanes", 100),
+    ("promote 512", "ReadNextDue", BATCH + 64),
 ];
 
 /// The snapshots show the plans for a million jobs, so only the slow tier compares them.
