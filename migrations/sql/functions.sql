@@ -196,7 +196,7 @@ end
 --
 -- With `shares`, a key that coalesces jobs ('started' or 'turn') is share-locked even if it is held. Its waiting job then cannot
 -- start before this transaction ends (see await_producers). FOR KEY SHARE does not block other producers.
-create or replace function {schema}.take_keys(keys bytea[], wait_ms bigint, shares boolean)
+create or replace function {schema}.lock_keys(keys bytea[], wait_ms bigint, shares boolean)
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set lock_timeout = 0 set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
@@ -211,7 +211,7 @@ declare
   holders bigint[];
   free    record;
 begin
-  perform set_config('lock_timeout', take_keys.wait_ms::text, true);
+  perform set_config('lock_timeout', lock_keys.wait_ms::text, true);
   <<look>> loop
     -- Waits for uncommitted writers without locking their rows. The comments inside statements appear in the context of a lock timeout.
     with created as (
@@ -223,13 +223,13 @@ begin
     )
     select array(select unnest(pending) except select c.key from created c) into pending;
     exit when cardinality(pending) = 0;
-    if take_keys.shares then
+    if lock_keys.shares then
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share);
     end if;
     seen := array(select (select k.job_id from {schema}.job_keys k where k.key = u.key) from unnest(pending) as u (key));
     select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
-    if take_keys.shares and held is not null then
+    if lock_keys.shares and held is not null then
       -- Keys that began to coalesce after the share locks were taken. They get the exclusive lock instead.
       unsafe := array(select unnest(held)
                       except select unnest(shared)
@@ -268,11 +268,11 @@ language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set lock_timeout = 0
 as {quote}
 begin
-  return query select h.key, h.job_id from {schema}.take_keys(take_keys.keys, take_keys.wait_ms, true) as h;
+  return query select h.key, h.job_id from {schema}.lock_keys(take_keys.keys, take_keys.wait_ms, true) as h;
 end
 {quote};
 
--- Waits until no open transaction relies on this job to see its changes (see take_keys). Once a newer job has the key, that job waits
+-- Waits until no open transaction relies on this job to see its changes (see lock_keys). Once a newer job has the key, that job waits
 -- instead. It polls because new sharers overtake a blocked FOR UPDATE, and each of them restarts its lock timeout.
 create or replace function {schema}.await_producers(key bytea, job bigint, wait_ms bigint) returns void
 language plpgsql volatile
@@ -477,7 +477,7 @@ begin
     return;
   end if;
   -- The token may expire between the two queries.
-  while token is not null and exists (select from {schema}.take_keys(array[token], wait_ms, false)) loop
+  while token is not null and exists (select from {schema}.lock_keys(array[token], wait_ms, false)) loop
     select t.digest, t.jobs into known, jobs from {schema}.read_token(token) as t;
     if found then
       return;
@@ -489,7 +489,7 @@ begin
       from (select u.place, max(u.job_id) over (partition by u.key) as job_id
               from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
                      union all
-                    select t.key, t.job_id, null from {schema}.take_keys(array_remove(keys, null), wait_ms, shares) as t
+                    select t.key, t.job_id, null from {schema}.lock_keys(array_remove(keys, null), wait_ms, shares) as t
                    ) as u (key, job_id, place)) as h
      where h.place is not null
      order by h.place);
@@ -1491,7 +1491,7 @@ comment on function {schema}.request_outcome(bigint) is
 do {quote}
 declare
   signatures constant text[] := array[
-    'await_producers(bytea, bigint, bigint)', 'take_keys(bytea[], bigint, boolean)',
+    'await_producers(bytea, bigint, bigint)', 'lock_keys(bytea[], bigint, boolean)',
     'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
     'can_be_read(jsonb, timestamptz)', 'cancel(bigint, interval)', 'claim_error(smallint, bigint, jsonb, jsonb)',
     'concat(anycompatiblearray)', 'counts(text)', 'digest_text(jsonb)', 'end_of_period(bigint)',
@@ -1508,7 +1508,7 @@ declare
   own   constant oid[] := array(select pg_catalog.format('%I.%s', {schema_name}, s.signature)::pg_catalog.regprocedure
                                   from pg_catalog.unnest(signatures) as s (signature));
   existing constant oid[] := pg_catalog.current_setting('awa.existing_functions');
-  keyed constant text[] := array['key_holders', 'take_keys', 'hold_keys', 'keep_token', 'read_token'];
+  keyed constant text[] := array['key_holders', 'take_keys', 'lock_keys', 'hold_keys', 'keep_token', 'read_token'];
   asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state'];
   entry record;
 begin

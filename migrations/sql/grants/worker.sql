@@ -9,7 +9,7 @@ grant insert, update, delete
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
-  {schema}.take_keys(bytea[], bigint, boolean),
+  {schema}.lock_keys(bytea[], bigint, boolean),
   {schema}.await_producers(bytea, bigint, bigint),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
