@@ -47,7 +47,7 @@ _GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query
 _MEANINGS: dict[str, tuple[type[Error], str]] = {
     "22": (Refused, ""),  # data_exception
     "25001": (Refused, ""),  # active_sql_transaction
-    "55P03": (Busy, ""),  # lock_not_available
+    "55P03": (Busy, "another transaction holds the lock: roll back, and try again"),  # lock_not_available
     "40P01": (Busy, "roll back, and try again"),  # deadlock_detected
     "55000": (NotReady, ""),  # object_not_in_prerequisite_state
     "42883": (NotReady, _MIGRATE),  # undefined_function
