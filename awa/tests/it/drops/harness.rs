@@ -62,7 +62,7 @@ const SUMMARY: &str = "
                  (select count(*) from S.queue_lanes), (select count(*) from S.dead_letter_queues),
                  (select count(*) from S.job_keys), (select count(*) from S.job_keys where free_at > now()),
                  (select count(*) from S.schedules), (select count(paused_by) from S.schedules),
-                 (select count(copies_until) from S.schema_home),
+                 (select count(copies_until) from S.schema_home), (select count(*) from S.retentions),
                  (select count(*) from pg_namespace where nspname = 'doomed')]
       from S.counts('q') as c";
 
