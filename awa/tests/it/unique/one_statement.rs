@@ -49,6 +49,7 @@ async fn a_mixed_call_returns_ids_in_order() {
 #[tokio::test]
 async fn a_transaction_keeps_its_settings_and_writes_under_its_own_id() {
     let bench = Bench::new().await;
+    bench.execute("insert into S.job_keys (key) values ('free')").await;
     let mut connection = connect_to(&bench).await;
     let transaction = connection.transaction().await.unwrap();
     let settings = "select string_agg(name || setting, ' ' order by name) from pg_settings where setting <> reset_val";
@@ -64,13 +65,13 @@ async fn a_transaction_keeps_its_settings_and_writes_under_its_own_id() {
         transaction.query_one(settings, &[]).await.unwrap().get::<_, Option<String>>(0),
         before
     );
-    let own: String =
-        transaction.query_one("select pg_current_xact_id()::text", &[]).await.unwrap().get(0);
-    transaction.commit().await.unwrap();
-    let next = bench.number("select pg_current_xact_id()::text::bigint").await;
-    let written = "select count(*) from S.job_keys where xmin::text = ";
-    assert_eq!(bench.number(&format!("{written}'{own}'")).await, 5);
-    assert_eq!(next, own.parse::<i64>().unwrap() + 1, "no subtransaction took an id");
+    // A row that a subtransaction has created or locked carries that subtransaction's id.
+    let take = bench.spelled("select S.take_keys(array['new'::bytea, 'free'], 100)");
+    transaction.execute(&take, &[]).await.unwrap();
+    let own = "select count(*) from S.job_keys
+                where case key when 'free' then xmax else xmin end = pg_current_xact_id()::xid";
+    let own: i64 = transaction.query_one(&bench.spelled(own), &[]).await.unwrap().get(0);
+    assert_eq!(own, 7);
 }
 
 /// The winner has locked a free key and not yet written it, so both losers reach the lock.
