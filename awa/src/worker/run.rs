@@ -65,7 +65,7 @@ pub(crate) struct Runner {
 
 impl Runner {
     /// Runs one claimed job to its end and reports it. `stop` holds a reason when handlers must stop; if
-    /// it has one at the start, or the deadline long past, the job is handed back without a try.
+    /// it has one at the start, or the deadline long past, the job is released without running.
     pub(crate) async fn run(
         self: Arc<Self>,
         queue: QueueNo,

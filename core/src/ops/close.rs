@@ -70,7 +70,7 @@ impl Finished {
         Self::ended(job, Ending::Completed)
     }
 
-    /// A failure: tried again after `delay`, or after the jittered backoff if there is none, until the
+    /// A failure: retried after `delay`, or after the jittered backoff if there is none, until the
     /// job's attempts are used up (H18, H20). `error` may be any bytes: it is made storable.
     #[must_use]
     pub fn failed(job: &ClaimedJob, error: &[u8], delay: Option<Span>) -> Self {
