@@ -85,7 +85,9 @@ pub(crate) struct OnPostgres<C = Session> {
 }
 
 fn server() -> Server {
-    let settings = vec![("autovacuum".to_owned(), "off".to_owned())];
+    // The oracle's reads would otherwise be planned on every call, which takes most of the suite's time.
+    let settings = [("autovacuum", "off"), ("plan_cache_mode", "force_generic_plan")];
+    let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let options = Options { settings, ignore_database_url: true, ..Options::default() };
     Server::acquire(&options).unwrap_or_else(|e| panic!("{e}"))
 }
