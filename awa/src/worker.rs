@@ -177,9 +177,9 @@ impl Worker {
 
     /// Sets whether to prefetch short jobs. Default: on, which makes them several times faster.
     ///
-    /// The worker prefetches as many jobs as it expects to start within 10 ms, up to 1,024 per
-    /// queue. If it is killed, every claimed job may lose an attempt, started or not, and runs
-    /// again within 45 s.
+    /// The worker prefetches as many jobs as it expects to start within 10 ms (50 ms if claims are
+    /// slow), up to 1,024 per queue. If it is killed, every claimed job may lose an attempt, started
+    /// or not, and runs again within 45 s.
     #[must_use]
     pub fn claim_ahead(mut self, ahead: bool) -> Self {
         self.claims_ahead = ahead;

@@ -7,7 +7,8 @@
 //! waited longest, so that every lane has a stated longest wait ([`Scheduler::longest_wait`], H10).
 //!
 //! If jobs end quickly, some are claimed before there is a place for them, so that places are not
-//! empty while the next claim is under way: as many as should get one within a few milliseconds.
+//! empty while the next claim is under way: as many as should get one within a few milliseconds,
+//! or within a few claims' time if the server is far away.
 //! Jobs that get no place in time are handed back. A queue of a single place is for jobs that must
 //! follow one another, and nothing is claimed ahead there.
 
@@ -63,7 +64,7 @@ pub struct SchedulerConfig {
     /// one are filled together.
     pub linger: Span,
     /// Time without a free place after which waiting jobs are handed back. Jobs are claimed ahead
-    /// only if they may be expected to wait for a hundredth of it.
+    /// only if they may be expected to wait for a hundredth of it, or a twentieth if claims are slow.
     pub patience: Span,
     /// The most jobs that a queue claims ahead; 0 for none.
     pub ahead_max: u32,
@@ -189,6 +190,8 @@ struct Queue {
     /// Since when no place came free for the waiting jobs.
     waits_since: Option<Tick>,
     run_times: RunTimes,
+    /// Moving average of the duration of claims that returned jobs.
+    claim_time: Span,
     /// Rows of claims in flight.
     asked: u32,
     /// Claims so far, by which the waits of lanes are measured.
@@ -255,6 +258,8 @@ struct Lane {
     wanted: bool,
     /// Rows of the claim in flight.
     asked: Option<u16>,
+    /// When its last claim was sent.
+    asked_at: Tick,
     /// Whether new work was reported while its claim was in flight.
     again: bool,
     /// Whether its queue was paused when last heard of: new jobs are no reason to claim then.
@@ -351,6 +356,7 @@ impl Scheduler {
                 waiting: 0,
                 waits_since: None,
                 run_times: RunTimes::default(),
+                claim_time: Span::ZERO,
                 asked: 0,
                 claims: 0,
                 served: 0,

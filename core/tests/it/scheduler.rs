@@ -1,6 +1,7 @@
 //! The claim scheduler: capacity, priorities and aging, wakes and polls, errors, drain.
 
 mod aging;
+mod latency;
 
 use awa_core::runtime::Tick;
 use awa_core::runtime::scheduler::{

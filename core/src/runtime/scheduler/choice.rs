@@ -87,13 +87,33 @@ impl Scheduler {
         Some(SchedulerAction::HandBack { queue: QueueNo(no), jobs })
     }
 
+    /// How long prefetched jobs may be expected to wait for a place: three claims' time, within bounds.
+    fn horizon_us(&self, queue: usize) -> u64 {
+        let patience = self.config.patience.us() as u64;
+        let claim_time = self.queues[queue].claim_time.us() as u64;
+        claim_time.saturating_mul(3).clamp(patience / 100, patience / 20)
+    }
+
+    /// The most jobs of the queue that may wait for a place.
+    fn ahead(&self, queue: usize) -> u32 {
+        let Queue { limit, run_times, .. } = self.queues[queue];
+        let begin_soon = run_times.begin_within(Span::from_us(self.horizon_us(queue)), limit);
+        begin_soon.min(self.config.ahead_max.into()) as u32
+    }
+
     /// The most jobs of the queue that the process may have in hand: those that run, and some
     /// ahead.
     fn room(&self, queue: usize) -> u32 {
-        let Queue { limit, run_times, .. } = self.queues[queue];
-        let ahead = Span::from_us(self.config.patience.us() as u64 / 100);
-        let begin_soon = run_times.begin_within(ahead, limit);
-        limit.saturating_add(begin_soon.min(self.config.ahead_max.into()) as u32)
+        self.queues[queue].limit.saturating_add(self.ahead(queue))
+    }
+
+    /// Whether the waiting jobs would run out soon after a claim that is sent now returns.
+    fn runs_low(&self, queue: usize) -> bool {
+        let Queue { waiting, claim_time, .. } = self.queues[queue];
+        let horizon = self.horizon_us(queue).max(1);
+        let needed = ((claim_time.us() as u64).saturating_mul(3) / 2).min(horizon / 2);
+        u128::from(waiting) * u128::from(horizon)
+            <= u128::from(self.ahead(queue)) * u128::from(needed)
     }
 
     /// Rows that a claim of the queue could ask for.
@@ -113,10 +133,10 @@ impl Scheduler {
         lanes.filter(|(_, lane)| lane.is_ready())
     }
 
-    /// Whether a claim of the queue is useful. A few more jobs are not while others wait for a
-    /// place.
+    /// Whether a claim of the queue is useful. A few more jobs are not while enough others wait for
+    /// a place.
     fn has_room(&self, queue: usize) -> bool {
-        self.rows(queue) > 0 && (self.queues[queue].waiting == 0 || self.is_enough(queue))
+        self.rows(queue) > 0 && (self.runs_low(queue) || self.is_enough(queue))
     }
 
     /// When the queue can be claimed from if nothing frees up before.
@@ -172,7 +192,7 @@ impl Scheduler {
         of_queue.lingers_since = None;
         let lane = &mut self.lanes[place];
         lane.served = of_queue.claims;
-        lane.asked = Some(rows);
+        (lane.asked, lane.asked_at) = (Some(rows), now);
         let lock = lane.contention.lock();
         let asks_first = lock == LaneLock::Try && lane.contention.is_likely();
         let (queue, lane) = (QueueNo(queue), lane.spec.lane);

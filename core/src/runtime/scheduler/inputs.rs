@@ -24,6 +24,7 @@ impl Scheduler {
             queue: queue.0,
             wanted: false,
             asked: None,
+            asked_at: Tick::default(),
             again: false,
             paused: false,
             served: 0,
@@ -53,6 +54,11 @@ impl Scheduler {
         let queue = &mut self.queues[self.lanes[place].queue];
         queue.waits_since = queue.waits_since.or((claimed.rows > 0).then_some(now));
         queue.waiting = queue.waiting.saturating_add(claimed.rows.into());
+        if claimed.rows > 0 {
+            let took = now.since(self.lanes[place].asked_at);
+            let (average, took) = (queue.claim_time.us() as u64, took.us() as u64);
+            queue.claim_time = Span::from_us(average - average / 8 + took / 8);
+        }
         let lane = &mut self.lanes[place];
         lane.backoff.succeeded();
         let is_assumed = now < lane.frequent_until && !claimed.more && !lane.again;
