@@ -10,6 +10,7 @@ mod group;
 mod handed;
 mod installation;
 mod keyed;
+mod later;
 #[cfg(feature = "testing")]
 pub(crate) mod memory;
 mod moves;

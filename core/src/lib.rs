@@ -11,6 +11,7 @@ mod cancel_request;
 mod compat;
 mod damage;
 pub mod death;
+mod due;
 mod filter;
 mod identity;
 pub mod json;
@@ -54,6 +55,7 @@ pub use cancel_request::*;
 #[allow(deprecated)]
 pub use compat::machine;
 pub use damage::*;
+pub use due::*;
 pub use fault::*;
 pub use filter::*;
 pub use identity::*;

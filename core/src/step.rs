@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::death::Deaths;
+use crate::due::DueTime;
 use crate::filter::{ListFilter, TerminalFilter};
 use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, WorkerId, Xid};
@@ -442,4 +443,9 @@ steps! {
     /// Wait until no other transaction has locked the key, and lock it; do nothing if a newer job has the key.
     AwaitProducers { key: JobKey, job: JobId, wait_ms: u32 } -> Locked [waits]:
         "wait {wait_ms} ms at most for the producers of job {job}";
+
+    // --- Scheduled jobs ---
+    /// Store jobs as `EnqueueDeferred` does, with run times on the database's clock. If any job is already due, store none.
+    EnqueueScheduled { jobs: Vec<(NewJob, DueTime)> } -> Enqueued [any_snapshot]:
+        "schedule {} jobs, unless one is due", jobs.len();
 }

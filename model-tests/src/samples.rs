@@ -5,11 +5,11 @@ use std::time::Duration;
 use awa_core::death::Deaths;
 use awa_core::rules::Cutoff;
 use awa_core::{
-    Asked, AttemptId, BatchId, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey, JobState,
-    JobTimes, JobsDigest, KeptToken, KeyedNewJob, Kind, KindTimes, LaneId, LaneSeq, ListFilter,
-    NewJob, Place, Priority, QueueName, Receipt, RequestId, RequestOutcome, Ring, RunLease, Sample,
-    Schedule, ScheduledJob, Segment, Shard, Slot, Snapshot, Span, Step, TerminalFilter,
-    TerminalRef, ToldJob, Until, UserError, Window, WorkerId, WorkerProcess, Xid,
+    Asked, AttemptId, BatchId, DueTime, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey,
+    JobState, JobTimes, JobsDigest, KeptToken, KeyedNewJob, Kind, KindTimes, LaneId, LaneSeq,
+    ListFilter, NewJob, Place, Priority, QueueName, Receipt, RequestId, RequestOutcome, Ring,
+    RunLease, Sample, Schedule, ScheduledJob, Segment, Shard, Slot, Snapshot, Span, Step,
+    TerminalFilter, TerminalRef, ToldJob, Until, UserError, Window, WorkerId, WorkerProcess, Xid,
 };
 
 /// Every step at least once, with arguments that reach each of its spellings.
@@ -116,6 +116,12 @@ fn ways_in() -> Result<Vec<Step>, UserError> {
         Step::ReadCursor,
         Step::CopyReady { to: segment(0, 1), jobs: vec![job.clone()] },
         Step::EnqueueDeferred { jobs: vec![(job.clone(), at())] },
+        Step::EnqueueScheduled {
+            jobs: vec![
+                (job.clone(), DueTime::at(at())),
+                (job.clone(), DueTime::after(Span::from_secs(60))),
+            ],
+        },
         Step::PromoteDue { limit: 100 },
         Step::ReadNextDue,
         Step::Wake { lanes: vec![LANE] },

@@ -224,6 +224,7 @@ impl World {
                 self.enqueue(s, Some(*to), jobs).map(|ids| Reply::Copied(ids.len() as u64))
             }
             Step::EnqueueDeferred { jobs } => self.enqueue_deferred(s, jobs),
+            Step::EnqueueScheduled { jobs } => self.enqueue_scheduled(s, jobs),
             Step::PromoteDue { limit } => self.promote(s, *limit),
             Step::ReadNextDue => Ok(self.next_due(s)),
             Step::Wake { lanes: _ } => Ok(Reply::Woken),

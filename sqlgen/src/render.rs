@@ -197,6 +197,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadCursor => sql.bind(sql!("ReadCursor"), values![]),
         Step::CopyReady { to, jobs } => jobs::copy_ready(sql, *to, jobs),
         Step::EnqueueDeferred { jobs } => jobs::enqueue_deferred(sql, jobs),
+        Step::EnqueueScheduled { jobs } => jobs::enqueue_scheduled(sql, jobs),
         Step::PromoteDue { limit } => sql.plan_and_bind(sql!("PromoteDue"), values![*limit]),
         Step::ReadNextDue => sql.plan_and_bind(sql!("ReadNextDue"), values![]),
         Step::Wake { lanes } => jobs::wake(sql, lanes),

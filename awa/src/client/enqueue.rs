@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use awa_driver::core::ask::FindLanes;
 use awa_driver::core::ops::{EnqueueAll, EnqueueCopy, EnqueueOutcome, Enqueued, lane_of};
-use awa_driver::core::{Field, Instant, JobId, Lane, LaneId, NewJob, QueueName, Shard, UserError};
+use awa_driver::core::{
+    Field, Instant, JobId, Lane, LaneId, NewJob, Operation, QueueName, Shard, UserError,
+};
 use awa_driver::{Error, Executor, Mismatch};
 
 use crate::client::Client;
@@ -67,6 +69,9 @@ impl Client {
     }
 
     pub(super) async fn enqueue_alone(&self, jobs: Vec<JobParts>) -> Result<Vec<JobId>, Error> {
+        if let Some(ids) = self.schedule_alone(&jobs).await? {
+            return Ok(ids);
+        }
         let Split { now, later, order } = self.split::<OwnTransaction>(jobs, None).await?;
         let (now, _place) = if later.is_empty() {
             match self.join_others(now).await? {
@@ -100,20 +105,31 @@ impl Client {
         transaction: &mut impl Executor,
         jobs: Vec<JobParts>,
     ) -> Result<Vec<JobId>, Error> {
+        if let Some(ids) = self.schedule_within(transaction, &jobs).await? {
+            return Ok(ids);
+        }
         let Split { now, later, order } = self.split(jobs, Some(&mut *transaction)).await?;
-        let all = EnqueueAll::new(now, later)?;
-        let done = self.embedded()?.drive(&mut *transaction, all).await;
+        let done = self.drive_enqueue(transaction, EnqueueAll::new(now, later)?).await?;
+        if let Some(xid) = done.xid {
+            self.wake_on_commit(xid, done.ready.lanes.clone());
+        }
+        Ok(in_order(&order, done.ready, done.deferred))
+    }
+
+    /// Runs an enqueue in a caller's transaction.
+    pub(super) async fn drive_enqueue<O: Operation>(
+        &self,
+        transaction: &mut impl Executor,
+        enqueue: O,
+    ) -> Result<O::Outcome, Error> {
+        let done = self.embedded()?.drive(transaction, enqueue).await;
         if done.as_ref().is_err_and(has_lost_lanes) {
             // The caller's transaction is lost. The next one uses the lanes that exist now.
             if let Err(error) = self.renew_lanes().await {
                 tracing::debug!(error = %format_args!("{error:#}"), "lanes can't be looked up again");
             }
         }
-        let done = done?;
-        if let Some(xid) = done.xid {
-            self.wake_on_commit(xid, done.ready.lanes.clone());
-        }
-        Ok(in_order(&order, done.ready, done.deferred))
+        done
     }
 
     /// Bulk-loads immediately due jobs with `COPY`. Returns the number of jobs, not their ids.

@@ -2,5 +2,6 @@
 
 mod producers;
 mod repeats;
+mod scheduled;
 mod shared_enqueues;
 mod sql_function;

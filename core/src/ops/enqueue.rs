@@ -7,11 +7,14 @@ use alloc::vec::Vec;
 
 use super::books::{balance, len};
 use super::{Ended, Operation, Transaction};
+use crate::due::DueTime;
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, Xid};
 use crate::job::{NewJob, in_range};
 use crate::limits::ENQUEUE_ROWS_MAX;
-use crate::step::ask::{CopyReady, EnqueueDeferred, EnqueueReady, ReadCursor, Wake};
+use crate::step::ask::{
+    CopyReady, EnqueueDeferred, EnqueueReady, EnqueueScheduled, ReadCursor, Wake,
+};
 use crate::time::Instant;
 
 /// The result of an enqueue.
@@ -128,6 +131,40 @@ impl Operation for EnqueueAll {
             deferred: Enqueued { jobs: deferred, lanes: Vec::new() },
             xid: xid.or(same),
         })
+    }
+}
+
+/// Schedules jobs in one statement, without reading the database's clock first.
+///
+/// The outcome is the jobs' ids in order, or `None` if a job is already due. Nothing is stored then:
+/// a due job belongs in its lane, so read the clock and use [`EnqueueAll`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct EnqueueLater {
+    jobs: Vec<(NewJob, DueTime)>,
+}
+
+impl EnqueueLater {
+    /// These jobs, each with its run time.
+    ///
+    /// # Errors
+    /// No job, or more than [`ENQUEUE_ROWS_MAX`].
+    pub fn new(jobs: Vec<(NewJob, DueTime)>) -> Result<Self, UserError> {
+        in_range(Field::Jobs, len(&jobs), 1, ENQUEUE_ROWS_MAX as i64)?;
+        Ok(Self { jobs })
+    }
+}
+
+impl Operation for EnqueueLater {
+    type Outcome = Option<Vec<JobId>>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let count = len(&self.jobs);
+        let (ids, _) = tx.last(EnqueueScheduled { jobs: self.jobs }).await?;
+        if ids.is_empty() {
+            return Ok(None);
+        }
+        balance("ids of scheduled jobs", count, len(&ids))?;
+        Ok(Some(ids))
     }
 }
 

@@ -56,6 +56,9 @@ impl Step {
         if let Self::EnqueueDeferred { jobs } = self {
             return jobs.iter().map(|(deferred, _)| job(deferred)).sum();
         }
+        if let Self::EnqueueScheduled { jobs } = self {
+            return jobs.iter().map(|(scheduled, _)| job(scheduled)).sum();
+        }
         if let Self::LeaveProgress { of } | Self::SaveProgress { of, .. } = self {
             return of.iter().map(|(_, progress)| progress.as_ref().map_or(0, String::len)).sum();
         }

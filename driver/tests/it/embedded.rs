@@ -62,6 +62,7 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "ReadCursor",
             "CopyReady",
             "EnqueueDeferred",
+            "EnqueueScheduled",
             "Wake",
             "WakeCommitted",
             "ReadOwnXid",

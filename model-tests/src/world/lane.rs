@@ -6,9 +6,9 @@ use std::sync::Arc;
 use awa_core::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
 use awa_core::reply::{Claimed, Polled};
 use awa_core::{
-    Attempt, BatchId, ClaimedJob, Instant, JobId, JobState, LaneId, LaneSeq, NewJob, Priority,
-    QueueName, Receipt, Reply, Ring, RunLease, Segment, Shard, Slot, SlotState, Span, Window,
-    WorkerId, Xid,
+    Attempt, BatchId, ClaimedJob, DueTime, Instant, JobId, JobState, LaneId, LaneSeq, NewJob,
+    Priority, QueueName, Receipt, Reply, Ring, RunLease, Segment, Shard, Slot, SlotState, Span,
+    Window, WorkerId, Xid,
 };
 
 use super::json::{Json, traits};
@@ -182,6 +182,18 @@ impl World {
         let jobs = jobs.iter().map(|(job, run_at)| (job, *run_at, None));
         let jobs = self.defer(s, jobs)?;
         Ok(Reply::Enqueued { jobs, xid: self.own(s) })
+    }
+
+    pub(crate) fn enqueue_scheduled(
+        &mut self,
+        s: SessionId,
+        jobs: &[(NewJob, DueTime)],
+    ) -> Done<Reply> {
+        let later = jobs.iter().map(|(job, due)| Some((job.clone(), due.later_than(self.now)?)));
+        match later.collect::<Option<Vec<_>>>() {
+            Some(jobs) => self.enqueue_deferred(s, &jobs),
+            None => Ok(Reply::Enqueued { jobs: Vec::new(), xid: None }),
+        }
     }
 
     /// Enqueues jobs for later, each with its key, as [`World::enqueue`] does.

@@ -1,8 +1,8 @@
 //! Renders the steps that enqueue, find and list jobs.
 
 use awa_core::{
-    Instant, JobFilter, JobId, JobState, LaneId, ListFilter, NewJob, Segment, TerminalFilter,
-    TerminalRef, Xid,
+    DueTime, Instant, JobFilter, JobId, JobState, LaneId, ListFilter, NewJob, Segment,
+    TerminalFilter, TerminalRef, Xid,
 };
 use bytes::{BufMut, BytesMut};
 
@@ -23,6 +23,13 @@ pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
 pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> Statement {
     let values = columns(jobs.iter().map(|(job, _)| job)).many(jobs.iter().map(|(_, at)| *at));
     sql.bind(sql!("EnqueueDeferred"), values)
+}
+
+pub(super) fn enqueue_scheduled(sql: &Texts, jobs: &[(NewJob, DueTime)]) -> Statement {
+    let values = columns(jobs.iter().map(|(job, _)| job))
+        .many(jobs.iter().map(|(_, due)| due.fixed()))
+        .many(jobs.iter().map(|(_, due)| due.delay().us()));
+    sql.bind(sql!("EnqueueScheduled"), values)
 }
 
 pub(crate) fn enqueue_mixed(

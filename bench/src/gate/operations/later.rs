@@ -4,10 +4,10 @@
 use anyhow::{Context, Result, bail};
 use awa::engine::ask::Wake;
 use awa::engine::ops::{
-    EnqueueCopy, FindRollups, Finished, Promote, Rescue, RetryFailed, Rollup, RollupOutcome,
-    RollupPlan, Rotate,
+    EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, RetryFailed,
+    Rollup, RollupOutcome, RollupPlan, Rotate,
 };
-use awa::engine::{ClaimedJob, Ring, Span};
+use awa::engine::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa::{JobFilter, QueueName, TerminalFilter};
 
 use super::{BATCH, FEWER, Gate, TIMES};
@@ -22,7 +22,31 @@ impl Gate<'_> {
         self.coming_back().await?;
         self.retry().await?;
         self.between_claims().await?;
-        self.roll_up().await
+        self.roll_up().await?;
+        self.schedule().await?;
+        self.enqueue_keyed().await
+    }
+
+    async fn enqueue_keyed(&mut self) -> Result<()> {
+        let mut number = 0;
+        self.repeat("enqueue 1 with a new key", TIMES, 1, async |gate| {
+            number += 1;
+            let key = Some((JobKey([number; 32]), Until::Started));
+            let jobs = gate.jobs(1)?.into_iter().map(|job| KeyedNewJob { job, run_at: None, key });
+            let enqueue = EnqueueKeyed::new(jobs.collect(), 1_000)?.alone();
+            Ok(gate.observer.run(enqueue).await??.jobs.len())
+        })
+        .await
+    }
+
+    async fn schedule(&mut self) -> Result<()> {
+        self.repeat("schedule 1", TIMES, 1, async |gate| {
+            let due = DueTime::after(Span::from_secs(3600));
+            let jobs = gate.jobs(1)?.into_iter().map(|job| (job, due)).collect();
+            let ids = gate.observer.run(EnqueueLater::new(jobs)?).await?;
+            Ok(ids.context("the job was due")?.len())
+        })
+        .await
     }
 
     /// Measures jobs with tags, which don't end on the compact path.
