@@ -1,7 +1,7 @@
 //! Sends steps as one flush, with BEGIN and COMMIT around them, and reads their replies.
 
 use awa_core::{Refusal, Reply, Step};
-use awa_sqlgen::{Answer, Misshapen, Row, Sql, Statement, read};
+use awa_sqlgen::{Answer, Misshapen, Mode, Row, Sql, Statement, read};
 use tokio_postgres::error::SqlState;
 
 use crate::error::ClientError;
@@ -60,7 +60,7 @@ pub(crate) async fn flush<E: Executor>(
         return read_answers(steps, answers, false, None);
     }
     let mut statements = Vec::with_capacity(steps.len() + 2);
-    statements.extend(steps.iter().map(|step| sql.render(step)));
+    statements.extend(steps.iter().map(|step| render(sql, step, within)));
     let fits_any = steps.iter().all(Step::fits_any_snapshot);
     let (opening, closing) = match within {
         // A lone statement is a transaction by itself, at the default isolation level. If any level
@@ -71,8 +71,7 @@ pub(crate) async fn flush<E: Executor>(
             (None, None)
         }
         Within::Own { begin, commit } => {
-            let upload_bytes = steps.iter().map(Step::upload_bytes).sum();
-            (begin.then(|| Sql::begin(upload_bytes)), commit.then_some("commit"))
+            (begin.then(|| Sql::begin_for(steps)), commit.then_some("commit"))
         }
         Within::Ending { first } => (first.then(|| Sql::end_own().into()), None),
         Within::Callers { clears_path: false } => (None, None),
@@ -89,6 +88,22 @@ pub(crate) async fn flush<E: Executor>(
     let last = statements.len().saturating_sub(1);
     let answers = executor.execute(statements).await;
     read_answers(steps, answers, begins, commits.then_some(last))
+}
+
+/// Renders a step. Enqueues usually run with sequential scans enabled, so one that joins a transaction
+/// without them must not share their prepared statement: PostgreSQL would remember the inflated cost of
+/// its generic plan, and plan every later enqueue on the connection.
+fn render(sql: &Sql, step: &Step, within: Within) -> Statement {
+    let is_usual =
+        matches!(within, Within::Own { begin: true, .. } | Within::Callers { clears_path: false });
+    match sql.render(step) {
+        Statement { sql, mode: Mode::Bind(values) }
+            if !is_usual && matches!(step, Step::EnqueueReady { .. }) =>
+        {
+            Statement { sql, mode: Mode::PlanAndBind(values) }
+        }
+        statement => statement,
+    }
 }
 
 /// Reads the replies. `committing`: the number of the statement that commits, if one was sent.

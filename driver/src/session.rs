@@ -402,8 +402,8 @@ impl Embedded {
     /// Enqueuing is correct at every isolation level. Any other step needs READ COMMITTED, where each
     /// statement has its own snapshot; the level is checked before such a step is sent (law 16).
     ///
-    /// Steps that `Client` doesn't offer in a caller's transaction run with an empty search path,
-    /// which is restored afterwards. Roll back if you drop such a call.
+    /// Steps that `Client` doesn't offer in a caller's transaction run with an empty search path and
+    /// the engine's planner settings, which are restored afterwards. Roll back if you drop such a call.
     ///
     /// # Errors
     /// [`Error::as_isolation`] for a step that needs a newer snapshot than the transaction may have.

@@ -9,6 +9,9 @@
 -- rest of that statement runs the new body with the old properties. They are recorded in functions.frozen and must not
 -- change: to get other ones, add a function and call it from the old one.
 
+-- A cached plan must not depend on statistics from a time when a table was empty, so functions that read jobs or keys disable
+-- sequential scans. Where their settings are frozen, they do so in the body and restore the caller's value.
+
 -- Each search path names pg_temp last. Otherwise the caller's temporary schema would come first for type names.
 
 -- Records which functions exist already, because their privileges are the owner's to decide.
@@ -172,7 +175,9 @@ begin
      where case
              when f.free_at is not null then f.free_at > clock_timestamp()
              when f.until = 'newest' and key_holders.asked = 'held' then false
-             when exists (select from {schema}.deferred_jobs d where d.job_id = f.job_id offset 0) then true
+             -- The range and the order force the primary key over the index on (run_at, job_id).
+             when (select true from {schema}.deferred_jobs d
+                    where d.job_id between f.job_id and f.job_id order by d.job_id limit 1) then true
              when f.lane_seq is not null and f.is_spent is null then true
              when f.until = 'started' and key_holders.asked = 'held' then false
              -- Until it has taken its turn: a job that is claimed before that goes back.
@@ -462,7 +467,7 @@ create or replace function {schema}.enqueue_unique(
   out jobs bigint[], out is_new boolean[], out xid xid8, out known bytea, out isolation text
 )
 language plpgsql volatile
-set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
+set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 #variable_conflict use_variable
 declare
@@ -689,6 +694,8 @@ begin
       current_setting('transaction_isolation') using errcode = '25001';
   end if;
   begin
+    -- Rolled back with the locks.
+    perform set_config('enable_seqscan', 'off', true);
     with lanes as materialized (
       select l.lane_id from {schema}.queue_lanes l where l.queue = $1
     ),
@@ -696,7 +703,7 @@ begin
       select s.slot
         from {schema}.queue_ring_slots s
        where s.slot >= 0 and s.slot < 1000000
-         and (select true from {schema}.ready_entries r where r.ready_slot = s.slot limit 1)
+         and (select true from {schema}.ready_entries r where r.ready_slot = s.slot and r.ctid >= '(0,0)' limit 1)
     ),
     floors as materialized (
       select l.lane_id, coalesce(max(e.spent_to), 0) as position
@@ -745,15 +752,15 @@ begin
     compact as materialized (
       select coalesce(sum(b.completed_count), 0) as n
         from {schema}.receipt_completion_batches b
-       where b.lane_id in (select lane_id from lanes)
+       where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)
     ),
     hidden as materialized (
       select count(*) as n
         from {schema}.receipt_completion_tombstones t
-       where t.lane_id in (select lane_id from lanes)
+       where t.ctid >= '(0,0)' and t.lane_id in (select lane_id from lanes)
     ),
     trust as materialized (
-      select coalesce((select trusted from {schema}.terminal_count_trust), false) as trusted, 0 as first_slot
+      select coalesce((select trusted from {schema}.terminal_count_trust where ctid >= '(0,0)'), false) as trusted, 0 as first_slot
     ),
     general as materialized (
       select coalesce(sum(n) filter (where state = 'completed'), 0)::bigint as completed,
@@ -769,47 +776,49 @@ begin
                union all
               select d.state, d.delta
                 from {schema}.queue_terminal_count_deltas d
-               where d.lane_id in (select lane_id from lanes) and (select trusted from trust)
+               where d.ctid >= '(0,0)' and d.lane_id in (select lane_id from lanes) and (select trusted from trust)
                union all
               select c.state, c.count
                 from {schema}.queue_terminal_live_counts c
-               where c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
+               where c.ctid >= '(0,0)' and c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
     ),
     claims (batch_id, receipts) as not materialized (
       select b.batch_id, int8range(b.batch_id, b.batch_id + b.n)
         from {schema}.lease_claim_batches b
-       where b.lane_id in (select lane_id from lanes)
+       where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)
        union all
       select c.receipt_id - c.receipt_id % 4096, int8range(c.receipt_id, c.receipt_id, '[]')
         from {schema}.lease_claims c
-       where c.lane_id in (select lane_id from lanes)
+       where c.ctid >= '(0,0)' and c.lane_id in (select lane_id from lanes)
     ),
     closures (batch_id, receipts) as not materialized (
       select x.batch_id, x.receipts
         from {schema}.lease_claim_closure_batches x
-       where x.batch_id >= 0
+       where x.ctid >= '(0,0)'
        union all
       select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
         from {schema}.lease_claim_closures x
-       where x.batch_id >= 0
+       where x.ctid >= '(0,0)'
     ),
     partly as materialized (
       select c.batch_id, c.receipts
         from claims c
-       where not exists (select from closures x where x.batch_id = c.batch_id and x.receipts @> c.receipts)
+        full join closures x on x.batch_id = c.batch_id and x.receipts @> c.receipts
+       where x.batch_id is null
     ),
     open_receipts as materialized (
       select coalesce((select range_agg(p.receipts) from partly p), '{}')
            - coalesce((select range_agg(r)
                          from closures x
+                         full join partly p on p.batch_id = x.batch_id and x.receipts && p.receipts
                         cross join lateral unnest(x.receipts) as r
-                        where x.batch_id in (select batch_id from partly)), '{}') as receipts
+                        where coalesce(p.batch_id = x.batch_id, false) and exists (select from partly)), '{}') as receipts
     ),
     waiting as materialized (
       select count(*) as n,
              coalesce(range_agg(int8range(l.receipt_id, l.receipt_id, '[]')), '{}') as receipts
         from {schema}.leases l
-       where l.lane_id in (select lane_id from lanes) and l.state = 'waiting_external'
+       where l.ctid >= '(0,0)' and l.lane_id in (select lane_id from lanes) and l.state = 'waiting_external'
     ),
     running as materialized (
       select coalesce(sum(upper(r) - lower(r)), 0)::bigint as n
@@ -819,7 +828,7 @@ begin
       select count(*) filter (where d.state = 'scheduled') as scheduled,
              count(*) filter (where d.state = 'retryable') as retryable
         from {schema}.deferred_jobs d
-       where d.lane_id in (select lane_id from lanes)
+       where d.ctid >= '(0,0)' and d.lane_id in (select lane_id from lanes)
     ),
     pruned as materialized (
       select coalesce(sum(r.pruned_completed_count), 0)::bigint as other,
@@ -875,6 +884,8 @@ begin
       current_setting('transaction_isolation') using errcode = '25001';
   end if;
   begin
+    -- Rolled back with the locks.
+    perform set_config('enable_seqscan', 'off', true);
     with newest as materialized (
       select r.*
         from (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
@@ -908,12 +919,13 @@ begin
        cross join lateral (select b.*
                              from {schema}.receipt_completion_batches b
                             where b.ready_slot = r.ready_slot and b.ready_generation = r.ready_generation
-                              and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq
+                              and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq and b.ctid >= '(0,0)'
                            offset 0) as b
        cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
        where i.place is not null
          and not exists (select from {schema}.receipt_completion_tombstones t
-                          where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq)
+                          where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq
+                         offset 0)
     ),
     terminal as materialized (
       select d.*
@@ -923,7 +935,7 @@ begin
        limit 1
     ),
     attempts as materialized (
-      select b.batch_id, b.batch_id + i.place - 1 as receipt_id,
+      select b.claim_slot, b.batch_id, b.batch_id + i.place - 1 as receipt_id,
              coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
              coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease, b.claimed_at
         from newest r
@@ -935,10 +947,10 @@ begin
        cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
        where b.ready_slot = r.ready_slot and b.lane_id = r.lane_id and i.place is not null
        union all
-      select c.receipt_id - c.receipt_id % 4096, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
+      select c.claim_slot, c.receipt_id - c.receipt_id % 4096, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
         from newest r
         join {schema}.lease_claims c on c.lane_id = r.lane_id and c.lane_seq = r.lane_seq
-       where c.job_id = $1
+       where c.job_id = $1 and c.ctid >= '(0,0)'
     ),
     claims (batch_id, receipts) as (
       select a.batch_id, int8range(a.receipt_id, a.receipt_id, '[]') from attempts a
@@ -952,8 +964,11 @@ begin
                            offset 0) as x
        union all
       select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
-        from {schema}.lease_claim_closures x
-       where x.batch_id in (select batch_id from attempts)
+        from attempts a
+       cross join lateral (select x.batch_id, x.receipt_id
+                             from {schema}.lease_claim_closures x
+                            where x.claim_slot = a.claim_slot and x.batch_id = a.batch_id and x.receipt_id = a.receipt_id
+                           offset 0) as x
     ),
     partly as materialized (
       select c.batch_id, c.receipts
@@ -983,8 +998,7 @@ begin
                 from terminal t
                union all
               select 'deferred', d.state, null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
-                from {schema}.deferred_jobs d
-               where d.job_id = $1
+                from (select d.* from {schema}.deferred_jobs d where d.job_id between $1 and $1 order by d.job_id limit 1) as d
                union all
               select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
                      a.attempt, a.run_lease, a.claimed_at, null
@@ -1247,6 +1261,7 @@ declare
   known   bytea;
   digest  bytea;
   wrong   text;
+  seqscan text;
 begin
   wrong := case
     when enqueue_job.queue is null then 'queue must not be null'
@@ -1283,7 +1298,12 @@ begin
   end if;
   -- Its time may end between the two questions.
   while once is not null and exists (select from {schema}.take_keys(array[once], 5000)) loop
+    -- PostgreSQL 18 caches the plans of SQL functions.
+    seqscan := current_setting('enable_seqscan');
+    perform set_config('enable_seqscan', 'off', true);
     select t.digest, t.jobs[1] into known, job_id from {schema}.read_token(once) as t;
+    -- An assignment, unlike PERFORM, leaves FOUND unchanged.
+    seqscan := set_config('enable_seqscan', seqscan, true);
     if found and known is distinct from digest then
       raise exception 'token has enqueued other jobs in the last 24 hours: give each call a token of its own, and repeat it with the same jobs'
         using errcode = '22023';
@@ -1463,25 +1483,27 @@ language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp
 as {quote}
 declare
-  stored   text;
+  seqscan  constant text := current_setting('enable_seqscan');
+  answer   text;
   stopping bigint;
   is_asked boolean;
   state    text;
 begin
-  if exists (select from {schema}.requests r where r.request_id = request_outcome.request) then
-    return null;
+  perform set_config('enable_seqscan', 'off', true);
+  if not exists (select from {schema}.requests r where r.request_id = request_outcome.request) then
+    answer := coalesce((select o.outcome from {schema}.request_outcomes o where o.request_id = request_outcome.request), 'unknown');
   end if;
-  select o.outcome into stored from {schema}.request_outcomes o where o.request_id = request_outcome.request;
-  stopping := substring(stored from '^stopping ([0-9]+)$');
-  if stopping is null then
-    return coalesce(stored, 'unknown');
-  elsif current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
-    return 'stopping';
+  stopping := substring(answer from '^stopping ([0-9]+)$');
+  if stopping is not null and current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    answer := 'stopping';
+  elsif stopping is not null then
+    -- In this order: the end of an attempt removes the request to cancel it.
+    is_asked := exists (select from {schema}.cancel_requests c where c.job_id = stopping);
+    state := coalesce({schema}.job_state(stopping), 'not_found');
+    answer := case when is_asked and state in ('running', 'waiting_external') then 'stopping' else state end;
   end if;
-  -- In this order: the end of an attempt removes the request to cancel it.
-  is_asked := exists (select from {schema}.cancel_requests c where c.job_id = stopping);
-  state := coalesce({schema}.job_state(stopping), 'not_found');
-  return case when is_asked and state in ('running', 'waiting_external') then 'stopping' else state end;
+  perform set_config('enable_seqscan', seqscan, true);
+  return answer;
 end
 {quote};
 comment on function {schema}.request_outcome(bigint) is

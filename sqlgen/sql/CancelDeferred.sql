@@ -4,7 +4,7 @@
 -- $1 bigint: the job.
 -- Columns, in one row or none: job_id bigint, lane_id bigint.
 with taken as (
-  delete from {schema}.deferred_jobs j where j.job_id = $1 returning j.*
+  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
 ), written as (
   insert into {schema}.done_entries
          (ready_slot, attempt, max_attempts, ready_generation, lane_id, lane_seq, job_id, run_lease,

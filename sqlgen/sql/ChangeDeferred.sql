@@ -5,7 +5,7 @@
 --
 -- Columns, in one row or none: job_id bigint, lane_id bigint.
 with taken as (
-  delete from {schema}.deferred_jobs j where j.job_id = $1 returning j.*
+  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
 )
 insert into {schema}.deferred_jobs
        (job_id, lane_id, run_at, created_at, attempted_at, run_lease, attempt, max_attempts, state, kind, args, payload,

@@ -16,7 +16,9 @@
 -- A job at its first position has that position as its id, so the page is read from the end of each
 -- gap; jobs that moved are read from their own index.
 with lanes as materialized (
-  select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
+  select l.lane_id
+    from {schema}.queue_lanes l
+   where ($1::text is null or l.queue = $1) and l.lane_id >= 0 and l.lane_id < 9223372036854775807
 ),
 {unclaimed},
 found as (

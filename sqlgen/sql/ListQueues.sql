@@ -6,7 +6,7 @@
 --
 -- Columns: queue text; oldest_job bigint and due_since timestamptz, NULL if no job waits; now timestamptz; workers bigint; by queue.
 with lanes as materialized (
-  select l.lane_id, l.queue from {schema}.queue_lanes l
+  select l.lane_id, l.queue from {schema}.queue_lanes l where l.{heap_scan}
 ),
 {unclaimed},
 first_of_lanes as materialized (
@@ -39,7 +39,7 @@ oldest as materialized (
 select q.queue, o.job_id as oldest_job, o.run_at as due_since, statement_timestamp() as now,
        (select count(*)
           from {schema}.workers w
-         where q.queue = any (w.queues) and w.beat_at > clock_timestamp() - interval '0.000001 s' * $1::bigint) as workers
+         where w.{heap_scan} and q.queue = any (w.queues) and w.beat_at > clock_timestamp() - interval '0.000001 s' * $1::bigint) as workers
   from {schema}.queues q
   left join oldest o on o.queue = q.queue
  order by q.queue collate "C"

@@ -25,7 +25,7 @@ select $1::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
   left join terminal d on p.place = 'terminal'
   left join {schema}.attempt_progress s
     on p.state = 'running' and s.job_id = $1 and s.run_lease = p.run_lease
-  left join {schema}.deferred_jobs w on p.place = 'deferred' and w.job_id = $1
+  left join (select d.* {deferred_job}) as w on p.place = 'deferred'
   left join lateral (select r.*
                        from {schema}.ready_entries r
                       where r.ready_slot = p.ready_slot and r.ready_generation = p.ready_generation

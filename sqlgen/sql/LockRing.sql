@@ -5,8 +5,11 @@
 -- with the slot's contents, so a statement that was too slow once would be too slow each time.
 -- transaction_timeout exists since PostgreSQL 17.
 --
--- Columns: current_slot int, generation bigint, and two settings.
-select current_slot, generation, set_config('statement_timeout', '0', true),
+-- Allows sequential scans, because those statements read whole slots. Their plans must therefore not be cached if they join or
+-- look up rows: see session/AvoidScans.sql.
+--
+-- Columns: current_slot int, generation bigint, and three settings.
+select current_slot, generation, set_config('statement_timeout', '0', true), set_config('enable_seqscan', 'on', true),
        case when current_setting('transaction_timeout', true) is not null
             then set_config('transaction_timeout', '0', true) end
   from {schema}.{ring}_ring_state for update

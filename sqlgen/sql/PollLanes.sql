@@ -14,7 +14,7 @@ paused as materialized (
                     from {schema}.queue_lanes l
                    where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $1::bigint[])::bigint[])
                   offset 0) as l
-                where p.until > statement_timestamp()
+                where p.until > statement_timestamp() and p.{heap_scan}
                 group by l.lane_id
                 order by l.lane_id) as lanes
 ),

@@ -2,7 +2,7 @@
 --
 -- Columns, in one row or none: job_id bigint, lane_id bigint.
 with taken as (
-  delete from {schema}.deferred_jobs j where j.job_id = $1 returning j.*
+  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
 )
 insert into {schema}.ready_entries
        (ready_slot, ready_generation, lane_id, moved_job_id, run_lease, attempt, max_attempts, run_at,

@@ -25,15 +25,15 @@ available as materialized (
 compact as materialized (
   select coalesce(sum(b.completed_count), 0) as n
     from {schema}.receipt_completion_batches b
-   where b.lane_id in (select lane_id from lanes)
+   where b.{heap_scan} and b.lane_id in (select lane_id from lanes)
 ),
 hidden as materialized (
   select count(*) as n
     from {schema}.receipt_completion_tombstones t
-   where t.lane_id in (select lane_id from lanes)
+   where t.{heap_scan} and t.lane_id in (select lane_id from lanes)
 ),
 trust as materialized (
-  select coalesce((select trusted from {schema}.terminal_count_trust), false) as trusted, 0 as first_slot
+  select coalesce((select trusted from {schema}.terminal_count_trust where {heap_scan}), false) as trusted, 0 as first_slot
 ),
 -- The condition on first_slot is always true. It ties the scan to this query level, so that no
 -- parallel workers are started for it: starting them takes longer than the whole statement.
@@ -51,18 +51,18 @@ general as materialized (
            union all
           select d.state, d.delta
             from {schema}.queue_terminal_count_deltas d
-           where d.lane_id in (select lane_id from lanes) and (select trusted from trust)
+           where d.{heap_scan} and d.lane_id in (select lane_id from lanes) and (select trusted from trust)
            union all
           select c.state, c.count
             from {schema}.queue_terminal_live_counts c
-           where c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
+           where c.{heap_scan} and c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
 ),
 {open_of_lanes},
 waiting as materialized (
   select count(*) as n,
          coalesce(range_agg(int8range(l.receipt_id, l.receipt_id, '[]')), '{}') as receipts
     from {schema}.leases l
-   where l.lane_id in (select lane_id from lanes) and l.state = 'waiting_external'
+   where l.{heap_scan} and l.lane_id in (select lane_id from lanes) and l.state = 'waiting_external'
 ),
 running as materialized (
   select coalesce(sum(upper(r) - lower(r)), 0)::bigint as n
@@ -72,7 +72,7 @@ deferred as materialized (
   select count(*) filter (where d.state = 'scheduled') as scheduled,
          count(*) filter (where d.state = 'retryable') as retryable
     from {schema}.deferred_jobs d
-   where d.lane_id in (select lane_id from lanes)
+   where d.{heap_scan} and d.lane_id in (select lane_id from lanes)
 ),
 pruned as materialized (
   select coalesce(sum(r.pruned_completed_count), 0)::bigint as other,

@@ -25,5 +25,5 @@ select coalesce(pg_sequence_last_value({position_seq}), 0) as position,
                             and (p.queue = '' or p.queue = (select l.queue from {schema}.queue_lanes l where l.lane_id = $1)))
               or {is_copy}
             then set_config('awa.lane', '', true) end is not null as paused,
-       exists (select from {schema}.requests) as asked
+       exists (select from {schema}.requests where {heap_scan}) as asked
   from (select coalesce(pg_sequence_last_value({open_segment_seq}), 0) as last) as o

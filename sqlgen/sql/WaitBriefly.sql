@@ -4,4 +4,5 @@
 --
 -- Columns: exact boolean.
 select set_config('lock_timeout', '500ms', true) is not null
-       and set_config('plan_cache_mode', 'force_generic_plan', true) is not null as exact
+       and set_config('plan_cache_mode', 'force_generic_plan', true) is not null
+       and set_config('enable_seqscan', 'off', true) is not null as exact

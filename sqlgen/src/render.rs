@@ -142,26 +142,26 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::Exclude { ring, slot, timeout_ms } => locks::exclude(sql, *ring, *slot, *timeout_ms),
         Step::Probe { gate } => probe(sql, *gate),
         Step::CountClaims { slot } => sql.bind(sql!("CountClaims").in_slot(*slot), values![]),
-        Step::MeasureWaiting { slot } => {
-            sql.bind(sql!("MeasureWaiting").in_slot(*slot), values![WAITING_CARRIED_MAX + 1])
-        }
+        Step::MeasureWaiting { slot } => sql
+            .plan_and_bind(sql!("MeasureWaiting").in_slot(*slot), values![WAITING_CARRIED_MAX + 1]),
         Step::SurveyTerminal { slot, cutoff } => {
             let texts = [sql!("SurveyTerminal"), sql!("SurveyTerminalDeadLetter")];
-            sql.bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
+            sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
         }
         Step::CarryForward { from, to, cutoff } => {
             let values = values![Some(cutoff.0), to.slot.0, to.generation.0];
-            sql.bind(sql!("CarryForward").in_slot(*from), values)
+            sql.plan_and_bind(sql!("CarryForward").in_slot(*from), values)
         }
-        Step::CarryWaiting { from, to } => {
-            sql.bind(sql!("CarryWaiting").in_slot(*from), values![to.slot.0, to.generation.0])
-        }
+        Step::CarryWaiting { from, to } => sql.plan_and_bind(
+            sql!("CarryWaiting").in_slot(*from),
+            values![to.slot.0, to.generation.0],
+        ),
         Step::MoveCompleted { from, limit } => {
             sql.plan_and_bind(sql!("MoveCompleted").in_slot(*from), values![*limit])
         }
         Step::FoldRollup { slot, cutoff } => {
             let texts = [sql!("FoldRollup"), sql!("FoldRollupDeadLetter")];
-            sql.bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
+            sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
         }
         Step::Truncate { ring, slot } => locks::truncate(sql, *ring, *slot),
         Step::MarkPruned { ring, slot } => sql.bind(sql!("MarkPruned").of(*ring), values![slot.0]),
@@ -183,11 +183,11 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FoldDeltas { slot } => sql.bind(sql!("FoldDeltas").in_slot(*slot), values![]),
         Step::TruncateDeltas { slot } => locks::truncate_deltas(sql, *slot),
         Step::ExcludeCounters { timeout_ms } => locks::exclude_counters(sql, *timeout_ms),
-        Step::RebuildCounters => sql.bind(sql!("RebuildCounters"), values![]),
+        Step::RebuildCounters => sql.plan_and_bind(sql!("RebuildCounters"), values![]),
         Step::SetTrust { trusted } => sql.bind(sql!("SetTrust"), values![*trusted]),
         Step::ReadCounts { queue } => sql.bind(sql!("ReadCounts"), values![queue.as_str()]),
         Step::ReadPrunedFailed { queue } => {
-            sql.bind(sql!("ReadPrunedFailed"), values![queue.as_str()])
+            sql.plan_and_bind(sql!("ReadPrunedFailed"), values![queue.as_str()])
         }
         Step::DeclareQueue { queue, shards } => {
             sql.bind(sql!("DeclareQueue"), values![queue.as_str(), *shards, PRIORITY_MAX])
@@ -225,7 +225,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FreeKeys { keys } => {
             sql.bind(sql!("FreeKeys"), Values::default().many(keys.iter().copied()))
         }
-        Step::ForgetKeys { after, limit } => sql.bind(sql!("ForgetKeys"), values![*after, *limit]),
+        Step::ForgetKeys { after, limit } => {
+            sql.plan_and_bind(sql!("ForgetKeys"), values![*after, *limit])
+        }
         Step::LockLane { lane } => sql.bind(sql!("LockLane"), values![lane.0]),
         Step::TryLane { lane } => sql.bind(sql!("TryLane"), values![lane.0]),
         Step::ReadPosition { lane } => sql.bind(sql!("ReadPosition"), values![lane.0]),
@@ -292,12 +294,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!("FindDueCancels"), values![*limit])
         }
         Step::RemoveCancels { receipts } => attempts::remove_cancels(sql, receipts),
-        Step::FindCancels { receipts } => sql.bind(sql!("FindCancels"), attempts::runs(receipts)),
+        Step::FindCancels { receipts } => {
+            sql.plan_and_bind(sql!("FindCancels"), attempts::runs(receipts))
+        }
         Step::AppendRequests { asked } => requests::append(sql, asked),
         Step::FindRequests { of, after, limit } => requests::find(sql, of, *after, *limit),
         Step::SettleRequests { outcomes } => requests::settle(sql, outcomes),
         Step::ForgetRequests { after, limit } => {
-            sql.bind(sql!("ForgetRequests"), values![after.us(), *limit])
+            sql.plan_and_bind(sql!("ForgetRequests"), values![after.us(), *limit])
         }
         Step::ReadSchedules => sql.bind(sql!("ReadSchedules"), values![]),
         Step::StoreSchedule { schedule } => schedules::store(sql, schedule),
@@ -343,10 +347,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::RetryTerminal { rows, args, keyed } => {
             let values = jobs::references(rows).one(args.as_deref().map(Json)).one(*keyed);
-            sql.bind(sql!("RetryTerminal"), values)
+            sql.plan_and_bind(sql!("RetryTerminal"), values)
         }
-        Step::RetakeKeys { rows } => sql.bind(sql!("RetakeKeys"), jobs::references(rows)),
-        Step::DiscardTerminal { rows } => sql.bind(sql!("DiscardTerminal"), jobs::references(rows)),
+        Step::RetakeKeys { rows } => sql.plan_and_bind(sql!("RetakeKeys"), jobs::references(rows)),
+        Step::DiscardTerminal { rows } => {
+            sql.plan_and_bind(sql!("DiscardTerminal"), jobs::references(rows))
+        }
         Step::HideCompleted { slot, lane, lane_seq } => {
             sql.bind(sql!("HideCompleted").in_slot(*slot), values![lane.0, lane_seq.0])
         }
@@ -377,5 +383,5 @@ fn probe(sql: &Texts, gate: Gate) -> Statement {
         Gate::HeldLeases(slot) => (sql!("ProbeHeldLeases").in_slot(slot), values![]),
         Gate::PinnedHorizon => (sql!("ProbePinnedHorizon"), values![]),
     };
-    sql.bind(text, values)
+    sql.plan_and_bind(text, values)
 }

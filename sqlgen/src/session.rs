@@ -24,8 +24,20 @@ const UPLOAD_BYTES_PER_S: usize = 100 << 10;
 /// Seconds after which the server undoes a transaction whose client has fallen silent.
 const IDLE_S: usize = 10;
 
-fn begin(idle_s: usize) -> String {
-    template!("session/Begin").spell_alone(&[("idle_s", &idle_s)])
+fn begin(upload_bytes: usize, avoids_scans: bool) -> Cow<'static, str> {
+    fn text(idle_s: usize, avoids_scans: bool) -> String {
+        let begin = template!("session/Begin").spell_alone(&[("idle_s", &idle_s)]);
+        if !avoids_scans {
+            return begin;
+        }
+        format!("{}; {}", begin.trim_end(), template!("session/AvoidScans").spell_alone(&[]))
+    }
+    static USUAL: LazyLock<[String; 2]> =
+        LazyLock::new(|| [false, true].map(|avoids_scans| text(IDLE_S, avoids_scans)));
+    match upload_bytes / UPLOAD_BYTES_PER_S {
+        0 => Cow::Borrowed(&USUAL[usize::from(avoids_scans)]),
+        upload_s => Cow::Owned(text(IDLE_S + upload_s, avoids_scans)),
+    }
 }
 
 /// Prepares a query that is sent by itself: names resolve in PostgreSQL's own catalog, whatever the
@@ -59,11 +71,35 @@ impl Sql {
     /// `upload_bytes`: the server counts the time in which it receives a statement as idle.
     #[must_use]
     pub fn begin(upload_bytes: usize) -> Cow<'static, str> {
-        static USUAL: LazyLock<String> = LazyLock::new(|| begin(IDLE_S));
-        match upload_bytes / UPLOAD_BYTES_PER_S {
-            0 => Cow::Borrowed(&USUAL),
-            upload_s => Cow::Owned(begin(IDLE_S + upload_s)),
-        }
+        begin(upload_bytes, true)
+    }
+
+    /// As [`Sql::begin`], for a transaction whose first flush is `steps`. Omits the statement that
+    /// disables sequential scans where it is redundant.
+    #[must_use]
+    pub fn begin_for(steps: &[Step]) -> Cow<'static, str> {
+        let sets_it_itself = matches!(
+            steps.first(),
+            Some(
+                Step::LockLane { .. }
+                    | Step::TryLane { .. }
+                    | Step::Fence { .. }
+                    | Step::FenceClaims { .. }
+                    | Step::WaitBriefly
+                    | Step::LockRing { .. }
+            )
+        );
+        // These transactions cache no plan that reads jobs.
+        let needs_none = matches!(
+            steps.first(),
+            Some(
+                Step::EnqueueReady { .. }
+                    | Step::EnqueueDeferred { .. }
+                    | Step::ReadCursor
+                    | Step::PromoteDue { .. }
+            )
+        );
+        begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none)
     }
 
     /// Ends the caller's part of a transaction, before an attempt ends in it: see the text.
@@ -192,14 +228,14 @@ impl Sql {
             || matches!(step, Step::PauseQueue { .. } | Step::ResumeQueue { .. })
     }
 
-    /// Makes names resolve in `pg_catalog` alone, in a caller's transaction, until
-    /// [`Sql::restore_search_path`].
+    /// Makes names resolve in `pg_catalog` alone and applies the engine's planner settings, in a
+    /// caller's transaction, until [`Sql::restore_search_path`].
     #[must_use]
     pub const fn clear_search_path() -> &'static str {
         include_str!("../sql/session/ClearSearchPath.sql")
     }
 
-    /// Restores the search path of a caller's transaction.
+    /// Restores the search path and planner settings of a caller's transaction.
     #[must_use]
     pub const fn restore_search_path() -> &'static str {
         include_str!("../sql/session/RestoreSearchPath.sql")

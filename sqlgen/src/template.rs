@@ -85,6 +85,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("unfit_waiting", include_str!("../sql/leaf/unfit_waiting.sql")),
     ("last_of_key", include_str!("../sql/leaf/last_of_key.sql")),
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
+    ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),
+    ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
 ];
 
 impl Template {

@@ -1,12 +1,13 @@
 //! Tests the plans of the hot statements: on freshly truncated ring children that were never
 //! analysed, and with many jobs waiting and as many in history; with forced generic plans,
 //! with those that the server settles on, and planned anew each time; with plans that were made on
-//! empty children and kept while they filled.
+//! empty children and kept while they filled. Two more runs follow an `ANALYZE` of empty tables and of full ones.
 //!
 //! The server itself reports the plans of the very statements that the driver sends
 //! (`plans/watched.rs`). `cargo test -p awa-driver --test it plans:: -- --nocapture` prints the figures.
 
 mod approved;
+mod cached;
 mod flows;
 mod ground;
 mod plan;
@@ -87,7 +88,8 @@ const BLOCKS: &[(&str, &str, i64)] = &[
 
 /// The snapshots show the plans for a million jobs, so only the slow tier compares them.
 fn compare_with_snapshots() {
-    for (step, text) in approved::accesses(Record::get().runs()) {
+    let unanalysed = Record::get().runs().filter(|run| !run.under.planned.is_analysed());
+    for (step, text) in approved::accesses(unanalysed) {
         insta::assert_snapshot!(step, text);
     }
 }
@@ -105,7 +107,10 @@ fn excused_scans() -> BTreeSet<(&'static str, &'static str, &'static str)> {
         for (access, did) in run.statement.accesses() {
             let table = access.table.as_str();
             // An empty child has no block.
-            if access.how != "whole" || did.blocks == 0 || TINY.contains(&table) {
+            let is_scan = ["whole", "heap"].contains(&access.how.as_str());
+            // Enqueues may scan the lanes once the planner knows that they fit in a block.
+            let is_lanes = table == "queue_lanes" && run.under.planned.is_analysed();
+            if !is_scan || did.blocks == 0 || TINY.contains(&table) || is_lanes {
                 continue;
             }
             let excuse = READ_WHOLE.iter().find(|(s, t, _)| (*s, *t) == (step, table));
@@ -146,7 +151,11 @@ fn sorts_are_of_a_batch_and_nothing_is_compiled_or_done_in_parallel() {
 fn what_a_statement_reads_does_not_grow_with_what_is_there() {
     let mut most: BTreeMap<(&str, &str), BTreeMap<Rows, i64>> = BTreeMap::new();
     for run in Record::get().runs() {
-        let blocks = run.statement.blocks();
+        // With sampled statistics, a promotion may use a bitmap scan. That leaves the dead index
+        // entries of the previous batch for `ReadNextDue` to remove.
+        let cleans_up =
+            run.under.planned == Planned::AnalysedFull && run.statement.step == "ReadNextDue";
+        let blocks = run.statement.blocks() - if cleans_up { BATCH } else { 0 };
         let of_flow = most.entry((run.flow, &run.statement.step)).or_default();
         let known = of_flow.entry(run.under.rows).or_default();
         *known = blocks.max(*known);

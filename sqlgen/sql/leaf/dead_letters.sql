@@ -6,5 +6,5 @@ dead_letters as materialized (
    cross join lateral (select l.lane_id, l.queue from {schema}.queue_lanes l where l.lane_id = n.lane_id offset 0) as l
    cross join lateral (select from {schema}.dead_letter_queues q where q.queue = l.queue offset 0) as q
    cross join {schema}.dead_letter_ring_state s
-   where (select exists (select from {schema}.dead_letter_queues))
+   where (select exists (select from {schema}.dead_letter_queues where {heap_scan}))
 )

@@ -2,7 +2,7 @@
 held as materialized (
   select l.lease_slot, l.job_id, l.run_lease
     from (select min(a.job) as first, max(a.job) as last from unnest($5::bigint[]) as a (job)) as m
-   cross join unnest(array(select slot from {schema}.lease_ring_slots)) as s (slot)
+   cross join unnest(array(select slot from {schema}.lease_ring_slots where {heap_scan})) as s (slot)
    cross join lateral (
      select l.lease_slot, l.job_id, l.run_lease
        from {schema}.leases l

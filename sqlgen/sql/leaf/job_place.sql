@@ -39,12 +39,13 @@ compact as materialized (
    cross join lateral (select b.*
                          from {schema}.receipt_completion_batches b
                         where b.ready_slot = r.ready_slot and b.ready_generation = r.ready_generation
-                          and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq
+                          and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq and b.{heap_scan}
                        offset 0) as b
    cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
    where i.place is not null
      and not exists (select from {schema}.receipt_completion_tombstones t
-                      where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq)
+                      where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq
+                     offset 0)
 ),
 terminal as materialized (
   select d.*
@@ -54,7 +55,7 @@ terminal as materialized (
    limit 1
 ),
 attempts as materialized (
-  select b.batch_id, b.batch_id + i.place - 1 as receipt_id,
+  select b.claim_slot, b.batch_id, b.batch_id + i.place - 1 as receipt_id,
          coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
          coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease, b.claimed_at
     from newest r
@@ -66,10 +67,10 @@ attempts as materialized (
    cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
    where b.ready_slot = r.ready_slot and b.lane_id = r.lane_id and i.place is not null
    union all
-  select {batch_of_receipt}, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
+  select c.claim_slot, {batch_of_receipt}, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
     from newest r
     join {schema}.lease_claims c on c.lane_id = r.lane_id and c.lane_seq = r.lane_seq
-   where c.job_id = $1
+   where c.job_id = $1 and c.{heap_scan}
 ),
 claims (batch_id, receipts) as (
   select a.batch_id, int8range(a.receipt_id, a.receipt_id, '[]') from attempts a
@@ -83,8 +84,11 @@ closures (batch_id, receipts) as materialized (
                        offset 0) as x
    union all
   select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
-    from {schema}.lease_claim_closures x
-   where x.batch_id in (select batch_id from attempts)
+    from attempts a
+   cross join lateral (select x.batch_id, x.receipt_id
+                         from {schema}.lease_claim_closures x
+                        where x.claim_slot = a.claim_slot and x.batch_id = a.batch_id and x.receipt_id = a.receipt_id
+                       offset 0) as x
 ),
 {open_receipts},
 running as materialized (
@@ -103,8 +107,7 @@ place as materialized (
             from terminal t
            union all
           select 'deferred', d.state, null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
-            from {schema}.deferred_jobs d
-           where d.job_id = $1
+            from (select d.* {deferred_job}) as d
            union all
           select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
                  a.attempt, a.run_lease, a.claimed_at, null

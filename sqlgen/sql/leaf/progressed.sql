@@ -8,5 +8,5 @@ progressed as materialized (
        from {schema}.attempt_state s
       where s.job_id = a.job_id and s.run_lease = a.run_lease
      offset 0) as s
-   where (select exists (select from {schema}.attempt_state))
+   where (select exists (select from {schema}.attempt_state where {heap_scan}))
 )

@@ -3,6 +3,6 @@
 -- planner can't know either. The statement must refer to it, or the planner drops it.
 ready_first as materialized (
   select from {schema}.ready_entries{in_slot} r
-   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.{heap_scan}
    limit 1
 )

@@ -8,5 +8,5 @@ requested as materialized (
        from {schema}.cancel_requests r
       where r.job_id = a.job_id and r.run_lease = a.run_lease
      offset 0) as r
-   where (select exists (select from {schema}.cancel_requests))
+   where (select exists (select from {schema}.cancel_requests where {heap_scan}))
 )

@@ -6,7 +6,7 @@ filled as materialized (
   select s.slot
     from {schema}.queue_ring_slots s
    where s.slot >= 0 and s.slot < 1000000
-     and (select true from {schema}.ready_entries r where r.ready_slot = s.slot limit 1)
+     and (select true from {schema}.ready_entries r where r.ready_slot = s.slot and r.{heap_scan} limit 1)
 ),
 -- How far each lane is spent, by the newest evidence of each slot: every row of it is true, and the
 -- newest go furthest. Reads the last eight, because those of tombstones have no spent_to.

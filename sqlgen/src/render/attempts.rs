@@ -153,7 +153,7 @@ pub(super) fn request_cancel(sql: &Texts, receipts: &[Receipt], grace: Span) -> 
 }
 
 pub(super) fn remove_cancels(sql: &Texts, receipts: &[Receipt]) -> Statement {
-    sql.bind(sql!("RemoveCancels"), runs(receipts))
+    sql.plan_and_bind(sql!("RemoveCancels"), runs(receipts))
 }
 
 /// The job and the run lease of each attempt.

@@ -1,7 +1,7 @@
 //! The installation on which plans are made and run, empty or filled.
 //!
-//! Rows are written in bulk, in the engine's format; the engine's own counts check the result. No
-//! ring child is ever vacuumed or analysed.
+//! Rows are written in bulk, in the engine's format; the engine's own counts check the result. Only
+//! [`Ground::analyze`] gives ring children statistics.
 
 use std::sync::Arc;
 
@@ -75,6 +75,21 @@ impl Ground {
         self.execute("vacuum plans.deferred_jobs").await;
     }
 
+    /// Analyses every table, from a small sample.
+    pub(crate) async fn analyze(&self) {
+        let names: Vec<_> = TABLES.iter().map(|table| format!("plans.{}", table.name)).collect();
+        let sample = "set local default_statistics_target = 5";
+        self.execute(&format!("{sample}; analyze {}", names.join(", "))).await;
+    }
+
+    /// Removes all jobs and turns the rings back to their first slots.
+    pub(crate) async fn reset(&self) {
+        self.truncate_all().await;
+        for ring in ["queue", "claim"] {
+            self.execute(&RESET.replace("{ring}", ring)).await;
+        }
+    }
+
     /// Truncates an empty child of each ring, like a prune elsewhere in the ring: the server then
     /// plans every statement again.
     pub(crate) async fn truncate_an_empty_slot(&self) {
@@ -126,6 +141,12 @@ const SCRATCH: &str = "
   create schema plans_scratch;
   create table plans_scratch.ended (ready_slot int, ready_generation bigint, n int, first_seq bigint,
     last_seq bigint, lane_seqs bigint[], batch_id bigint, claim_slot int, state text)";
+
+const RESET: &str = "
+  update plans.{ring}_ring_slots set state = 'pruned', sealed_at = null;
+  update plans.{ring}_ring_state set current_slot = 0, generation = generation + 1;
+  update plans.{ring}_ring_slots set state = 'open', generation = (select generation from plans.{ring}_ring_state)
+   where slot = 0";
 
 const APPEND: &str = "
   insert into plans.ready_entries (ready_slot, ready_generation, lane_id, kind, args, max_attempts)

@@ -25,7 +25,8 @@ pub(crate) struct Executed {
 pub(crate) struct Access {
     /// The WITH query that it is part of; empty for the statement's own level.
     pub(crate) within: String,
-    /// `index`, `whole` for a sequential scan, `place` for a TID scan, or the kind of write.
+    /// `index`, `whole` for a sequential scan, `heap` for a TID range scan, `place` for a TID scan,
+    /// or the kind of write.
     pub(crate) how: String,
     /// The table, with `*` for the slot of a ring's child.
     pub(crate) table: String,
@@ -134,6 +135,7 @@ fn how(node: &Value) -> String {
     match text(node, "Node Type").as_str() {
         "ModifyTable" => text(node, "Operation").to_lowercase(),
         "Seq Scan" => "whole".to_owned(),
+        "Tid Range Scan" => "heap".to_owned(),
         "Tid Scan" => "place".to_owned(),
         "Index Scan" | "Index Only Scan" | "Bitmap Heap Scan" => "index".to_owned(),
         other => other.to_owned(),

@@ -28,6 +28,16 @@ pub(crate) enum Planned {
     Again,
     /// The current contents, on a new connection.
     Full,
+    /// Nothing, and `ANALYZE` had recorded that.
+    AnalysedEmpty,
+    /// The current contents, which `ANALYZE` had sampled.
+    AnalysedFull,
+}
+
+impl Planned {
+    pub(crate) fn is_analysed(self) -> bool {
+        matches!(self, Self::AnalysedEmpty | Self::AnalysedFull)
+    }
 }
 
 /// The way in which the server gets a plan.
@@ -168,5 +178,27 @@ async fn record(jobs: i64) -> Record {
         let under = Conditions { rows: Rows::Millions, planned: Planned::Full, mode };
         at.push((under, work(&on, &mut session).await));
     }
+    on.analyze().await;
+    at.push(after_analyze(&mut on, Planned::AnalysedFull).await);
+    drop(kept);
+    // Few jobs are enough to tell a scan from a probe. The columns keep the statistics of the full tables.
+    on.reset().await;
+    at.push(after_analyze(&mut on, Planned::AnalysedEmpty).await);
     Record { at, claims_planned }
+}
+
+/// Runs the flows on a new connection with default settings.
+async fn after_analyze(on: &mut Ground, planned: Planned) -> (Conditions, Flows) {
+    let mode = Mode::Auto;
+    let mut session = mode.open(on).await;
+    for _ in 0..mode.warm_up() {
+        plan(on, &mut session).await;
+    }
+    if planned == Planned::AnalysedEmpty {
+        on.truncate_all().await;
+        on.analyze().await;
+        plan(on, &mut session).await;
+        on.fill(40_000).await;
+    }
+    (Conditions { rows: Rows::Millions, planned, mode }, work(on, &mut session).await)
 }
