@@ -8,6 +8,7 @@ mod dead_letters;
 mod enqueue;
 mod group;
 mod handed;
+mod hold;
 mod installation;
 mod keyed;
 mod later;
@@ -24,6 +25,7 @@ mod search;
 mod traces;
 mod wake;
 mod workers;
+mod yielding;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -40,6 +42,7 @@ use awa_driver::{
 };
 pub use bulk::Bulk;
 pub use handed::Enqueue;
+pub use hold::{HoldLost, PruningHold};
 pub use installation::{
     connect, drop_installation, installations, lock_schema_name, migrate, migrate_on,
 };
@@ -48,6 +51,7 @@ pub use queues::QueueStatus;
 pub use requests::OnJobs;
 pub use search::Search;
 pub use workers::WorkerStatus;
+pub use yielding::PruneReport;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
 const TRIES: usize = 5;

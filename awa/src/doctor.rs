@@ -3,6 +3,7 @@
 //! The server is asked by read-only statements that are no steps of the engine (`awa_driver::Look`). Each subject has a module
 //! with a pure function from the answers to findings.
 
+mod backups;
 mod failures;
 mod finding;
 mod jobs;

@@ -19,5 +19,5 @@
 pub use awa_driver::core::*;
 pub use awa_driver::{Executor, Link, SchemaLock, Stream};
 
-pub use crate::client::{installations, lock_schema_name};
+pub use crate::client::{PruneReport, installations, lock_schema_name};
 pub use crate::doctor::{RingOutlook, SlotPin};

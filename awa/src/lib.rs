@@ -192,8 +192,8 @@ pub use awa_driver::{
 };
 pub use awa_macros::JobArgs;
 pub use client::{
-    Bulk, Client, ClientOptions, Enqueue, OnJobs, OnQueue, QueueStatus, Search, WorkerStatus,
-    connect, drop_installation, migrate, migrate_on,
+    Bulk, Client, ClientOptions, Enqueue, HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus,
+    Search, WorkerStatus, connect, drop_installation, migrate, migrate_on,
 };
 pub use compat::*;
 pub use doctor::{DiagnoseOptions, Finding, Problem, Severity, UnsupportedKind, diagnose};

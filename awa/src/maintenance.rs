@@ -35,7 +35,7 @@ use awa_driver::sequences::Witness;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use self::pruning::Waiting;
+use self::pruning::{Tried, Waiting};
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
@@ -424,8 +424,8 @@ impl Shared {
                     report.done += self.prune(ring, &slots, wanted, now).await?;
                 }
                 RingAction::PruneWithWaiting { slot } => {
-                    let pruned = self.try_to_prune(ring, slot, Waiting::GoAlong, now).await?;
-                    report.done += u64::from(pruned);
+                    let tried = self.try_to_prune(ring, slot, Waiting::GoAlong, now).await?;
+                    report.done += u64::from(tried == Tried::Pruned);
                 }
             }
         }

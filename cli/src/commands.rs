@@ -4,6 +4,7 @@ mod cancel;
 mod copies;
 pub(crate) mod doctor;
 mod enqueue;
+pub(crate) mod hold;
 mod moves;
 mod pause;
 mod queues;
@@ -125,6 +126,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Schedule(change) => schedules::change(&place, change).await,
         Command::Rotate { ring } => rotate(&place, ring.into()).await,
         Command::Prune(options) => prune(&place, &options).await,
+        Command::HoldPruning(options) => hold::hold(&place, &options).await,
         Command::RebuildCounts => rebuild_counts(&place).await,
         Command::Explain { what: Explain::Prune(options) } => explain_prune(&place, &options).await,
     }
@@ -359,10 +361,14 @@ async fn explain_prune(place: &Place, options: &Prune) -> Done {
 
 async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let outcome = match aim(options) {
-        (ring, slot, Some(exact)) => client.prune(ring, slot, exact).await?,
-        (ring, slot, None) => client.prune_expired(ring, slot).await?,
-    };
+    let (ring, slot, exact) = aim(options);
+    let report = client.prune_with_report(ring, slot, exact).await?;
+    let outcome = report.outcome;
+    if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
+        let text = format!("{slot} is blocked: pruning yields to {reader}");
+        place.say(&text, &json!({ "outcome": text, "yielded_to": reader.cause() }))?;
+        return Ok(ExitCode::from(NOT_ALLOWED));
+    }
     let mut value = json!({ "outcome": outcome.to_string() });
     let code = match &outcome {
         PruneOutcome::Pruned {

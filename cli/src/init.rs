@@ -52,10 +52,7 @@ pub(crate) fn run() -> Option<ExitCode> {
 async fn reap_until_the_worker_ends() -> io::Result<ExitCode> {
     // Listen before there is a child, so that no signal is missed.
     let mut ended = signal(SignalKind::child())?;
-    let mut told = Vec::new();
-    for (kind, passed_on) in PASSED_ON {
-        told.push((signal(kind)?, passed_on));
-    }
+    let mut told = listen()?;
     let worker = start_worker()?;
     loop {
         if let Some(status) = reap(worker) {
@@ -82,8 +79,13 @@ fn start_worker() -> io::Result<Pid> {
     Pid::from_raw(worker.id().cast_signed()).ok_or_else(|| io::Error::other("a process without id"))
 }
 
+/// Listens for the signals that are forwarded to a child.
+pub(crate) fn listen() -> io::Result<Vec<(Listener, Signal)>> {
+    PASSED_ON.into_iter().map(|(kind, passed_on)| Ok((signal(kind)?, passed_on))).collect()
+}
+
 /// The next signal that is to be passed on.
-async fn next(told: &mut [(Listener, Signal)]) -> Signal {
+pub(crate) async fn next(told: &mut [(Listener, Signal)]) -> Signal {
     std::future::poll_fn(|context| {
         for (listener, signal) in told.iter_mut() {
             if listener.poll_recv(context).is_ready() {

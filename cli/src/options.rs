@@ -17,6 +17,7 @@ use jobs::CANCEL_HELP;
 pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
 
 use crate::commands::doctor::Doctor;
+use crate::commands::hold::HoldPruning;
 use crate::commands::retention::ChangeRetention;
 
 const EXIT_CODES: &str = "\
@@ -199,6 +200,10 @@ pub(crate) enum Command {
     },
     /// Prune the oldest sealed slot of a ring.
     Prune(Prune),
+    /// Run a command, such as pg_dump, while nothing can be pruned.
+    ///
+    /// Exits with the command's exit code, or with 1 if the command succeeded but the hold did not last.
+    HoldPruning(HoldPruning),
     /// Recount finished jobs after manual changes to counters or rows.
     RebuildCounts,
     /// Print the steps of an operation without running it.

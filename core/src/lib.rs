@@ -30,6 +30,7 @@ mod schedule;
 mod times;
 mod words;
 mod worker;
+mod yielding;
 
 // Their items are documented at the root. Release `3714838` also had them under these paths.
 #[doc(hidden)]
@@ -77,3 +78,4 @@ pub use time::*;
 pub use times::*;
 pub use visibility::*;
 pub use worker::*;
+pub use yielding::*;

@@ -107,6 +107,14 @@ pub const POSITIONS_READ_MAX: i64 = 1024;
 pub const COUNTER_BUCKETS: i16 = 8;
 /// How long prune waits for an exclusive lock before it says `Blocked`.
 pub const LOCK_TIMEOUT_MS: u32 = 50;
+/// How long truncations yield to `pg_dump`, and how long to standbys.
+pub const YIELD_AGE_MAX: Span = Span::from_secs(6 * 3600);
+/// How much the rings may grow meanwhile, in bytes.
+pub const YIELD_BYTES_MAX: i64 = 8 << 30;
+/// How long a standby's feedback may take: a little more than the default `wal_receiver_status_interval`.
+pub const FEEDBACK_WAIT: Span = Span::from_secs(12);
+/// How long a mark that standbys have reached permits truncations: longer than the interval between rollups.
+pub const MARK_AGE_MAX: Span = Span::from_secs(45);
 /// Slots whose deltas one tick of maintenance folds (`R026-31`).
 pub const ROLLUP_SLOTS_MAX: usize = 4;
 /// Missed due times of a schedule that can get a job each.

@@ -49,6 +49,7 @@ mod rollup;
 mod rotate;
 mod start;
 mod walk;
+mod yielding;
 
 pub use cancel::*;
 pub use cancel_running::*;
@@ -79,6 +80,7 @@ pub use rollup::*;
 pub use rotate::*;
 pub use start::*;
 pub use walk::*;
+pub use yielding::*;
 
 /// An operation of the engine as a plain value: one transaction.
 pub trait Operation: Send {

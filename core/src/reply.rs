@@ -24,6 +24,7 @@ use crate::times::KindTimes;
 use crate::visibility::Snapshot;
 use crate::words::texts;
 use crate::worker::{ListedWorker, SilentWorker};
+use crate::yielding::{Readers, YieldState};
 
 /// One kind of answer: converts a [`Reply`] to a typed value.
 pub trait Answer {
@@ -219,6 +220,10 @@ replies! {
     RetentionRead(stored: StoredRetention);
     /// The result of an enqueue with unique keys or a token.
     UniqueEnqueued(result: UniqueEnqueue);
+    /// The holds, dumps and standbys that a truncation could harm.
+    ReadersFound(readers: Readers);
+    /// The clock, the snapshot's xmin, the size of all rings, and the stored state of yielding.
+    YieldsRead { now: Instant, xmin: Xid, bytes: i64, state: YieldState };
 }
 
 /// The result of a poll.

@@ -27,6 +27,7 @@ use crate::time::{Instant, Span};
 use crate::times::KindTimes;
 use crate::visibility::Window;
 use crate::worker::WorkerProcess;
+use crate::yielding::YieldState;
 
 mod gate;
 mod properties;
@@ -448,4 +449,16 @@ steps! {
     /// Store jobs as `EnqueueDeferred` does, with run times on the database's clock. If any job is already due, store none.
     EnqueueScheduled { jobs: Vec<(NewJob, DueTime)> } -> Enqueued [any_snapshot]:
         "schedule {} jobs, unless one is due", jobs.len();
+
+    // --- Yielding to backups ---
+    /// Make the next `FindReaders` see sessions that began during this transaction.
+    RefreshActivity -> Marked: "refresh the list of sessions";
+    /// Find the holds, dumps and standbys that a truncation could harm.
+    FindReaders -> ReadersFound: "find holds, dumps and standbys";
+    /// Read the stored state of yielding, and what its bounds are compared with.
+    ReadYields -> YieldsRead: "read the state of yielding";
+    /// Replace the stored state of yielding.
+    StoreYields { state: YieldState } -> Marked [waits]: "store the state of yielding";
+    /// Count a truncation, so that a dump with an older snapshot can be recognised. The last step before COMMIT.
+    CountTruncation -> Marked: "count a truncation";
 }

@@ -10,6 +10,7 @@ mod ending;
 mod error;
 mod executor;
 mod flush;
+pub mod hold;
 pub mod leadership;
 pub mod listen;
 mod lock_holder;

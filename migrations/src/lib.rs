@@ -115,6 +115,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v045.sql"),
     },
+    Migration {
+        version: 46,
+        name: "truncations yield to backups",
+        oldest: 35,
+        template: include_str!("../sql/v046.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -343,7 +349,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 45);
+        assert_eq!(LATEST, 46);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

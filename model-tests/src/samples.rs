@@ -24,6 +24,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(workers()?);
     steps.extend(operators()?);
     steps.extend(retention());
+    steps.extend(yielding());
     Ok(steps)
 }
 
@@ -38,6 +39,16 @@ fn retention() -> [Step; 3] {
         Step::ReadRetention,
         Step::LockRetention { timeout_ms: 50 },
         Step::StoreRetention { dead_letters: false, span, only_raises: true },
+    ]
+}
+
+fn yielding() -> [Step; 5] {
+    [
+        Step::RefreshActivity,
+        Step::FindReaders,
+        Step::ReadYields,
+        Step::StoreYields { state: awa_core::YieldState::default() },
+        Step::CountTruncation,
     ]
 }
 

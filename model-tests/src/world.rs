@@ -37,10 +37,12 @@ mod table;
 mod times;
 mod unique;
 mod worker;
+mod yielding;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use awa_core::{Generation, Opening, Segment, limits};
+use awa_core::{Generation, Opening, Readers, Segment, limits};
 use awa_core::{Instant, JobId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Step, Xid};
 
 pub use check::invariant;
@@ -122,6 +124,8 @@ pub struct World {
     /// Jobs ever enqueued, and jobs that an operator deleted, both committed.
     enqueued: i64,
     deleted: i64,
+    /// Holds, dumps and standbys, as a test has set them.
+    readers: Option<Arc<Readers>>,
 }
 
 impl Default for World {
@@ -156,6 +160,7 @@ impl World {
             last_request: 0,
             enqueued: 0,
             deleted: 0,
+            readers: None,
         };
         let (by, opened_at) = (table::SETTLED, world.now);
         let sizes = [queue_slots, lease_slots, claim_slots, Self::DEAD_LETTER_SLOTS];
@@ -315,6 +320,11 @@ impl World {
             Step::StoreRetention { dead_letters, span, only_raises } => {
                 Ok(self.store_retention(s, *dead_letters, *span, *only_raises))
             }
+            Step::RefreshActivity => Ok(Reply::Marked),
+            Step::FindReaders => Ok(self.find_readers(s)),
+            Step::ReadYields => Ok(self.read_yields(s)),
+            Step::StoreYields { state } => self.store_yields(s, *state),
+            Step::CountTruncation => self.count_truncation(s),
             Step::LocateJob { job } => self.locate(s, *job),
             Step::LocateReady { jobs } => self.locate_ready(s, jobs),
             Step::TombstoneReady { slot, lane, positions } => {

@@ -58,6 +58,10 @@ pub enum Inspection {
     OlderLeader,
     /// Publications that omit prunes.
     Publications,
+    /// Holds, dumps and standbys that pruning yields to.
+    Yields,
+    /// Whether the installation is an unaccepted copy from a dump that a truncation damaged.
+    IncompleteCopy,
 }
 
 impl From<Look> for Inspection {
@@ -73,6 +77,8 @@ impl Display for Inspection {
             Self::Retention => f.write_str("the stored retention"),
             Self::OlderLeader => f.write_str("the leader's version"),
             Self::Publications => f.write_str("publications"),
+            Self::Yields => f.write_str("backups that delay pruning"),
+            Self::IncompleteCopy => f.write_str("the completeness of a copy"),
         }
     }
 }
@@ -154,6 +160,14 @@ impl Sql {
             Inspection::Retention => template!("doctor/Retention"),
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
             Inspection::Publications => template!("doctor/Publications"),
+            Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
+            Inspection::Yields => {
+                let readers = template!("FindReaders").spell_with(self.schema(), &[]);
+                let words: &Words<'_> = &[("readers", &readers)];
+                return Self::wrap_look(
+                    &template!("doctor/Yields").spell_with(self.schema(), words),
+                );
+            }
         };
         Self::wrap_look(&text.spell_with(self.schema(), &[]))
     }

@@ -8,6 +8,7 @@ mod copies;
 mod databases;
 mod doctor;
 mod encode;
+mod hold;
 mod read;
 mod registry;
 mod render;

@@ -4,6 +4,7 @@ mod claimed;
 mod deaths;
 mod jobs;
 mod schedules;
+mod yielding;
 
 use awa_core::reply::Polled;
 use awa_core::reply::answers::Kind;
@@ -151,6 +152,8 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
                 row.get::<Option<i64>>("dead_letter_us")?.map(|us| span(us).into());
             Reply::RetentionRead(stored)
         }
+        Kind::ReadersFound => Reply::ReadersFound(yielding::readers(only(rows)?)?),
+        Kind::YieldsRead => yielding::yields(only(rows)?)?,
         Kind::PausesRead => Reply::PausesRead(each(rows, pause)?),
         Kind::QueuesListed => Reply::QueuesListed(each(rows, listed_queue)?),
         Kind::SchedulesRead => schedules::read(rows)?,

@@ -60,6 +60,8 @@ pub const TABLES: &[Table] = &[
     plain("request_outcomes"),
     plain("time_reports"),
     plain("retentions"),
+    plain("prune_yields"),
+    plain("truncations"),
 ];
 
 /// The tables of the queue ring that have slots for dead letters, too.

@@ -9,6 +9,7 @@ mod locks;
 mod requests;
 mod schedules;
 mod workers;
+mod yielding;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -326,6 +327,11 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let jobs = if *dead_letters { "dead_letter" } else { "failed" };
             sql.bind(sql!("StoreRetention"), values![jobs, span.map(|s| s.us()), *only_raises])
         }
+        Step::RefreshActivity => sql.bind(sql!("RefreshActivity"), values![]),
+        Step::FindReaders => sql.bind(sql!("FindReaders"), values![]),
+        Step::ReadYields => sql.bind(sql!("ReadYields"), values![]),
+        Step::StoreYields { state } => yielding::store(sql, state),
+        Step::CountTruncation => sql.bind(sql!("CountTruncation"), values![]),
         Step::LocateJob { job } => sql.bind(sql!("LocateJob"), values![job.0]),
         Step::LocateReady { jobs } => {
             sql.plan_and_bind(sql!("LocateReady"), values![].many(jobs.iter().map(|job| job.0)))

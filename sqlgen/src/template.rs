@@ -151,7 +151,9 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
         "schema" => quoted(name),
         "schema_name" => quoted_literal(name),
         "lock_class" => fence_class(schema).to_string(),
-        "position_seq" | "open_segment_seq" | "strays_seq" => sequence(name, word),
+        "position_seq" | "open_segment_seq" | "strays_seq" | "truncations_seq" => {
+            sequence(name, word)
+        }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
         "quote" => dollar_quote(name),
         _ => return None,

@@ -1,9 +1,9 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
-use awa_driver::Error;
 use awa_driver::copies::Home;
 use awa_driver::core::Instant;
 use awa_driver::core::ask::Wake;
+use awa_driver::{Error, Inspection, Session};
 
 use crate::client::Client;
 
@@ -15,7 +15,7 @@ use crate::client::Client;
 impl Client {
     /// Allows a copied or restored database to run the jobs that it contains. Connected workers
     /// start immediately. Returns `false`, and changes nothing, if the database is not an
-    /// unaccepted copy.
+    /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
     ///
     /// # Errors
     /// Fails on a database error.
@@ -23,11 +23,22 @@ impl Client {
         let session = self.session().await?;
         match session.home().await? {
             Home::Own | Home::Free => return Ok(false),
-            Home::Expected | Home::Renamed | Home::Copy => session.accept_copy().await?,
+            Home::Expected | Home::Renamed | Home::Copy => accept(&session).await?,
         }
         drop(session);
         self.send(Wake::ALL).await;
         Ok(true)
+    }
+
+    /// Whether this is an unaccepted copy from a dump during which Awa pruned, so that jobs may be
+    /// missing. Prunes by release `618e84e` are not detected.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn is_incomplete_copy(&self) -> Result<bool, Error> {
+        #[cfg(feature = "testing")]
+        self.check_is_on_server()?;
+        is_incomplete(&*self.session().await?).await
     }
 
     /// Pre-approves copies of this installation that are made from now on and first used within a
@@ -55,7 +66,7 @@ impl Client {
                 Ok(false)
             }
             Home::Expected => {
-                session.accept_copy().await?;
+                accept(&session).await?;
                 tracing::info!("this database is a copy that was accepted in advance");
                 Ok(false)
             }
@@ -99,4 +110,17 @@ impl Client {
             Err(error) => self.log_failed("counting the jobs of a copy, which don't run", &error),
         }
     }
+}
+
+async fn is_incomplete(session: &Session) -> Result<bool, Error> {
+    Ok(!session.inspect(Inspection::IncompleteCopy).await?.is_empty())
+}
+
+async fn accept(session: &Session) -> Result<(), Error> {
+    if is_incomplete(session).await? {
+        tracing::error!(
+            "this copy was restored from a dump during which Awa pruned: jobs may be missing"
+        );
+    }
+    session.accept_copy().await
 }

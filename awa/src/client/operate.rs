@@ -21,7 +21,7 @@ use awa_driver::core::{
 };
 
 use crate::attempt::OwnEnd;
-use crate::client::{Client, OnJobs};
+use crate::client::{Client, OnJobs, PruneReport};
 use crate::handler::Attempt;
 use crate::job::time::instant;
 
@@ -237,9 +237,10 @@ impl Client {
     /// Returns and logs the corrections.
     ///
     /// # Errors
-    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
+    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent, and with
+    /// [`Error::as_refusal`] if it yields to a backup, as [`Client::prune`] does.
     pub async fn rebuild_counts(&self) -> Result<RebuildOutcome, Error> {
-        let done = self.run_settled(Rebuild).await?;
+        let (done, _) = self.run_yielding(Rebuild).await?;
         log_corrected(&done.miscounts);
         Ok(done)
     }
@@ -349,6 +350,10 @@ impl Client {
     /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
     /// first moved to dead-letter storage.
     ///
+    /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
+    /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
+    /// [`Client::prune_with_report`] gives the reason.
+    ///
     /// # Errors
     /// See [`Client::prune_oldest`].
     pub async fn prune(
@@ -357,7 +362,7 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Duration,
     ) -> Result<PruneOutcome, Error> {
-        self.run_prune(prune_of(ring, slot, failed_retention)).await
+        Ok(self.run_prune(prune_of(ring, slot, failed_retention)).await?.outcome)
     }
 
     /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
@@ -366,28 +371,28 @@ impl Client {
         (ring, slot): (Ring, Slot),
         own: Duration,
         takes_waiting: bool,
-    ) -> Result<PruneOutcome, Error> {
+    ) -> Result<PruneReport, Error> {
         let prune = prune_of(ring, Some(slot), own).with_stored_retention();
         self.run_prune(if takes_waiting { prune.with_waiting() } else { prune }).await
     }
 
-    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneOutcome, Error> {
-        let mut outcome = self.run_settled(prune.clone()).await?;
-        if let PruneOutcome::Retained { slot, jobs } = outcome
+    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneReport, Error> {
+        let mut report = self.prune_yielding(prune.clone()).await?;
+        if let PruneOutcome::Retained { slot, jobs } = report.outcome
             && Ring::of_history(slot) == Ring::Queue
         {
             match self.move_completed(slot, jobs).await {
-                Ok(()) => outcome = self.run_settled(prune).await?,
+                Ok(()) => report = self.prune_yielding(prune).await?,
                 Err(error) if error.as_refusal().is_some() => {
-                    outcome = PruneOutcome::Blocked { slot };
+                    report.outcome = PruneOutcome::Blocked { slot };
                 }
                 Err(error) => return Err(error),
             }
         }
-        if let PruneOutcome::Pruned { miscounts, .. } = &outcome {
+        if let PruneOutcome::Pruned { miscounts, .. } = &report.outcome {
             log_corrected(miscounts);
         }
-        Ok(outcome)
+        Ok(report)
     }
 
     /// Moves this many completed jobs that are to be kept out of a slot, some thousand at a time, or all if there are fewer.
@@ -413,7 +418,7 @@ impl Client {
     }
 
     /// Rolls up a bounded number of pending counter deltas from sealed slots, skipping slots that
-    /// another session has locked.
+    /// another session has locked. It yields to backups as [`Client::prune`] does.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -426,7 +431,12 @@ impl Client {
         };
         let mut tick = RollupTick::new(slots);
         while let Some(rollup) = tick.next_rollup() {
-            tick.take(self.run_settled(rollup).await?);
+            let (outcome, yielded_to) = self.run_yielding(rollup).await?;
+            tick.take(outcome);
+            if let Some(reader) = yielded_to {
+                tracing::debug!(cause = reader.cause(), "the rollup yields to {reader}");
+                break;
+            }
         }
         Ok(tick.into_outcomes())
     }

@@ -58,7 +58,7 @@ impl Client {
         ring: Ring,
         slot: Option<Slot>,
     ) -> Result<PruneOutcome, Error> {
-        self.run_prune(default_prune(ring, slot)).await
+        Ok(self.run_prune(default_prune(ring, slot)).await?.outcome)
     }
 
     /// Like [`Client::explain_prune`], for [`Client::prune_expired`].
@@ -74,6 +74,6 @@ impl Client {
     }
 }
 
-fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
+pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
     prune_of(ring, slot, Maintenance::default().retention_of(ring)).with_stored_retention()
 }

@@ -93,6 +93,10 @@ problems! {
     OlderLeader = "older_leader",
     /// A logical replication publication omits prunes. Subject: the publication.
     Publication = "publication",
+    /// Pruning yields to a hold, a dump or a standby. Subject: the process id, or the standby.
+    PruningYields = "pruning_yields",
+    /// The database was restored from a dump that a prune may have damaged. Subject: the database.
+    IncompleteCopy = "incomplete_copy",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
-use super::{DiagnoseOptions, failures, jobs, pins, retention, ring, server, workers};
+use super::{DiagnoseOptions, backups, failures, jobs, pins, retention, ring, server, workers};
 
 /// The clock and the role.
 #[derive(Debug, Deserialize)]
@@ -111,6 +111,7 @@ impl Examination<'_> {
             self.judge(Look::Maintenance, workers::leaderless).await?;
             self.judge(Inspection::OlderLeader, retention::older_leader).await?;
         }
+        self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
         self.judge(Look::Kinds, jobs::unknown).await?;
         self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
@@ -136,6 +137,7 @@ impl Examination<'_> {
     }
 
     async fn ring(&mut self) -> Result<(), Error> {
+        self.judge(Inspection::Yields, backups::yields).await?;
         let slots = self.ask(Look::Ring).await?;
         let attempts = self.ask(Look::Attempts).await?;
         if let Some(slots) = slots {

@@ -4,11 +4,12 @@ use std::sync::PoisonError;
 
 use awa_driver::core::ops::PruneOutcome;
 use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingReport};
-use awa_driver::core::{Fault, Gate, Instant, Ring, Segment};
+use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Yield};
 use awa_driver::{Error, Sql};
 
 use super::Shared;
 use crate::catch_panic::operate;
+use crate::client::PruneReport;
 
 /// How to treat waiting jobs in a slot that is to be pruned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +18,15 @@ pub(super) enum Waiting {
     Stay,
     /// Waiting jobs move to the open slot, if they are few.
     GoAlong,
+}
+
+/// The result of trying to prune one slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tried {
+    Pruned,
+    Skipped,
+    /// The prune yielded to a backup, as that of any other slot would.
+    Yielded,
 }
 
 impl Shared {
@@ -33,7 +43,11 @@ impl Shared {
             if done as usize == wanted {
                 break;
             }
-            done += u64::from(self.try_to_prune(ring, *segment, Waiting::Stay, now).await?);
+            match self.try_to_prune(ring, *segment, Waiting::Stay, now).await? {
+                Tried::Pruned => done += 1,
+                Tried::Skipped => {}
+                Tried::Yielded => break,
+            }
         }
         Ok(done)
     }
@@ -45,13 +59,17 @@ impl Shared {
         segment: Segment,
         waiting: Waiting,
         now: Instant,
-    ) -> Result<bool, Error> {
+    ) -> Result<Tried, Error> {
         let own = self.maintenance.retention_of(ring);
         let prune =
             self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
         let mut is_pruned = false;
         let blocked = match operate("prune a slot", prune).await {
-            Ok(outcome) => {
+            Ok(PruneReport { yielded_to: Some(reader), .. }) => {
+                self.yielded(ring, segment, &reader, now);
+                return Ok(Tried::Yielded);
+            }
+            Ok(PruneReport { outcome, yielded_to: None }) => {
                 if let PruneOutcome::Faulty { .. } = outcome {
                     tracing::error!(%ring, "{outcome}");
                 } else {
@@ -83,7 +101,16 @@ impl Shared {
             (Some(policy), None) => policy.handle_pruned(segment),
             (None, _) => {}
         }
-        Ok(is_pruned)
+        Ok(if is_pruned { Tried::Pruned } else { Tried::Skipped })
+    }
+
+    /// Pauses the ring's prunes, and logs each new reason once.
+    fn yielded(&self, ring: Ring, segment: Segment, reader: &Yield, now: Instant) {
+        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let policy = policies.get_mut(&ring);
+        if policy.is_some_and(|policy| policy.handle_yielded(segment, reader, now)) {
+            tracing::info!(%ring, %segment, cause = reader.cause(), "pruning yields to {reader}");
+        }
     }
 
     /// The reason to skip a slot, if there is one. Counts what was done to a pruned slot.

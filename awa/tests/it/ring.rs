@@ -1,5 +1,6 @@
 //! Rotation, pruning, retention and dead letters.
 
+mod backups;
 mod crash;
 mod dead_letters;
 mod floor;

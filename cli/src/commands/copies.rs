@@ -20,12 +20,15 @@ pub(super) async fn accept(place: &Place, in_advance: bool) -> Done {
         place.say(&text, &json!({ "accepted_until": until }))?;
         return Ok(ExitCode::from(if until.is_some() { 0 } else { NOT_ALLOWED }));
     }
+    let is_incomplete = client.is_incomplete_copy().await?;
     let was_copy = client.accept_copy().await?;
-    let text = if was_copy {
+    let text = if is_incomplete {
+        "Copy accepted, but Awa pruned while it was dumped, so jobs may be missing. Restore another backup if you can; otherwise run `awa rebuild-counts`."
+    } else if was_copy {
         "Copy accepted: workers will now run its jobs."
     } else {
         "Nothing to accept: this database is not a copy, or was already accepted."
     };
-    place.say(text, &json!({ "accepted": was_copy }))?;
+    place.say(text, &json!({ "accepted": was_copy, "incomplete": is_incomplete }))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,6 +1,7 @@
 //! Integration tests of the `awa` command.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod backups;
 mod bulk;
 mod cases;
 mod command;

@@ -23,12 +23,14 @@
 //!   So ripe slots without a carry go first, and a slot whose tries fail waits for an operator once dead rows
 //!   take as much room as it does.
 
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use crate::fault::Fault;
 use crate::job::SlotLoad;
 use crate::ring::{RingView, Segment, SlotView};
 use crate::time::{Instant, Span};
+use crate::yielding::Yield;
 
 mod blocked;
 mod config;
@@ -39,6 +41,9 @@ pub use config::RingPolicyConfig;
 pub use full::FullCause;
 
 pub use crate::compat::policy::*;
+
+/// The pause after a prune has yielded. It does not grow: a standby's confirmation soon becomes stale.
+const YIELD_PAUSE: Span = Span::from_secs(3);
 
 /// One ring with the loads of its slots, observed at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -118,13 +123,15 @@ pub struct RingPolicy {
     last_open: Option<(Segment, i64, Instant)>,
     /// When it was last reported that the ring is full, since it was last rotated.
     full_reported_at: Option<Instant>,
+    /// The slot whose prune has yielded to a backup. No slot is tried before its `retry_at`.
+    yielded: Option<BlockedSlot>,
 }
 
 impl RingPolicy {
     /// A policy that has tried nothing yet.
     #[must_use]
     pub const fn new(config: RingPolicyConfig) -> Self {
-        Self { config, blocked: Vec::new(), last_open: None, full_reported_at: None }
+        Self { config, blocked: Vec::new(), last_open: None, full_reported_at: None, yielded: None }
     }
 
     /// Replaces the configuration, and keeps what is known about blocked slots.
@@ -145,7 +152,9 @@ impl RingPolicy {
             return Err(Fault::Unbalanced { what: "loads of the ring's slots", expected, found });
         };
         self.blocked.retain(|blocked| view.slots.iter().any(|slot| blocked.is_still(slot)));
-        self.blocked.iter_mut().for_each(|blocked| blocked.observe(view, loads));
+        self.yielded.take_if(|yielded| !view.slots.iter().any(|slot| yielded.is_still(slot)));
+        let all = self.blocked.iter_mut().chain(&mut self.yielded);
+        all.for_each(|blocked| blocked.observe(view, loads));
 
         let open_load = load_of(loads, open);
         let full_bytes = self.config.full_bytes(view);
@@ -185,11 +194,28 @@ impl RingPolicy {
 
     /// The segment is pruned.
     pub fn handle_pruned(&mut self, segment: Segment) {
+        self.yielded = None;
         self.blocked.retain(|blocked| blocked.segment != segment);
+    }
+
+    /// The prune of the segment yielded to a backup, as any other would: all prunes pause briefly,
+    /// and each slot keeps its back-off. Returns whether the reason is new.
+    pub fn handle_yielded(&mut self, segment: Segment, to: &Yield, now: Instant) -> bool {
+        let reason = BlockedReason::Contended(Some(to.to_string()));
+        let mut yielded = BlockedSlot::new(segment, reason, now, &self.config);
+        yielded.retry_at = now.after(YIELD_PAUSE);
+        let before = self.yielded.take();
+        if let Some(before) = &before {
+            (yielded.since, yielded.tries) = (before.since, before.tries.saturating_add(1));
+        }
+        let is_new = before.is_none_or(|before| before.reason != yielded.reason);
+        self.yielded = Some(yielded);
+        is_new
     }
 
     /// The segment could not be pruned; it is skipped until a back-off has passed.
     pub fn handle_blocked(&mut self, segment: Segment, reason: BlockedReason, now: Instant) {
+        self.yielded = None;
         let known = self.blocked.iter_mut().find(|blocked| blocked.segment == segment);
         match known {
             Some(blocked) => blocked.tried_again(reason, now, &self.config),
@@ -216,6 +242,12 @@ impl RingPolicy {
         let sealed = view.sealed_oldest_first();
         let oldest = sealed.first().map_or(view.now, |slot| slot.opened_at);
         let open = observed.loads.iter().find(|load| load.slot == view.current.slot);
+        let mut blocked = self.blocked.clone();
+        if let Some(yielded) = &self.yielded {
+            blocked.retain(|other| other.segment != yielded.segment);
+            blocked.push(yielded.clone());
+            blocked.sort_by_key(|blocked| blocked.segment.generation);
+        }
         RingReport {
             now: view.now,
             pruned_ahead: view.pruned_count(),
@@ -223,7 +255,7 @@ impl RingPolicy {
             open_bytes: open.map_or(0, |load| load.bytes),
             total_bytes: observed.loads.iter().map(|load| load.bytes).sum(),
             history: view.now.since(oldest),
-            blocked: self.blocked.clone(),
+            blocked,
         }
     }
 
@@ -266,6 +298,9 @@ impl RingPolicy {
             with_waiting: None,
             changes_at: Instant::LAST,
         };
+        if let Some(yielded) = self.yielded.as_ref().filter(|slot| slot.retry_at > view.now) {
+            return Candidates { changes_at: yielded.retry_at, ..found };
+        }
         let (mut light, mut heavy, mut spare) = (Vec::new(), Vec::new(), Vec::new());
         for slot in view.sealed_oldest_first() {
             let load = load_of(loads, &slot);

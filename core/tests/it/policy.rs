@@ -1,6 +1,7 @@
 //! Tests the ring policy: when it rotates, prunes, skips slots, and leaves the ring alone.
 
 mod waiting;
+mod yielding;
 
 use awa_core::rules::Floor;
 use awa_core::runtime::policy::{

@@ -10,6 +10,9 @@ grant update on {schema}.queue_ring_slots, {schema}.lease_ring_slots, {schema}.c
 grant insert, update, delete on {schema}.queue_terminal_live_counts to {role};
 grant insert, update on {schema}.queue_terminal_rollups to {role};
 grant update on {schema}.terminal_count_trust to {role};
+grant insert, update, delete on {schema}.prune_yields to {role};
+grant insert, update on {schema}.truncations to {role};
+grant update on sequence {schema}.truncations_seq to {role};
 -- Sequences that went back, as in a switchover by logical replication, are moved forwards.
 grant update on sequence {schema}.position_seq, {schema}.lease_claim_receipt_id_seq, {schema}.queue_lanes_lane_id_seq to {role};
 do {quote}

@@ -296,6 +296,15 @@ impl World {
             row! { out, "retentions"; jobs = if r.dead_letters { "dead_letter" } else { "failed" },
             retention_us = r.span.us() }
         }
+        for y in t.yields.seen(&view) {
+            row! { out, "prune_yields"; singleton = true, dump_since = set(y.dump), dump_seen_at = set(y.dump),
+            dump_bytes = or_null(y.dump.map(|d| d.bytes)), standby_since = set(y.standby),
+            standby_seen_at = set(y.standby), standby_bytes = or_null(y.standby.map(|d| d.bytes)),
+            mark_xmin = or_null(y.mark.map(|m| m.xmin.0)), marked_at = set(y.mark) }
+        }
+        for count in t.truncations.seen(&view) {
+            row! { out, "truncations"; singleton = true, count = count }
+        }
         for r in t.rollups.seen(&view) {
             row! { out, "queue_terminal_rollups"; lane_id = r.lane.0,
             pruned_completed_count = r.other, pruned_failed_count = r.failed }

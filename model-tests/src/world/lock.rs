@@ -80,6 +80,8 @@ pub(crate) enum Key {
     Rollup(LaneId),
     Trust,
     Retention,
+    Yields,
+    Truncations,
     Queue(QueueName),
     Deferred(JobId),
     /// A row of retryable history, or the tombstone that hides a compact success.

@@ -6,7 +6,7 @@ use awa_core::{
     Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
     LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, Request, RequestId,
     RequestOutcome, Ring, RunLease, Schedule, Segment, Shard, Slot, SlotState, Snapshot, Span,
-    WorkerId, WorkerProcess, Xid,
+    WorkerId, WorkerProcess, Xid, YieldState,
 };
 
 use super::table::{Ranges, Table};
@@ -98,7 +98,7 @@ tables! {
     leases: Lease, progress: Progress, deferred: Deferred, folded: Folded, rollups: Rollup,
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
     dead_queues: DeadQueue, schedules: Schedule, requests: Request, settled: Settled,
-    time_reports: TimeReport, retentions: Retention,
+    time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
 }
 
 impl Evidence {

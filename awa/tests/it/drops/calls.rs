@@ -100,6 +100,7 @@ const SETTINGS: &[Case] = cases! { |s|
         => s.client.keep_completed("other", true);
     "Client::set_failed_retention Client::set_dead_letter_retention", Sql("delete from S.retentions"), Atomic
         => s.client.set_failed_retention(Some(HOUR));
+    "Client::is_incomplete_copy", Any, Nothing => s.client.is_incomplete_copy();
     "Client::accept_copy", Any, Nothing => s.client.accept_copy();
     "Client::pause_schedule", Schedule { is_paused: false }, Atomic => s.client.pause_schedule("yearly", "ops");
     "Client::resume_schedule", Schedule { is_paused: true }, Atomic => s.client.resume_schedule("yearly");
@@ -114,6 +115,8 @@ const RING: &[Case] = cases! { |s|
     "Client::prune Client::prune_oldest", Sealed, Atomic => s.client.prune_oldest(Duration::ZERO);
     "Client::explain_prune", Sealed, Nothing => s.client.explain_prune(Ring::Queue, None, HOUR);
     "Client::prune_expired", Sealed, Atomic => s.client.prune_expired(Ring::Queue, None);
+    "Client::prune_with_report", Sealed, Atomic => s.client.prune_with_report(Ring::Queue, None, None);
+    "Client::hold_pruning PruningHold::wait_for_standby PruningHold::release", Any, Nothing => hold(s);
     "Client::explain_prune_expired", Sealed, Nothing => s.client.explain_prune_expired(Ring::Queue, None);
     "Client::rollup", Sealed, Nothing => s.client.rollup();
     "Client::rebuild_counts", Failed, Nothing => s.client.rebuild_counts();
@@ -161,6 +164,12 @@ fn failed() -> TerminalFilter {
 
 async fn search(stage: &Stage) -> Result<(), awa::Error> {
     stage.client.search(available(), HOUR).await?.advance().await
+}
+
+async fn hold(stage: &Stage) -> anyhow::Result<()> {
+    let hold = stage.client.hold_pruning(HOUR).await?;
+    hold.wait_for_standby(&stage.url, HOUR).await?;
+    Ok(hold.release().await?)
 }
 
 async fn start_and_stop(stage: &Stage) -> anyhow::Result<()> {

@@ -11,6 +11,7 @@ use super::transactions::{IN_HANDLER, IN_TRANSACTION};
 const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::cancelled", "only waits for a signal in the process"),
     ("Attempt::stopping", "only waits for a signal in the process"),
+    ("PruningHold::lost", "only waits for a signal in the process"),
     ("AttemptTransaction::enqueue_keyed", "forwards to Enqueue::tx"),
     ("Next::run", "runs the service's own handler"),
     ("testing::client", "works in memory and never suspends"),

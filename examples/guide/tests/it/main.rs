@@ -1,7 +1,6 @@
 //! Runs the programs and examples of the manual.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
-mod backup;
 mod blocking;
 mod bulk;
 mod manual;

@@ -1,0 +1,161 @@
+//! Holds pruning while a backup runs.
+
+use std::fmt;
+use std::pin::pin;
+use std::time::Duration;
+
+use awa_driver::hold::{Hold, has_replayed};
+use awa_driver::{Connector, Error};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::client::Client;
+
+const RENEW_EVERY: Duration = Duration::from_secs(5);
+const REPLAY_POLL: Duration = Duration::from_millis(50);
+
+/// A hold on pruning, from [`Client::hold_pruning`]. A background task renews it until it is
+/// released or dropped, or reaches its time limit.
+pub struct PruningHold {
+    client: Client,
+    /// Dropping it releases the hold.
+    held: oneshot::Sender<()>,
+    ended: watch::Receiver<Option<Result<(), HoldLost>>>,
+}
+
+/// Why a [`PruningHold`] ended early. A dump that was running under it may be incomplete.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum HoldLost {
+    /// It reached this time limit.
+    Expired(Duration),
+    /// Its session ended, for example in a failover or because this process was frozen for a minute.
+    Interrupted(Error),
+    /// It gave way to a session that was waiting for an exclusive lock, as `VACUUM FULL` does.
+    /// Workers and the dump itself would have queued behind that session.
+    Displaced {
+        /// The process id of that session.
+        pid: i64,
+    },
+}
+
+impl fmt::Display for HoldLost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Expired(limit) => write!(f, "the hold on pruning expired after {limit:?}"),
+            Self::Interrupted(error) => write!(f, "the hold on pruning was lost: {error:#}"),
+            Self::Displaced { pid } => {
+                write!(f, "the hold on pruning gave way to an exclusive lock of process {pid}")
+            }
+        }
+    }
+}
+
+impl std::error::Error for HoldLost {}
+
+impl Client {
+    /// Prevents all truncation for at most `limit`, so that a dump that starts afterwards is
+    /// complete. Jobs are enqueued and run as usual, and the rings grow meanwhile.
+    ///
+    /// The hold uses one extra connection, and needs only a reader's privileges. To dump a standby,
+    /// first call [`PruningHold::wait_for_standby`].
+    ///
+    /// ```no_run
+    /// # async fn back_up(client: awa::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let hold = client.hold_pruning(std::time::Duration::from_secs(3600)).await?;
+    /// // Run the dump.
+    /// hold.release().await?; // Fails if the hold did not last.
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn hold_pruning(&self, limit: Duration) -> Result<PruningHold, Error> {
+        #[cfg(feature = "testing")]
+        self.check_is_on_server()?;
+        let hold = Hold::begin(self.sessions().connector(), self.sessions().sql()).await?;
+        let ((held, released), (report, ended)) = (oneshot::channel(), watch::channel(None));
+        tokio::spawn(async move { report.send_replace(Some(keep(hold, limit, released).await)) });
+        Ok(PruningHold { client: self.clone(), held, ended })
+    }
+}
+
+async fn keep(
+    hold: Hold,
+    limit: Duration,
+    mut released: oneshot::Receiver<()>,
+) -> Result<(), HoldLost> {
+    let mut expired = pin!(sleep(limit));
+    loop {
+        tokio::select! {
+            biased;
+            _ = &mut released => return hold.release().await.map_err(HoldLost::Interrupted),
+            () = &mut expired => {
+                hold.release().await.map_err(HoldLost::Interrupted)?;
+                return Err(HoldLost::Expired(limit));
+            }
+            () = sleep(RENEW_EVERY) => {
+                if let Some(pid) = hold.renew().await.map_err(HoldLost::Interrupted)? {
+                    hold.release().await.map_err(HoldLost::Interrupted)?;
+                    return Err(HoldLost::Displaced { pid });
+                }
+            }
+        }
+    }
+}
+
+impl PruningHold {
+    /// Waits until a physical standby has replayed every truncation from before the hold. No
+    /// prune can damage or cancel a dump that starts there afterwards, even without
+    /// `hot_standby_feedback`.
+    ///
+    /// # Errors
+    /// Fails on a database error, or if the standby has not caught up `within` that time.
+    pub async fn wait_for_standby(
+        &self,
+        standby: impl TryInto<Connector, Error: Into<Error>>,
+        within: Duration,
+    ) -> Result<(), Error> {
+        let connector = super::connector(standby)?;
+        let replayed = async {
+            let barrier = self.client.session().await?.replay_barrier().await?;
+            let standby = connector.connect().await?;
+            while !has_replayed(&standby, barrier).await? {
+                sleep(REPLAY_POLL).await;
+            }
+            Ok(())
+        };
+        let overdue = |_| Error::overdue("wait for the standby to catch up", within);
+        timeout(within, replayed).await.map_err(overdue)?
+    }
+
+    /// Completes when the hold is found to be lost, which can take several seconds.
+    pub async fn lost(&self) -> HoldLost {
+        match ended(self.ended.clone()).await {
+            Err(lost) => lost,
+            Ok(()) => std::future::pending().await,
+        }
+    }
+
+    /// Ends the hold.
+    ///
+    /// # Errors
+    /// Fails unless the hold has lasted without interruption.
+    pub async fn release(self) -> Result<(), HoldLost> {
+        drop(self.held);
+        ended(self.ended).await
+    }
+}
+
+async fn ended(mut ended: watch::Receiver<Option<Result<(), HoldLost>>>) -> Result<(), HoldLost> {
+    let result = ended.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
+    let stopped = || Error::panicked("renew the hold", "its task was stopped");
+    result.unwrap_or_else(|| Err(HoldLost::Interrupted(stopped())))
+}
+
+impl fmt::Debug for PruningHold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PruningHold").field("ended", &*self.ended.borrow()).finish_non_exhaustive()
+    }
+}

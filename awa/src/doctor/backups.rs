@@ -1,0 +1,68 @@
+//! Backups that delay pruning, and restored dumps that a prune has damaged.
+
+use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
+use serde::Deserialize;
+
+use super::finding::{Finding, Problem, Severity};
+use super::scene::Scene;
+use super::words::{size, span};
+
+/// A reader that pruning yields to.
+#[derive(Debug, Deserialize)]
+pub(super) struct Reader {
+    cause: Cause,
+    subject: String,
+    since_us: Option<i64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Cause {
+    Hold,
+    Dump,
+    Standby,
+}
+
+/// Reports what pruning yields to. That is normal until it has lasted for half of its time limit.
+pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
+    let found = readers.into_iter().map(|Reader { cause, subject, since_us }| {
+        let reader = match cause {
+            Cause::Hold => format!("a hold (session {subject})"),
+            Cause::Dump => format!("pg_dump (session {subject})"),
+            Cause::Standby => {
+                format!("standby {subject:?}, which lags or runs a dump or another long query,")
+            }
+        };
+        let Some(since_us) = since_us else {
+            let sentence = format!("Pruning yields to {reader}: the rings grow until it ends.");
+            return Finding::new(Problem::PruningYields, Severity::Note, subject, sentence);
+        };
+        let limit = YIELD_AGE_MAX.into();
+        let sentence = format!(
+            "Pruning has yielded to {reader} {}. After {} or {} of growth it waits only for locks, which can damage a dump that runs without `awa hold-pruning`.",
+            scene.since(since_us),
+            span(limit),
+            size(YIELD_BYTES_MAX)
+        );
+        let severity = if scene.age(since_us) < limit / 2 { Severity::Note } else { Severity::Warning };
+        Finding::new(Problem::PruningYields, severity, subject, sentence).begun(since_us)
+    });
+    found.collect()
+}
+
+/// A database that was restored from a damaged dump.
+#[derive(Debug, Deserialize)]
+pub(super) struct Incomplete {
+    database: String,
+}
+
+/// Reports an unaccepted copy whose rings were truncated after the dump's snapshot.
+pub(super) fn incomplete(_: &Scene<'_>, copies: Vec<Incomplete>) -> Vec<Finding> {
+    let found = copies.into_iter().map(|Incomplete { database }| {
+        let sentence = format!(
+            "Database {database:?} was restored from a dump during which Awa pruned, so jobs may be missing and counts wrong. Restore another backup if you can, and take dumps under `awa hold-pruning`."
+        );
+        Finding::new(Problem::IncompleteCopy, Severity::Urgent, &database, sentence)
+    });
+    found.collect()
+}
