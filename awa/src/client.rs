@@ -68,7 +68,7 @@ pub struct ClientOptions {
     /// Default: 8.
     ///
     /// A [`crate::Worker`] shares this pool and opens three more connections, for notifications,
-    /// leadership and heartbeats.
+    /// leadership and heartbeats. If the server allows fewer, calls share those that it does.
     pub connections: usize,
     /// Set this when connecting through a transaction pooler. Poolers are detected automatically,
     /// so this only skips the detection.

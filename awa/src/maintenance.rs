@@ -2,7 +2,7 @@
 //! leads; `awa-core`'s election, duties and ring policy decide.
 
 mod cancels;
-mod candidacy;
+pub(crate) mod candidacy;
 mod keys;
 #[cfg(feature = "metrics")]
 mod measure;
@@ -116,20 +116,24 @@ impl MaintenanceService {
     /// Joins the leader election, and stores the retention in the background.
     #[must_use]
     pub fn start(client: Client, maintenance: Maintenance) -> Self {
-        Self::start_with(client, maintenance, false)
+        let candidate = candidacy::candidate(&client);
+        Self::start_with(client, maintenance, false, candidate)
     }
 
     /// Like [`MaintenanceService::start`]. `is_published`: the retention is already stored.
-    fn start_with(client: Client, maintenance: Maintenance, is_published: bool) -> Self {
+    fn start_with(
+        client: Client,
+        maintenance: Maintenance,
+        is_published: bool,
+        candidate: Candidate,
+    ) -> Self {
         let publish = (!is_published).then(|| maintenance.publish_eventually(client.clone()));
         let (stop, stopped) = watch::channel(false);
         let stats = Arc::new(watch::channel(MaintenanceStats::default()).0);
         let (client, seed) = (client.patient(), client.seed());
-        let sessions = client.sessions();
         let clock = HostClock::start();
         #[cfg(feature = "metrics")]
         let _reporter = JoinSet::from_iter([measure::report(client.clone(), stats.subscribe())]);
-        let candidate = Candidate::new(sessions.connector(), sessions.sql(), seed);
         let shared = Arc::new(Shared {
             policies: Mutex::new(policies(maintenance)),
             stored: Mutex::default(),
@@ -307,7 +311,7 @@ impl Leader {
                     self.lead(false);
                 }
                 ElectionAction::Release => {
-                    if let Err(error) = self.candidate.ask(Span::ZERO, LEASE_WITHIN).await {
+                    if let Err(error) = self.ask_for(Span::ZERO).await {
                         tracing::debug!(error = %format_args!("{error:#}"), "the lease of leadership runs out by itself");
                     }
                     self.election.handle_released();

@@ -37,6 +37,7 @@ type Done = Result<ExitCode, Failed>;
 struct Place {
     url: Option<String>,
     behind_pooler: bool,
+    connections: usize,
     schema: String,
     json: bool,
     progress: Progress,
@@ -49,10 +50,13 @@ impl Place {
         self.url.clone().or_else(|| std::env::var("DATABASE_URL").ok()).unwrap_or_default()
     }
 
+    fn client_options(&self) -> ClientOptions {
+        let Self { behind_pooler, connections, .. } = *self;
+        ClientOptions { behind_pooler, connections, ..ClientOptions::default() }
+    }
+
     async fn client(&self) -> Result<Client, Failed> {
-        let options =
-            ClientOptions { behind_pooler: self.behind_pooler, ..ClientOptions::default() };
-        Ok(Client::connect_with(self.url(), &self.schema, options).await?)
+        Ok(Client::connect_with(self.url(), &self.schema, self.client_options()).await?)
     }
 
     fn say(&self, text: &str, value: &impl Serialize) -> Result<(), Failed> {
@@ -69,6 +73,7 @@ pub(crate) async fn run(options: Options) -> Done {
     let place = Place {
         url: options.database_url,
         behind_pooler: options.behind_pooler,
+        connections: options.connections as usize,
         schema: options.schema,
         json: options.json,
         progress: Progress::new(options.json, options.quiet),

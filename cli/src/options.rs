@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use awa::engine::{Ring, limits};
-use awa::{Access, Instant, JobState};
+use awa::{Access, ClientOptions, Instant, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
 pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
@@ -55,6 +55,11 @@ pub(crate) struct Options {
     /// Assume a transaction pooler such as PgBouncer, instead of detecting it.
     #[arg(long, global = true, help_heading = COMMON)]
     pub(crate) behind_pooler: bool,
+    /// Maximum size of the connection pool. A worker opens up to three more connections.
+    #[arg(long, global = true, value_name = "N", help_heading = COMMON)]
+    #[arg(default_value_t = ClientOptions::default().connections as u32)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(limits::CONNECTIONS_MAX)))]
+    pub(crate) connections: u32,
     /// Print the result as one JSON value on standard output.
     #[arg(long, global = true, help_heading = COMMON)]
     pub(crate) json: bool,
@@ -284,8 +289,8 @@ pub(crate) struct Work {
     /// Command to run with `sh -c` for each job.
     ///
     /// It receives the job's args on standard input, and `AWA_JOB_ID`, `AWA_KIND` and `AWA_ATTEMPT`
-    /// in its environment. `DATABASE_URL`, `PGPASSWORD`, `PGPASSFILE` and `PGSERVICEFILE` are not
-    /// inherited; to give the command database access, use another variable, as in
+    /// in its environment. `DATABASE_URL`, `AWA_DIRECT_URL`, `PGPASSWORD`, `PGPASSFILE` and
+    /// `PGSERVICEFILE` are not inherited; to give the command database access, use another variable, as in
     /// `DATABASE_URL=$APP_DATABASE_URL ./handler`.
     #[arg(long, value_name = "CMD", value_parser = command)]
     pub(crate) exec: String,
@@ -331,6 +336,10 @@ pub(crate) struct Work {
         value_parser = clap::value_parser!(u64).range(0..=365 * 86_400)
     )]
     pub(crate) grace_s: u64,
+    /// Connection string for heartbeats and `LISTEN` that bypasses a transaction pooler. It must
+    /// lead to the same database. Default: `$AWA_DIRECT_URL`.
+    #[arg(long, value_name = "URL")]
+    pub(crate) direct_url: Option<String>,
     /// Serve HTTP health probes at this address, such as 0.0.0.0:8080.
     ///
     /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is

@@ -1,6 +1,7 @@
 //! Connects to a server as `psql` would, with a time limit on every wait.
 
 mod backend;
+mod direct;
 mod environment;
 mod failure;
 mod link;
@@ -21,6 +22,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
@@ -57,6 +59,8 @@ pub struct Connector {
     behind_pooler: bool,
     history: History,
     reach: Reach,
+    /// Notified when the server refuses a required connection for a connection limit.
+    room: Arc<Notify>,
 }
 
 #[derive(Clone)]
@@ -83,7 +87,7 @@ impl Connector {
 
     fn of(source: Source, behind_pooler: bool) -> Self {
         let (history, reach) = (History::default(), Reach::default());
-        Self { source, password: None, behind_pooler, history, reach }
+        Self { source, password: None, behind_pooler, history, reach, room: Arc::default() }
     }
 
     /// Connects like `psql`, given a URL (`postgresql://..`), `key=value` pairs, or a database
@@ -181,6 +185,16 @@ impl Connector {
     #[must_use]
     pub fn is_unreachable(&self) -> bool {
         self.reach.is_lost()
+    }
+
+    /// Resolves when the server next refuses a required connection because of a connection limit.
+    /// The owner of an optional connection should then close it.
+    pub async fn room_requested(&self) {
+        self.room.notified().await;
+    }
+
+    pub(crate) fn request_room(&self) {
+        self.room.notify_waiters();
     }
 
     /// Runs `work` on a dedicated connection. It fails if the connection is lost, but waits for a

@@ -158,6 +158,12 @@ impl Error {
         }
     }
 
+    /// Whether a new connection was refused because the server, role, database or pooler has too many.
+    #[must_use]
+    pub fn is_connection_limit(&self) -> bool {
+        self.client_error().is_some_and(ClientError::is_connection_limit)
+    }
+
     /// Whether a write was rejected because the server is read-only, as after a failover. This also
     /// counts as a connection error.
     #[must_use]

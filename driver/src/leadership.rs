@@ -6,9 +6,14 @@ use std::time::Duration;
 use awa_core::Span;
 use awa_core::runtime::leader::Lease;
 use awa_sqlgen::Sql;
+use tokio::time::timeout;
+use tokio_postgres::SimpleQueryRow;
 
 use crate::connect::{Connector, Link, first_row};
 use crate::error::Error;
+use crate::pool::Sessions;
+
+const ASKING: &str = "ask for the lease of leadership";
 
 /// A process that wants to lead. Its own connection renews the lease even while all others are
 /// busy.
@@ -59,24 +64,76 @@ impl Candidate {
     /// # Errors
     /// The server can't be reached, refuses or does not answer.
     pub async fn ask(&mut self, lease: Span, limit: Duration) -> Result<Lease, Error> {
-        let link = match self.link.take().filter(|link| link.is_usable()) {
-            Some(link) => link,
-            // `limit` doesn't apply here: each address has its own, since the first may be dead and the next alive.
-            None => {
-                self.connected += 1;
-                self.connector.connect().await?
-            }
-        };
-        let request = self.sql.lead(self.holder.0, lease.us().unsigned_abs() / 1000);
+        let link = self.take_link().await?;
+        let request = self.request(lease);
         let answer = link.answered_within(limit, link.simple_query(&request)).await;
-        let answer = answer.map_err(|e| Error::postgres("ask for the lease of leadership", e))?;
+        let answer = answer.map_err(|e| Error::postgres(ASKING, e))?;
         self.link = Some(link);
-        let column = |n| first_row(&answer).and_then(|row| row.get(n));
-        if column(0) == Some("t") {
-            return Ok(Lease::Granted);
-        }
-        // NULL if another process took the lease just now: 0 makes this one ask again at once.
-        let left_ms = column(1).and_then(|ms| ms.parse().ok()).unwrap_or(0);
-        Ok(Lease::HeldByOther { expires_in: Span::from_ms(left_ms) })
+        Ok(read(first_row(&answer)))
     }
+
+    /// Like [`Candidate::ask`], but borrows a connection from `pool` if the server has none to spare.
+    ///
+    /// # Errors
+    /// As for [`Candidate::ask`].
+    pub async fn ask_or_borrow(
+        &mut self,
+        pool: &Sessions,
+        lease: Span,
+        limit: Duration,
+    ) -> Result<Lease, Error> {
+        if self.reserve(pool).await? {
+            return self.ask(lease, limit).await;
+        }
+        let request = self.request(lease);
+        let asked = async { pool.take(Duration::ZERO).await?.rows_of(ASKING, &request, 2).await };
+        let rows = timeout(limit, asked).await.map_err(|_| Error::overdue(ASKING, limit))??;
+        Ok(read(rows.first()))
+    }
+
+    /// Opens the candidate's own connection, if necessary at the cost of a spare one in `pool`. Returns
+    /// `false` if the server is at a connection limit. Closes the connection if `pool` is starved.
+    ///
+    /// # Errors
+    /// The server can't be reached, or refuses for another reason.
+    pub async fn reserve(&mut self, pool: &Sessions) -> Result<bool, Error> {
+        if pool.starvation().is_starved() {
+            self.link = None;
+            self.connected += 1;
+            return Ok(false);
+        }
+        let mut link = self.take_link().await;
+        if link.as_ref().is_err_and(Error::is_connection_limit) && pool.close_spare().await {
+            link = self.take_link().await;
+        }
+        match link {
+            Ok(link) => self.link = Some(link),
+            Err(error) if error.is_connection_limit() => self.connector.request_room(),
+            Err(error) => return Err(error),
+        }
+        Ok(self.link.is_some())
+    }
+
+    async fn take_link(&mut self) -> Result<Link, Error> {
+        if let Some(link) = self.link.take().filter(Link::is_usable) {
+            return Ok(link);
+        }
+        self.connected += 1;
+        // No time limit applies here: each address has its own, since the first may be dead and the next alive.
+        self.connector.connect().await
+    }
+
+    fn request(&self, lease: Span) -> String {
+        self.sql.lead(self.holder.0, lease.us().unsigned_abs() / 1000)
+    }
+}
+
+fn read(row: Option<&SimpleQueryRow>) -> Lease {
+    let column = |n| row.and_then(|row| row.get(n));
+    if column(0) == Some("t") {
+        return Lease::Granted;
+    }
+    // NULL if another process took the lease just now: 0 makes this one ask again at once.
+    let left_ms = column(1).and_then(|ms| ms.parse().ok()).unwrap_or(0);
+    Lease::HeldByOther { expires_in: Span::from_ms(left_ms) }
 }

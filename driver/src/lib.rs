@@ -30,7 +30,7 @@ pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};
 pub use lock_holder::LockHolder;
 pub use migrate::{Migrated, check, drop_installation, migrate, migrate_within};
-pub use pool::{Era, SessionOptions, Sessions, Taken};
+pub use pool::{Era, SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Embedded, Session, Statements};
 pub use tokio_postgres;

@@ -1,5 +1,7 @@
 //! A connection pool for one installation.
 
+mod shortage;
+
 use std::ops::{Deref, DerefMut};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,11 +13,13 @@ use awa_core::{Field, UserError, in_range};
 use awa_sqlgen::Sql;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::connect::Connector;
 use crate::error::Error;
 use crate::session::Session;
+use shortage::Shortage;
+pub use shortage::Starvation;
 
 /// Maximum wait for a session while all are in use.
 const FREE_WITHIN: Duration = Duration::from_secs(30);
@@ -41,6 +45,8 @@ pub struct Sessions {
     options: SessionOptions,
     shared: Arc<Shared>,
     permits: Arc<Semaphore>,
+    shortage: Shortage,
+    starvation: Starvation,
 }
 
 /// State that connection attempts need after their callers have gone.
@@ -113,7 +119,8 @@ impl Sessions {
         let asked = i64::try_from(options.connections).unwrap_or(i64::MAX);
         in_range(Field::Connections, asked, 1, CONNECTIONS_MAX.into())?;
         let permits = Arc::new(Semaphore::new(options.connections));
-        Ok(Self { connector, sql, options, shared: Arc::default(), permits })
+        let (shortage, starvation) = (Shortage::default(), Starvation::default());
+        Ok(Self { connector, sql, options, shared: Arc::default(), permits, shortage, starvation })
     }
 
     /// The statements of the installation.
@@ -133,16 +140,26 @@ impl Sessions {
     /// If others use all sessions that there are, one of theirs may come back within `patience`: it is taken then,
     /// and no connection is made. A new one costs the server a process, which plans all of its statements anew.
     ///
+    /// If the server is at a connection limit, the caller waits for one of the pool's existing connections.
+    ///
     /// # Errors
     /// No session became free in time, or a new connection was needed and failed.
     pub async fn take(&self, patience: Duration) -> Result<Taken<'_>, Error> {
-        let permit = timeout(FREE_WITHIN, Arc::clone(&self.permits).acquire_owned()).await;
-        let mut permit =
-            permit.map_err(|_| Error::overdue("wait for a free connection", FREE_WITHIN))?.ok();
-        let session = match self.idle_within(patience).await {
-            Some(session) => session,
-            None => self.connect(&mut permit).await?,
+        let deadline = Instant::now() + FREE_WITHIN;
+        let (session, permit) = loop {
+            let permit = timeout_at(deadline, Arc::clone(&self.permits).acquire_owned()).await;
+            let mut permit =
+                permit.map_err(|_| Error::overdue("wait for a free connection", FREE_WITHIN))?.ok();
+            if let Some(session) = self.idle_within(patience).await {
+                break (session, permit);
+            }
+            match self.connect(&mut permit).await {
+                Ok(session) => break (session, permit),
+                Err(error) if error.is_connection_limit() => self.shrink(permit, error)?,
+                Err(error) => return Err(error),
+            }
         };
+        self.starvation.set(false);
         let era = session.is_direct().then(|| Era(self.shared.made.load(Ordering::Acquire)));
         Ok(Taken { home: self, session: Some(session), era, permit })
     }

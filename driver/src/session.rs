@@ -93,7 +93,8 @@ impl Session {
     }
 
     /// Whether each transaction is known to run on the same server connection.
-    pub(crate) fn is_direct(&self) -> bool {
+    #[must_use]
+    pub fn is_direct(&self) -> bool {
         self.statements == Statements::Named
     }
 

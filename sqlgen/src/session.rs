@@ -151,6 +151,12 @@ impl Sql {
         question(include_str!("../sql/session/Timeline.sql"))
     }
 
+    /// Tries to take the advisory lock `key` for the transaction. One row: whether it has the lock now.
+    #[must_use]
+    pub fn try_probe_lock(key: i64) -> String {
+        question(&template!("session/TryProbeLock").spell_alone(&[("key", &key)]))
+    }
+
     /// Asks for a server process by its id and start. One row if it is there: its state, or NULL.
     #[must_use]
     pub fn backend_state(pid: i32, started_at: Option<&str>) -> String {

@@ -3,15 +3,36 @@
 use std::sync::Arc;
 
 use awa_driver::Error;
+use awa_driver::core::Span;
 use awa_driver::core::runtime::leader::Lease;
+use awa_driver::leadership::Candidate;
 use awa_driver::tokio_postgres::error::SqlState;
 
 use super::{LEASE_WITHIN, Leader};
+use crate::client::Client;
+
+pub(super) fn candidate(client: &Client) -> Candidate {
+    let sessions = client.sessions();
+    Candidate::new(sessions.connector(), sessions.sql(), client.seed())
+}
+
+/// Creates a candidate and connects it now, before optional connections use up the server's limit.
+pub(crate) async fn reserve(client: &Client) -> Candidate {
+    let mut candidate = candidate(client);
+    if let Err(error) = candidate.reserve(client.sessions()).await {
+        client.log_failed("connecting for the leader election", &error);
+    }
+    candidate
+}
 
 impl Leader {
+    pub(super) async fn ask_for(&mut self, lease: Span) -> Result<Lease, Error> {
+        self.candidate.ask_or_borrow(self.shared.client.sessions(), lease, LEASE_WITHIN).await
+    }
+
     pub(super) async fn ask_to_lead(&mut self) {
         let connected = self.candidate.connected();
-        let asked = self.candidate.ask(self.election.lease(), LEASE_WITHIN).await;
+        let asked = self.ask_for(self.election.lease()).await;
         let is_leading = self.shared.stats.borrow().leading;
         if !is_leading && (asked.is_err() || self.candidate.connected() != connected) {
             // It may be another server, which has not recorded the last heartbeats.

@@ -8,6 +8,7 @@ use awa_driver::core::ops::ChangeRetention;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
 use awa_driver::core::{Ring, StoredRetention, limits};
+use awa_driver::leadership::Candidate;
 
 use super::{Maintenance, MaintenanceService, Shared};
 use crate::client::Client;
@@ -50,8 +51,13 @@ impl Maintenance {
     }
 
     /// Starts a worker's maintenance, which retries publishing if that has failed.
-    pub(crate) fn start(self, client: Client, is_published: bool) -> MaintenanceService {
-        MaintenanceService::start_with(client, self, is_published)
+    pub(crate) fn start(
+        self,
+        client: Client,
+        is_published: bool,
+        candidate: Candidate,
+    ) -> MaintenanceService {
+        MaintenanceService::start_with(client, self, is_published, candidate)
     }
 
     pub(super) async fn publish_eventually(self, client: Client) {

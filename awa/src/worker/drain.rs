@@ -97,6 +97,7 @@ impl Worker {
             queues: self.queues.keys().cloned().collect(),
             stats: Arc::default(),
             unsupported: Arc::default(),
+            restarts: Arc::default(),
             cancels,
             times: Arc::default(),
         }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use awa_driver::Starvation;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -35,6 +36,7 @@ pub struct Health {
     drain: watch::Receiver<Option<Instant>>,
     /// The tasks that claim jobs and that store how they ended.
     tasks: [AbortHandle; 2],
+    pool: Starvation,
 }
 
 impl RunningWorker {
@@ -46,6 +48,7 @@ impl RunningWorker {
             lease: self.client.heartbeats().lease.into(),
             drain: self.drain.subscribe(),
             tasks: [self.claimer.abort_handle(), self.flusher.abort_handle()],
+            pool: self.client.sessions().starvation().clone(),
         }
     }
 }
@@ -61,11 +64,14 @@ impl Health {
         runs || self.is_stopping()
     }
 
-    /// Whether the worker is claiming jobs: it is live, is not shutting down, and had a heartbeat
-    /// confirmed in the last 20 s.
+    /// Whether the worker is claiming jobs: it is live, is not shutting down, had a heartbeat
+    /// confirmed in the last 20 s, and no connection limit has left its pool empty.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.is_live() && !self.is_stopping() && self.last_heartbeat() < self.lease
+        self.is_live()
+            && !self.is_stopping()
+            && self.last_heartbeat() < self.lease
+            && !self.pool.is_starved()
     }
 
     /// Whether shutdown has been requested.
@@ -88,6 +94,9 @@ impl fmt::Display for Health {
             (false, ..) => "the worker has stopped by itself",
             (true, true, _) => "shutting down",
             (true, false, true) => "ready",
+            (true, false, false) if self.pool.is_starved() => {
+                "waiting for a connection: the database is at a connection limit"
+            }
             (true, false, false) => "waiting for the database",
         };
         write!(f, "{state}; last heartbeat {} s ago", self.last_heartbeat().as_secs())

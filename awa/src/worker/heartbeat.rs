@@ -3,6 +3,8 @@
 //! They have a thread, a runtime and a connection of their own. If handlers that block all threads of the service's
 //! runtime could stop them, the worker's jobs would be given to others while they run.
 
+mod route;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,20 +12,20 @@ use std::time::Duration;
 use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker, WaitBriefly};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
-use awa_driver::core::{AttemptId, Operation, QueueName, Span, WorkerId, WorkerProcess};
-use awa_driver::tokio_postgres::error::SqlState;
-use awa_driver::{ClientError, Era, Error, SessionOptions, Sessions};
-use tokio::runtime::Handle;
+use awa_driver::core::{AttemptId, QueueName, Span, WorkerId, WorkerProcess};
+use awa_driver::{ClientError, Era, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::instrument::WithSubscriber as _;
 
+use self::route::Route;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::blocking;
 use crate::worker::cancels::Cancels;
+use crate::worker::connections::Dedicated;
 use crate::worker::holdings::Holdings;
 use crate::worker::times::Times;
 
@@ -61,14 +63,13 @@ pub(crate) struct HeldLease {
 /// confirmed.
 ///
 /// # Errors
-/// It is not: the server can't be reached, or refuses; the queue is in memory.
+/// It is not: the server can't be reached, or refuses.
 pub(crate) async fn start(
     client: &Client,
+    dedicated: &Dedicated,
     queues: impl Iterator<Item = &QueueName>,
     kinds: Vec<String>,
 ) -> Result<(Heartbeats, HeldLease), Error> {
-    #[cfg(feature = "testing")]
-    client.check_is_on_server()?;
     let process = describe(client, queues, kinds);
     let (times, clock) = (client.heartbeats(), HostClock::start());
     let (tell, lease) = watch::channel(None);
@@ -78,7 +79,7 @@ pub(crate) async fn start(
     let worker = process.worker;
     let (cancels, holdings) = (Cancels::new(worker), Holdings::new(times));
     let sender = Sender {
-        route: Route::new(client)?,
+        route: Route::new(client, dedicated)?,
         heartbeat: Heartbeat::new(times, client.seed()),
         process,
         clock,
@@ -273,15 +274,6 @@ impl HeldLease {
     }
 }
 
-/// The connections that heartbeats can use.
-#[derive(Clone)]
-struct Route {
-    client: Client,
-    /// The runtime that the client's connections belong to.
-    service: Handle,
-    sessions: Arc<Sessions>,
-}
-
 /// The thread that sends heartbeats.
 struct Sender {
     route: Route,
@@ -318,7 +310,9 @@ impl Sender {
                         sending.spawn(self.send());
                     }
                     HeartbeatAction::Stop => {
+                        let advice = self.route.advice();
                         tracing::warn!(
+                            advice,
                             "the server confirmed no heartbeat for too long: handlers are stopped, and their jobs handed back"
                         );
                         self.lease.send_replace(None);
@@ -386,42 +380,6 @@ impl Sender {
             let cancels = found.inspect_err(log).ok().map(|(((), cancels), _)| cancels);
             Ok(Answer { silent_for, cancels, era })
         }
-    }
-}
-
-impl Route {
-    fn new(client: &Client) -> Result<Self, Error> {
-        // A lost connection is given up after five times as long, which leaves time for another one.
-        let answer_within = Duration::from(client.heartbeats().lease) / 15;
-        let answer_within = answer_within.min(client.options().answer_within);
-        let behind_pooler = client.options().behind_pooler;
-        let options = SessionOptions { connections: 1, behind_pooler, answer_within };
-        let sessions = client.sessions();
-        let sessions =
-            Sessions::new(sessions.connector().clone(), sessions.sql().clone(), options)?;
-        Ok(Self {
-            client: client.clone(),
-            service: Handle::current(),
-            sessions: Arc::new(sessions),
-        })
-    }
-
-    /// Runs an operation on the heartbeats' connection, and returns that connection's era. If the server accepts no
-    /// further connection, it goes by one that the client has.
-    async fn run<O>(&self, operation: O) -> Result<(O::Outcome, Option<Era>), Error>
-    where
-        O: Operation<Outcome: 'static> + 'static,
-    {
-        let (sent, era) = match self.sessions.take(Duration::ZERO).await {
-            Ok(mut session) => (session.run(operation).await?, session.era()),
-            Err(error) if error.sqlstate() == Some(&SqlState::TOO_MANY_CONNECTIONS) => {
-                let client = self.client.clone();
-                let sent = self.service.spawn(async move { client.run(operation).await }).await;
-                (sent.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())))?, None)
-            }
-            Err(error) => return Err(error),
-        };
-        Ok((sent.map_err(|refusal| Error::refused(SENDING, refusal))?, era))
     }
 }
 

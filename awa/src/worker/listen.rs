@@ -10,9 +10,12 @@ use tokio::sync::mpsc::Sender;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::cancels::Cancels;
+use crate::worker::connections::Dedicated;
 
 /// Pause before listening is tried again.
 const RETRY: std::time::Duration = std::time::Duration::from_secs(5);
+/// The same while the server is at a connection limit, so that required connections get there first.
+const RETRY_AT_LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// Lanes that may have new jobs.
 #[derive(Debug)]
@@ -27,29 +30,44 @@ pub(crate) enum Woken {
     Often(Vec<LaneId>, Span),
 }
 
-pub(crate) async fn listen(client: Client, wakes: Sender<Woken>, cancels: Cancels) {
-    let (sessions, options) = (client.sessions(), client.options());
+pub(crate) async fn listen(client: Client, at: Dedicated, wakes: Sender<Woken>, cancels: Cancels) {
+    let (sql, check_every) = (client.sessions().sql(), client.options().answer_within);
+    let mut has_warned = false;
     loop {
-        if options.behind_pooler {
+        if at.behind_pooler {
             break;
         }
-        let check_every = options.answer_within;
-        let error = match Listener::start(sessions.connector(), sessions.sql(), check_every).await {
+        // `None`: the connection was given up for a required one.
+        let error = match Listener::start(&at.connector, sql, check_every).await {
             Ok(Listening::Pooled) => break,
-            Ok(Listening::Started(listener)) => {
-                match forward(listener, sessions.sql(), &wakes, &cancels).await {
+            Ok(Listening::Started(listener)) => tokio::select! {
+                ended = forward(listener, sql, &wakes, &cancels) => match ended {
                     Ok(()) => return,
-                    Err(error) => error,
-                }
-            }
-            Err(error) => error,
+                    Err(error) => Some(error),
+                },
+                () = at.connector.room_requested() => None,
+            },
+            Err(error) => Some(error),
         };
-        client.log_failed("listening for new jobs", &error);
-        tokio::time::sleep(RETRY).await;
+        if let Some(error) = error.filter(|error| !error.is_connection_limit()) {
+            client.log_failed("listening for new jobs", &error);
+            tokio::time::sleep(RETRY).await;
+            continue;
+        }
+        if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(
+                "a connection limit leaves no connection for LISTEN: new jobs are found by polling until one is free"
+            );
+        }
+        tokio::time::sleep(RETRY_AT_LIMIT).await;
     }
-    tracing::info!(
-        "behind a transaction pooler LISTEN delivers nothing: new jobs are found by polling"
-    );
+    if at.is_separate {
+        tracing::warn!("the direct URL leads through a pooler: new jobs are found by polling");
+    } else {
+        tracing::info!(
+            "behind a transaction pooler LISTEN delivers nothing: new jobs are found by polling"
+        );
+    }
 }
 
 /// Forwards notifications until the worker is gone.

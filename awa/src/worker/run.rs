@@ -29,6 +29,7 @@ use crate::worker::completions::Ends;
 use crate::worker::deadlines::Deadlines;
 use crate::worker::holdings::Holdings;
 use crate::worker::observer::Ran;
+use crate::worker::restarts::Restarts;
 use crate::worker::suspects::Isolation;
 use crate::worker::times::Times;
 use crate::worker::{blocking, measure, suspects, turns};
@@ -58,6 +59,7 @@ pub(crate) struct Runner {
     pub(crate) stats: Arc<watch::Sender<WorkerStats>>,
     /// Kinds that this worker can't run and that were logged at `warn`.
     pub(crate) unsupported: Arc<Mutex<BTreeSet<String>>>,
+    pub(crate) restarts: Arc<Restarts>,
     pub(crate) cancels: Cancels,
     pub(crate) holdings: Holdings,
     pub(crate) times: Arc<Times>,
@@ -101,7 +103,7 @@ impl Runner {
                 let span = self.span(queue, &attempt);
                 let handled = self.watched(&attempt, stop).instrument(span).await;
                 self.time(queue, &job.kind, began.elapsed(), handled.as_ref());
-                handled
+                handled.or_else(|| self.restarts.handle_stopped(&attempt).map(Err))
             }
             None => None,
         };

@@ -1,6 +1,7 @@
 //! Connections: pooling, timeouts, failover, poolers and server settings.
 
 mod durability;
+mod limits;
 mod lost_clients;
 mod lost_servers;
 mod pgbouncer;

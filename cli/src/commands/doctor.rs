@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{ClientOptions, DiagnoseOptions, Finding, SchemaName, Severity};
+use awa::{DiagnoseOptions, Finding, SchemaName, Severity};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -38,8 +38,7 @@ pub(crate) struct Doctor {
 /// Prints the findings, most urgent first. The exit code is the severity of the first one.
 pub(super) async fn doctor(place: &Place, options: Doctor) -> Done {
     let schema = SchemaName::new(&place.schema)?;
-    let connections =
-        ClientOptions { behind_pooler: place.behind_pooler, ..ClientOptions::default() };
+    let connections = place.client_options();
     let limits = DiagnoseOptions {
         waiting: Duration::from_secs(options.waiting_s),
         open_transaction: Duration::from_secs(options.open_s),

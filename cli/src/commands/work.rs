@@ -6,6 +6,7 @@ mod probes;
 mod reuse;
 
 use std::collections::BTreeSet;
+use std::env::{self, VarError};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -154,11 +155,27 @@ fn worker(client: &Client, options: &Work, pool: &Arc<ExecPool>) -> Result<Worke
             let pool = Arc::clone(&pool);
             async move { pool.attempt(attempt).await }
         });
+    if let Some(url) = direct_url(options)? {
+        worker = worker.direct_url(url);
+    }
     // All queues as given, so that a repeated one is refused.
     for queue in &options.queues {
         worker = worker.queue(queue, options.concurrency);
     }
     Ok(worker)
+}
+
+/// The flag, or else the variable. An empty value means none, so that it can override the variable.
+fn direct_url(options: &Work) -> Result<Option<String>, Failed> {
+    let url = match options.direct_url.clone().map_or_else(|| env::var("AWA_DIRECT_URL"), Ok) {
+        Ok(url) => url,
+        Err(VarError::NotPresent) => return Ok(None),
+        // The error itself would print the value, which may hold a password.
+        Err(VarError::NotUnicode(_)) => {
+            return Err(Failed::other("read AWA_DIRECT_URL", "it is not valid UTF-8"));
+        }
+    };
+    Ok(Some(url).filter(|url| !url.is_empty()))
 }
 
 /// Number of jobs that a drain waits for: not those that wait in paused queues. Other counts may be wrong meanwhile.

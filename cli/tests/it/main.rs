@@ -6,6 +6,7 @@ mod bulk;
 mod cases;
 mod command;
 mod common;
+mod connections;
 mod damage;
 mod demo;
 mod deprecated;

@@ -10,13 +10,16 @@ fn commands_do_not_get_the_workers_password() {
     let exec = "env >&2; exit 198";
     let mut command = bench.command(&["work", "q", "--drain", "--exec", exec]);
     command.env("PGPASSWORD", "hunter2").env("OWN_NAME", "kept");
+    command.env("AWA_DIRECT_URL", &bench.url);
     // Files with passwords in them.
     command.env("PGPASSFILE", "/no/such").env("PGSERVICEFILE", "/no/such");
     Ended::from(command.output().unwrap()).done();
     let shown = bench.run(&["show", &ids[0].to_string(), "--json"]).done().json();
     let environment = shown["payload"].to_string();
     assert!(environment.contains("AWA_KIND=k") && environment.contains("OWN_NAME=kept"), "{shown}");
-    for secret in ["DATABASE_URL", "PGPASSWORD", "hunter2", "PGPASSFILE", "PGSERVICEFILE"] {
+    for secret in
+        ["DATABASE_URL", "DIRECT_URL", "PGPASSWORD", "hunter2", "PGPASSFILE", "PGSERVICEFILE"]
+    {
         assert!(!environment.contains(secret), "{shown}");
     }
 }

@@ -32,7 +32,7 @@ pub(crate) enum Reason {
 impl Reason {
     /// Whether another server, or a later attempt, may succeed.
     fn is_passing(&self) -> bool {
-        self.client_error().is_none_or(ClientError::is_gone)
+        self.client_error().is_none_or(|error| error.is_gone() && !error.is_rejected_login())
     }
 
     /// Whether this client's settings are wrong: its user, password or database. As in libpq, no
@@ -66,6 +66,11 @@ impl fmt::Display for Reason {
                 if is_refused && cfg!(not(feature = "tls")) {
                     f.write_str(
                         "; if the server wants TLS, build this program with Awa's Cargo feature `tls`",
+                    )?;
+                }
+                if said.is_connection_limit() {
+                    f.write_str(
+                        "; raise the limit, or lower the pool size (`--connections`) of the programs that share it",
                     )?;
                 }
                 Ok(())

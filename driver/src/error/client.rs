@@ -60,14 +60,48 @@ impl ClientError {
 
     /// Whether the connection is lost, or the server is shutting down or takes no writes any more.
     pub(crate) fn is_gone(&self) -> bool {
-        const GONE: [SqlState; 5] = [
+        const GONE: [SqlState; 6] = [
             SqlState::ADMIN_SHUTDOWN,
             SqlState::CRASH_SHUTDOWN,
             SqlState::CANNOT_CONNECT_NOW,
             SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+            SqlState::IDLE_SESSION_TIMEOUT,
             SqlState::READ_ONLY_SQL_TRANSACTION,
         ];
-        self.is_lost || self.code().is_some_and(|code| GONE.contains(code))
+        // tokio-postgres has no name for this code of PostgreSQL 17.
+        const TRANSACTION_TIMEOUT: &str = "25P04";
+        self.is_lost
+            || self.code().is_some_and(|code| {
+                GONE.contains(code)
+                    || code.code().starts_with("08")
+                    || code.code() == TRANSACTION_TIMEOUT
+            })
+    }
+
+    /// Whether the server or a pooler refused a connection because it has too many.
+    pub(crate) fn is_connection_limit(&self) -> bool {
+        self.code() == Some(&SqlState::TOO_MANY_CONNECTIONS)
+            || self.is_pgbouncers(&["no more connections allowed"])
+    }
+
+    /// Whether a pooler rejected the user, password, database or options, so that retrying won't help.
+    pub(crate) fn is_rejected_login(&self) -> bool {
+        self.is_pgbouncers(&[
+            "authentication failed",
+            "login rejected",
+            "no such user",
+            "no such database",
+            "unsupported startup parameter",
+            "SSL required",
+        ])
+    }
+
+    /// PgBouncer reports its own errors as protocol violations, so only the message tells them apart.
+    fn is_pgbouncers(&self, phrases: &[&str]) -> bool {
+        self.server().is_some_and(|server| {
+            server.code == SqlState::PROTOCOL_VIOLATION
+                && phrases.iter().any(|phrase| server.message.contains(phrase))
+        })
     }
 
     /// Whether a transaction may have committed that ended with this error. `of_commit`: it answers the COMMIT itself, and
@@ -129,5 +163,21 @@ impl Error for ClientError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         // The server's message is already part of this text.
         if self.server.is_some() { None } else { self.source.source() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_that_end_a_connection_are_connection_errors() {
+        let is_connection = |code| {
+            let source = ClientError::of_server(ServerError::bare(code, true), "ended");
+            crate::Error::postgres("claim", source).is_connection()
+        };
+        let lost = ["08000", "08006", "08P01", "57P01", "57P05", "25P03", "25P04"];
+        let others = ["57014", "25P02", "42501", "53100"];
+        assert_eq!((lost.map(is_connection), others.map(is_connection)), ([true; 7], [false; 4]));
     }
 }

@@ -119,6 +119,7 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
         queues: ["a", "mail"].map(|name| QueueName::new(name).unwrap()).into(),
         stats: Arc::default(),
         unsupported: Arc::default(),
+        restarts: Arc::default(),
         cancels: Cancels::new(WorkerId(7)),
         times: Arc::default(),
     };

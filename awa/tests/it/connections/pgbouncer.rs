@@ -2,6 +2,8 @@
 //!
 //! Run it with `cargo test -p awa --test it -- --ignored pgbouncer::`. It needs PgBouncer.
 
+mod direct;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -66,6 +66,7 @@ pub(super) fn command(exec: &str) -> Command {
         .args(["-c", exec])
         // Commands must not see the worker's own credentials.
         .env_remove("DATABASE_URL")
+        .env_remove("AWA_DIRECT_URL")
         .env_remove("PGPASSWORD")
         .env_remove("PGPASSFILE")
         .env_remove("PGSERVICEFILE")

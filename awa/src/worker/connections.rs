@@ -1,0 +1,78 @@
+//! Chooses where a worker's dedicated connections lead, and opens the first connection of its pool.
+//!
+//! A starting worker takes connections in order of need: one for the pool, then heartbeats, then the
+//! leader election, and only then `LISTEN` and the rest of the pool.
+
+use std::time::Duration;
+
+use awa_driver::{Connector, Error};
+
+use super::Worker;
+use crate::client::Client;
+
+/// A connection that was just closed counts against the server's limits until its process has
+/// exited, so a refusal is retried this often, with this pause.
+const RETRIES: u32 = 10;
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// The way to the server for heartbeats and `LISTEN`.
+#[derive(Clone)]
+pub(crate) struct Dedicated {
+    pub(super) connector: Connector,
+    /// Whether a pooler is declared. One that is not is detected on connecting.
+    pub(super) behind_pooler: bool,
+    /// Whether it is a direct URL, and not the client's own.
+    pub(super) is_separate: bool,
+}
+
+impl Worker {
+    /// Sends heartbeats and listens for new jobs at `place`, a connection string or [`Connector`]
+    /// that bypasses the client's transaction pooler. Handlers that use up the pooler then cannot
+    /// starve the heartbeat, and new jobs wake the worker without waiting for a poll.
+    ///
+    /// This takes two connections. Everything else stays on the client, including the leader
+    /// election: a worker that cannot reach the database for maintenance must not remain the leader.
+    ///
+    /// [`Worker::start`] fails if `place` is invalid or leads to another database than the client.
+    #[must_use]
+    pub fn direct_url(mut self, place: impl TryInto<Connector, Error: Into<Error>>) -> Self {
+        self.direct = Some(place.try_into().map_err(Into::into));
+        self
+    }
+}
+
+/// Checks the direct URL, if there is one, and makes sure that the client's pool has a connection.
+pub(super) async fn reserve(
+    client: &Client,
+    direct: Option<Result<Connector, Error>>,
+) -> Result<Dedicated, Error> {
+    #[cfg(feature = "testing")]
+    client.check_is_on_server()?;
+    let main = client.sessions().connector();
+    let dedicated = match direct.transpose()? {
+        Some(direct) => {
+            let connector = retried(|| main.pair(direct.clone(), client.seed())).await?;
+            Dedicated { behind_pooler: connector.behind_pooler(), connector, is_separate: true }
+        }
+        None => {
+            let behind_pooler = client.options().behind_pooler;
+            Dedicated { connector: main.clone(), behind_pooler, is_separate: false }
+        }
+    };
+    drop(retried(|| client.session()).await?);
+    Ok(dedicated)
+}
+
+async fn retried<T, F>(connect: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    for _ in 0..RETRIES {
+        match connect().await {
+            Err(error) if error.is_connection_limit() => {}
+            done => return done,
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+    connect().await
+}

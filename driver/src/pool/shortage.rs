@@ -1,0 +1,121 @@
+//! Lets a pool work with fewer connections than its size while the server is at a connection limit.
+//!
+//! After a refusal, the pool withholds the permits that have no connection behind them. Callers then
+//! queue for the existing connections, as in a smaller pool, until the permits are returned.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use super::{Permit, Sessions, in_background};
+use crate::error::Error;
+
+/// Time after a refusal until the pool may grow again.
+const SHRINK_FOR: Duration = Duration::from_secs(5);
+/// Minimum time between two warnings.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Reports whether a pool is starved: it has no connection, and the server is at a connection limit.
+#[derive(Clone, Debug, Default)]
+pub struct Starvation(Arc<AtomicBool>);
+
+impl Starvation {
+    /// Whether the pool was starved when a caller last asked it for a connection.
+    #[must_use]
+    pub fn is_starved(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set(&self, is_starved: bool) {
+        self.0.store(is_starved, Ordering::Relaxed);
+    }
+}
+
+#[derive(Default)]
+struct State {
+    withheld: Vec<OwnedSemaphorePermit>,
+    warned_at: Option<Instant>,
+}
+
+/// The permits that a pool withholds.
+#[derive(Clone, Default)]
+pub(super) struct Shortage(Arc<Mutex<State>>);
+
+impl Shortage {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the withheld permits when it is dropped, also with its runtime.
+struct Regrow(Shortage);
+
+impl Drop for Regrow {
+    fn drop(&mut self) {
+        self.0.state().withheld.clear();
+    }
+}
+
+impl Sessions {
+    /// Returns a handle that reports whether this pool is starved. It keeps no connection open.
+    #[must_use]
+    pub fn starvation(&self) -> &Starvation {
+        &self.starvation
+    }
+
+    /// Handles a connection that the server refused to the holder of `own`.
+    ///
+    /// # Errors
+    /// `refusal`, if the pool has no other connection to wait for.
+    pub(super) fn shrink(&self, own: Permit, refusal: Error) -> Result<(), Error> {
+        let mut state = self.shortage.state();
+        let withheld: usize = state.withheld.iter().map(OwnedSemaphorePermit::num_permits).sum();
+        let (idle, free) = (self.shared.idle().len(), self.permits.available_permits());
+        let in_use = self.options.connections - withheld - free - 1;
+        if idle + in_use == 0 {
+            self.starvation.set(true);
+            self.connector.request_room();
+            return Err(refusal);
+        }
+        if free + in_use == 0 {
+            // The last permit is needed for the idle connection.
+            return Ok(());
+        }
+        let spare = u32::try_from(free.saturating_sub(idle)).unwrap_or(u32::MAX);
+        state.withheld.extend(own);
+        state.withheld.extend(Arc::clone(&self.permits).try_acquire_many_owned(spare).ok());
+        if state.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            state.warned_at = Some(Instant::now());
+            tracing::warn!(
+                size = self.options.connections,
+                error = %format_args!("{refusal:#}"),
+                "the pool cannot grow: calls wait for the connections that it has"
+            );
+        }
+        drop(state);
+        if withheld == 0 {
+            let regrow = Regrow(self.shortage.clone());
+            in_background(None, async move {
+                tokio::time::sleep(SHRINK_FOR).await;
+                drop(regrow);
+            });
+        }
+        Ok(())
+    }
+
+    /// Closes an idle connection, but never the last, so that a more important one can take its
+    /// place on the server. Returns whether it closed one.
+    pub async fn close_spare(&self) -> bool {
+        let Ok(_permit) = self.permits.try_acquire() else { return false };
+        let spare = {
+            let mut idle = self.shared.idle();
+            (idle.len() > 1).then(|| idle.remove(0))
+        };
+        let Some(spare) = spare else { return false };
+        spare.close().await;
+        true
+    }
+}
