@@ -6,6 +6,7 @@ mod commits;
 mod copies;
 mod dead_letters;
 mod enqueue;
+mod failed_prunes;
 mod group;
 mod handed;
 mod hold;

@@ -21,3 +21,10 @@ pub use awa_driver::{Executor, Link, SchemaLock, Stream};
 
 pub use crate::client::{PruneReport, installations, lock_schema_name};
 pub use crate::doctor::{RingOutlook, SlotPin};
+
+/// Returns the statement that gives a tool's own transaction the idle timeout of Awa's transactions,
+/// which allows for statements of about `upload_bytes`.
+#[must_use]
+pub fn limit_idle_time(upload_bytes: usize) -> String {
+    awa_driver::Sql::limit_idle_time(upload_bytes)
+}

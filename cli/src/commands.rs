@@ -367,6 +367,17 @@ async fn explain_prune(place: &Place, options: &Prune) -> Done {
 async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
     let (ring, slot, exact) = aim(options);
+    if let (Ring::Queue, None) = (ring, slot)
+        && let Some((slot, bytes)) = client.failed_prunes().await?
+    {
+        let text = format!(
+            "{slot} is not tried again: failed prunes have left {bytes} bytes of dead rows. Remove the \
+             cause, then run `awa prune --slot {}`",
+            slot.0
+        );
+        place.say(&text, &json!({ "outcome": text, "left_bytes": bytes }))?;
+        return Ok(ExitCode::from(NOT_ALLOWED));
+    }
     let report = client.prune_with_report(ring, slot, exact).await?;
     let outcome = report.outcome;
     if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {

@@ -107,7 +107,10 @@ impl<'c> Begun for PostgresTransaction<'c, '_> {
     }
 
     async fn commit(self) -> Result<(), Error> {
-        self.transaction.commit().await.map_err(Error::of_commit)
+        let was_closed = self.transaction.client().is_closed();
+        self.transaction.commit().await.map_err(|error| {
+            if was_closed { Error::postgres("commit", error) } else { Error::of_commit(error) }
+        })
     }
 
     async fn rollback(self) -> Result<(), Error> {

@@ -122,15 +122,22 @@ impl<C: GenericClient + Sync> Executor for Pipeline<'_, C> {
         let named = self.named.as_deref();
         // A COPY that isn't prepared yet is sent only once it is: later statements must wait for it.
         let is_late = |s: &Statement| named.is_none() && matches!(s.mode, Mode::CopyIn(_));
+        let mut unsent = statements.len() - answers.given.len();
         for piece in statements[answers.given.len()..].split_inclusive(is_late) {
             if answers.failed.is_some() {
                 break;
+            }
+            if !self.client.client().is_closed() {
+                unsent -= piece.len();
             }
             let sent =
                 piece.iter().map(|s| -> Sent<'_, _> { Box::pin(send(self.client, named, s)) });
             for answer in in_order(sent.collect()).await {
                 answers.add(answer);
             }
+        }
+        if let Some((_, error)) = answers.failed.as_mut().filter(|_| unsent > 0) {
+            error.set_before_commit();
         }
         answers
     }

@@ -23,11 +23,20 @@ pub struct LockHolder {
 
 impl LockHolder {
     /// Reads process id, role, application and seconds from the columns that start at `first`.
-    fn read(row: &SimpleQueryRow, first: usize) -> Self {
+    pub(crate) fn read(row: &SimpleQueryRow, first: usize) -> Self {
         let text = |n| row.get(first + n).map(str::to_owned);
         let pid = row.get(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
         let (role, application, held_s) = (text(1), text(2), text(3));
         Self { pid, role, application, held_s, ended: false }
+    }
+
+    pub(crate) fn pid(&self) -> i32 {
+        self.pid
+    }
+
+    /// The same session, after it was ended.
+    pub(crate) fn ended(self) -> Self {
+        Self { ended: true, ..self }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs operations on one connection, one after another.
 
+mod finish;
 mod guarded;
 mod interrupted;
 
@@ -16,6 +17,7 @@ use crate::error::{Damage, Error, Mismatch};
 use crate::executor::{Executor, Pipeline, Prepared};
 use crate::flush::{Broken, Flushed, Within, flush};
 use crate::pool::SessionOptions;
+use crate::reads::only_reads;
 use crate::watch::Watch;
 use interrupted::Exchanges;
 
@@ -43,6 +45,8 @@ pub struct Session {
     is_read_only: bool,
     /// When the server last refused a step for a lock that others held.
     refused_at: Option<Instant>,
+    /// When this session last looked for stalled clients after a refusal.
+    swept_at: Option<Instant>,
     /// An operation is running. Still set after one was dropped half-way: its transaction may be open.
     under_way: bool,
     exchanges: Exchanges,
@@ -62,6 +66,7 @@ impl Session {
             watch,
             is_read_only,
             refused_at,
+            swept_at: None,
             under_way,
             exchanges,
         }
@@ -171,19 +176,33 @@ impl Session {
         state: Progress,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
         let at = String::from("begin");
-        let mut running = Running { session: self, state, is_long: false, at, broken: None };
+        let refused_before = self.refused_at;
+        let mut running =
+            Running { session: self, state, is_long: false, may_write: false, at, broken: None };
         // Boxed, since it would add several kilobytes to the future of every caller.
         let ended = Box::pin(operation.run(&mut running)).await;
-        let Running { state, at, broken, .. } = running;
+        let Running { state, may_write, at, broken, .. } = running;
         if let Some(broken) = broken {
-            return Err(self.give_up(broken).await);
+            return Err(self.give_up(broken, may_write).await);
         }
         if ended.is_ok() {
-            self.commit(state).await?;
+            self.commit(state, may_write).await?;
         } else {
             self.rollback(state).await?;
         }
+        if may_write && self.refused_at != refused_before {
+            Box::pin(self.sweep()).await;
+        }
         outcome(ended, &at)
+    }
+
+    /// Ends stalled clients after a lock was refused, unless it has just looked for them.
+    async fn sweep(&mut self) {
+        let Some(watch) = &self.watch else { return };
+        if self.swept_at.is_none_or(|at| at.elapsed() >= watch.answer_within) {
+            self.swept_at = Some(Instant::now());
+            self.end_stalled_clients().await;
+        }
     }
 
     /// Whether COMMIT is sent only after the answers. Behind a pooler this is so for claims: a busy pooler
@@ -237,40 +256,11 @@ impl Session {
         let mut pipeline = Pipeline { client: &self.client, named };
         let exchange = flush(&mut pipeline, &self.sql, steps, Within::Own { begin, commit });
         match &self.watch {
-            Some(watch) => watch.answered(is_long, exchange).await,
-            None => exchange.await,
-        }
-    }
-
-    async fn commit(&self, state: Progress) -> Result<(), Error> {
-        self.end(state, "commit").await.map_err(Error::of_commit)
-    }
-
-    async fn rollback(&self, state: Progress) -> Result<(), Error> {
-        self.end(state, "rollback").await.map_err(|e| Error::postgres("rollback", e))
-    }
-
-    /// Sends `command`, which ends the transaction, if one is open.
-    async fn end(&self, state: Progress, command: &str) -> Result<(), tokio_postgres::Error> {
-        match state {
-            Progress::Fresh | Progress::Ended => Ok(()),
-            Progress::Open | Progress::Aborted => {
-                self.answered(false, self.client.batch_execute(command)).await
+            Some(watch) => {
+                let installation = (!only_reads(steps)).then_some(&self.sql);
+                watch.answered_unblocking(is_long, installation, exchange).await
             }
-        }
-    }
-
-    /// Rolls back after a broken flush, and returns its error.
-    async fn give_up(&self, broken: Broken) -> Error {
-        self.undo().await;
-        broken.into_error(&self.sql)
-    }
-
-    /// Rolls back an open transaction. Outside a transaction that only causes a warning; on a dead
-    /// connection it fails, and the server has rolled back by itself.
-    pub(crate) async fn undo(&self) {
-        if let Err(error) = self.rollback(Progress::Open).await {
-            tracing::debug!(%error, "no rollback after an error");
+            None => exchange.await,
         }
     }
 }
@@ -280,6 +270,8 @@ struct Running<'a> {
     session: &'a mut Session,
     state: Progress,
     is_long: bool,
+    /// Whether a step that is not a read was sent.
+    may_write: bool,
     /// The last step that was sent.
     at: String,
     /// Why there were no replies.
@@ -294,6 +286,7 @@ impl Transaction for Running<'_> {
             self.at = step.to_string();
         }
         tracing::trace!(begin, commit, steps = steps.len(), last = self.at, "flush");
+        self.may_write |= !only_reads(&steps);
         self.is_long |= steps.iter().any(Step::begins_long_work);
         match self.session.flush(&steps, begin, commit, self.is_long).await {
             Ok((replies, state)) => {

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::connect::{Backend, Closer, Connector, first_row};
 use crate::error::Error;
+use crate::stalled::Asker;
 
 /// Watches the exchanges of one connection.
 pub(crate) struct Watch {
@@ -81,6 +82,17 @@ impl Watch {
     /// Runs one exchange to its end; a lost connection fails it. `is_long`: it may take minutes, as
     /// work on a whole slot does.
     pub(crate) async fn answered<T>(&self, is_long: bool, exchange: impl Future<Output = T>) -> T {
+        self.answered_unblocking(is_long, None, exchange).await
+    }
+
+    /// Like [`Watch::answered`]. While the answer is overdue, it also ends stalled clients that hold
+    /// locks of `installation`, since the server may be waiting for one of them.
+    pub(crate) async fn answered_unblocking<T>(
+        &self,
+        is_long: bool,
+        installation: Option<&Sql>,
+        exchange: impl Future<Output = T>,
+    ) -> T {
         let mut exchange = pin!(exchange);
         let half = self.answer_within / 2;
         // A quick answer costs one timer.
@@ -101,7 +113,7 @@ impl Watch {
             let judged = tokio::select! {
                 biased;
                 answer = &mut exchange => return answer,
-                judged = self.judge() => judged,
+                judged = self.judge(installation) => judged,
             };
             if judged != Judged::Working && std::mem::take(&mut has_worked) {
                 // The server was busy at the last check: its answer may be on the way.
@@ -129,9 +141,9 @@ impl Watch {
         exchange.await
     }
 
-    async fn judge(&self) -> Judged {
+    async fn judge(&self, installation: Option<&Sql>) -> Judged {
         let limit = self.answer_within * 3;
-        match timeout(limit, self.ask()).await {
+        match timeout(limit, self.ask(installation)).await {
             Ok(Ok(judged)) => judged,
             // A server that refuses the connection is reachable.
             Ok(Err(error)) if error.sqlstate().is_some() || !error.is_connection() => {
@@ -143,10 +155,14 @@ impl Watch {
         }
     }
 
-    async fn ask(&self) -> Result<Judged, Error> {
+    async fn ask(&self, installation: Option<&Sql>) -> Result<Judged, Error> {
         let other = self.connector.connect().await?;
         if self.backend.is_superseded() {
             return Ok(Judged::Gone("another server is the primary now".to_owned()));
+        }
+        if let Some(sql) = installation {
+            let asker = Asker::Link(&other, self.answer_within);
+            Box::pin(asker.end_stalled(sql, self.frozen_after())).await;
         }
         if !self.backend.is_direct || !self.backend.is_on_the_server_of(other.backend()) {
             return Ok(Judged::Unseen);

@@ -102,6 +102,13 @@ impl Sql {
         begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none)
     }
 
+    /// Applies the idle timeout of [`Sql::begin`] to a transaction that is already open.
+    #[must_use]
+    pub fn limit_idle_time(upload_bytes: usize) -> String {
+        let idle_s = IDLE_S + upload_bytes / UPLOAD_BYTES_PER_S;
+        template!("session/LimitIdleTime").spell_alone(&[("idle_s", &idle_s)])
+    }
+
     /// Ends the caller's part of a transaction, before an attempt ends in it: see the text.
     #[must_use]
     pub const fn end_own() -> &'static str {
@@ -138,7 +145,7 @@ impl Sql {
 
     /// Asks the server process for its identity; `announced` is the process id that the client was given. One row: id,
     /// start in seconds since 1970, age in seconds, start of the server, whether it is a standby, whether it refuses
-    /// writes, two settings.
+    /// writes, settings.
     #[must_use]
     pub fn introduce(announced: Option<i32>) -> String {
         let announced = announced.map_or_else(|| "null".to_owned(), |pid| pid.to_string());
@@ -172,6 +179,21 @@ impl Sql {
     pub fn lane_holder(&self, lane: LaneId, stuck_s: u64) -> String {
         let words: &Words<'_> = &[("lane", &lane.0), ("stuck_s", &stuck_s)];
         question(&template!("session/LaneHolder").spell_with(self.schema(), words))
+    }
+
+    /// Asks which sessions hold locks while their client has been stalled for `stalled_s` seconds. A row
+    /// for each: process id, role, application, seconds since its statement began, and when it began.
+    #[must_use]
+    pub fn stalled_clients(&self, stalled_s: u64) -> String {
+        let words: &Words<'_> =
+            &[("stalled_s", &stalled_s), ("upload_bytes_per_s", &UPLOAD_BYTES_PER_S)];
+        question(&template!("session/StalledClients").spell_with(self.schema(), words))
+    }
+
+    /// Asks what failed prunes have left. At most one row: the oldest sealed slot, its bytes, the bytes left.
+    #[must_use]
+    pub fn failed_prunes(&self) -> String {
+        question(&template!("session/FailedPrunes").spell_with(self.schema(), &[]))
     }
 
     /// Asks which sessions hold the fences of these claims, in its own transaction. A row for each: the claim's key

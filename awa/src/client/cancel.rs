@@ -233,7 +233,7 @@ impl Client {
 fn again<T>(done: Result<T, Error>) -> Result<Option<T>, Error> {
     match done {
         Ok(outcome) => Ok(Some(outcome)),
-        Err(error) if error.as_refusal().is_some() || error.is_outcome_unknown() => {
+        Err(error) if error.as_refusal().is_some() || error.is_connection_lost() => {
             tracing::debug!(error = %format_args!("{error:#}"), "a cancel is tried again");
             Ok(None)
         }

@@ -81,8 +81,10 @@ impl Shared {
                 }
                 self.blocked_by(&outcome, waiting).await?
             }
+            // A prune that loses its connection counts as failed, too: a pooler's time limit can end
+            // every try, and each may leave dead rows (H74).
             Err(error)
-                if error.is_connection()
+                if (error.is_connection() && !error.is_connection_lost())
                     || error.is_not_leading()
                     || error.as_refusal().is_some() =>
             {

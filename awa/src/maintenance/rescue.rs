@@ -111,7 +111,9 @@ impl Shared {
         if claims.is_empty() || !is_due {
             return Ok(());
         }
-        let holders = self.client.session().await?.fence_holders(&claims).await?;
+        let session = self.client.session().await?;
+        session.end_stalled_clients().await;
+        let holders = session.fence_holders(&claims).await?;
         if let Some((claim, holder)) = holders.first_key_value() {
             tracing::warn!(
                 claims = holders.len(), %claim, %holder,

@@ -4,6 +4,8 @@ mod durability;
 mod limits;
 mod lost_clients;
 mod lost_servers;
+mod outcomes;
 mod pgbouncer;
 mod sessions;
 mod settings;
+mod stalled;

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use awa::engine::Shard;
-use awa::{Client, EnqueueOutcome, Job, JobId, QueueName, UserError};
+use awa::{Client, Connector, EnqueueOutcome, Job, JobId, QueueName, UserError, tokio_postgres};
+use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::{Done, Place};
@@ -118,7 +119,7 @@ fn pieces(lines: Vec<JobLine>) -> Vec<Vec<JobLine>> {
     pieces
 }
 
-/// Enqueues all pieces in one transaction.
+/// Enqueues all pieces, and notifies workers.
 async fn send(
     place: &Place,
     client: &Client,
@@ -129,29 +130,9 @@ async fn send(
     let queue_of = |line: &JobLine| line.queue.clone().unwrap_or_else(|| source.queue.clone());
     let queues: BTreeSet<QueueName> = pieces.iter().flatten().map(queue_of).collect();
     let bar = place.progress.bar("Enqueuing", Some(count as u64), Unit::Jobs);
-    let mut connection = awa::connect(place.url()).await?;
-    let begun = connection.transaction().await;
-    let transaction = begun.map_err(|e| awa::Error::postgres("begin", e))?;
-    let mut done = Vec::with_capacity(count);
-    for lines in pieces {
-        let piece = source.piece(lines)?;
-        let enqueued = if piece.is_keyed {
-            client.enqueue_keyed(piece.jobs).tx(&transaction).await
-        } else {
-            client.enqueue_many(piece.jobs).tx(&transaction).await.map(all_new)
-        };
-        done.extend(enqueued.map_err(|error| source.failed(&piece.places, error))?);
-        bar.set_position(done.len() as u64);
-    }
-    bar.set_message("committing");
-    transaction.commit().await.map_err(|error| match error.as_db_error() {
-        Some(_) => awa::Error::postgres("commit", error).into(),
-        None => {
-            let lost =
-                "the connection was lost during COMMIT, so the jobs may or may not be enqueued";
-            Failed::other(lost, awa::Error::postgres("commit", error))
-        }
-    })?;
+    let store =
+        async |connection: &mut _| Ok(store(connection, client, source, pieces, &bar).await);
+    let done = Connector::from_text(&place.url())?.with(store).await??;
     bar.finish_and_clear();
     for queue in queues {
         // The jobs are committed, so a failure here is only reported.
@@ -163,6 +144,44 @@ async fn send(
         }
     }
     Ok(done)
+}
+
+/// Enqueues all pieces in one transaction.
+async fn store(
+    connection: &mut tokio_postgres::Client,
+    client: &Client,
+    source: &Source,
+    pieces: Vec<Vec<JobLine>>,
+    bar: &ProgressBar,
+) -> Result<Vec<EnqueueOutcome>, Failed> {
+    let not_begun = |error| awa::Error::postgres("begin", error);
+    let transaction = connection.transaction().await.map_err(not_begun)?;
+    // If this process freezes, the server releases its unique keys and its slot.
+    let largest = pieces.iter().map(|lines| lines.iter().map(JobLine::bytes).sum()).max();
+    let limit = awa::engine::limit_idle_time(largest.unwrap_or(0));
+    transaction.batch_execute(&limit).await.map_err(not_begun)?;
+    let mut done = Vec::new();
+    for lines in pieces {
+        let piece = source.piece(lines)?;
+        let enqueued = if piece.is_keyed {
+            client.enqueue_keyed(piece.jobs).tx(&transaction).await
+        } else {
+            client.enqueue_many(piece.jobs).tx(&transaction).await.map(all_new)
+        };
+        done.extend(enqueued.map_err(|error| source.failed(&piece.places, error))?);
+        bar.set_position(done.len() as u64);
+    }
+    bar.set_message("committing");
+    let was_closed = transaction.client().is_closed();
+    let Err(error) = transaction.commit().await else { return Ok(done) };
+    if was_closed {
+        return Err(awa::Error::postgres("commit", error).into());
+    }
+    let error = awa::Error::of_commit(error);
+    if error.is_outcome_unknown() {
+        return Err(Failed::other("the jobs may or may not be enqueued", error));
+    }
+    Err(error.into())
 }
 
 /// The source of the jobs, for errors, and the queue of lines that name none.

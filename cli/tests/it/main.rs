@@ -11,6 +11,7 @@ mod damage;
 mod demo;
 mod deprecated;
 mod doctor;
+mod guards;
 mod names;
 mod pgbouncer;
 mod poison;

@@ -5,12 +5,16 @@ use std::fmt;
 
 use tokio_postgres::error::{Severity, SqlState};
 
+use super::Kind;
+
 /// An error of a PostgreSQL client: the server's, or one of the client's own. The client's own error
 /// object stays reachable.
 #[derive(Debug)]
 pub struct ClientError {
     server: Option<Box<ServerError>>,
     is_lost: bool,
+    /// Whether the last statement of the flush, the only one that can commit, was never sent.
+    is_before_commit: bool,
     source: Box<dyn Error + Send + Sync>,
 }
 
@@ -42,12 +46,21 @@ impl ServerError {
 impl ClientError {
     /// An error that the server returned, and the client's own form of it.
     pub fn of_server(server: ServerError, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { server: Some(Box::new(server)), is_lost: false, source: source.into() }
+        Self {
+            server: Some(Box::new(server)),
+            is_lost: false,
+            is_before_commit: false,
+            source: source.into(),
+        }
     }
 
     /// An error that the server doesn't know of. `is_lost`: the connection can't be used any more.
     pub fn of_client(is_lost: bool, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { server: None, is_lost, source: source.into() }
+        Self { server: None, is_lost, is_before_commit: false, source: source.into() }
+    }
+
+    pub(crate) fn set_before_commit(&mut self) {
+        self.is_before_commit = true;
     }
 
     pub(crate) fn server(&self) -> Option<&ServerError> {
@@ -107,6 +120,15 @@ impl ClientError {
     /// Whether a transaction may have committed that ended with this error. `of_commit`: it answers the COMMIT itself, and
     /// not a statement that was sent before it.
     pub(crate) fn hides_a_commit(&self, of_commit: bool) -> bool {
+        // The server reports these timeouts while it waits for a statement, and PgBouncer this one
+        // while the transaction waits for a server.
+        const IDLE: [SqlState; 2] =
+            [SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, SqlState::IDLE_SESSION_TIMEOUT];
+        let is_unread = self.code().is_some_and(|code| IDLE.contains(code))
+            || self.is_pgbouncers(&["query_wait_timeout"]);
+        if self.is_before_commit || is_unread {
+            return false;
+        }
         let Some(server) = &self.server else { return true };
         let class = server.code.code().get(..2).unwrap_or_default();
         // A pooler lost its server, whatever that had done by then: PgBouncer says 08, pgcat 58, Supavisor XX.
@@ -127,6 +149,15 @@ impl ClientError {
 
     pub(crate) fn as_postgres(&self) -> Option<&tokio_postgres::Error> {
         self.source.downcast_ref()
+    }
+}
+
+impl super::Error {
+    /// Whether a connection was lost while the operation used it, as opposed to none being available.
+    #[must_use]
+    pub fn is_connection_lost(&self) -> bool {
+        let was_connected = matches!(&*self.0, Kind::Postgres { .. } | Kind::Unknown { .. });
+        was_connected && self.is_connection() && !self.is_read_only()
     }
 }
 
@@ -169,6 +200,18 @@ impl Error for ClientError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_commit_that_the_server_never_read_has_a_known_outcome() {
+        let is_unknown = |(code, message): (&str, &str)| {
+            let server =
+                ServerError { message: message.to_owned(), ..ServerError::bare(code, true) };
+            crate::Error::of_commit(ClientError::of_server(server, "ended")).is_outcome_unknown()
+        };
+        let known = [("25P03", ""), ("57P05", ""), ("08P01", "query_wait_timeout")];
+        let unknown = [("57P01", ""), ("25P04", ""), ("08P01", "query_timeout")];
+        assert_eq!((known.map(is_unknown), unknown.map(is_unknown)), ([false; 3], [true; 3]));
+    }
 
     #[test]
     fn errors_that_end_a_connection_are_connection_errors() {

@@ -111,6 +111,7 @@ const SETTINGS: &[Case] = cases! { |s|
 };
 
 const RING: &[Case] = cases! { |s|
+    "Client::failed_prunes", Sealed, Nothing => s.client.failed_prunes();
     "Client::rotate", Sealed, Atomic => s.client.rotate(Ring::Queue);
     "Client::prune Client::prune_oldest", Sealed, Atomic => s.client.prune_oldest(Duration::ZERO);
     "Client::explain_prune", Sealed, Nothing => s.client.explain_prune(Ring::Queue, None, HOUR);

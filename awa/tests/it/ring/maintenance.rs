@@ -284,6 +284,22 @@ async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
     service.shutdown().await;
 }
 
+/// H74: a prune whose connection is ended at every try counts as failing, like one that the server refuses.
+#[tokio::test]
+async fn a_prune_that_loses_its_connection_counts_as_failed() {
+    let bench = Bench::new().await;
+    two_sealed_slots(&bench).await;
+    let cut = "create function S.cut() returns trigger language plpgsql security definer
+            as $$ begin perform pg_terminate_backend(pg_backend_pid()); return new; end $$;
+         create trigger cut before update on S.queue_ring_slots
+            for each row when (new.slot = 0 and new.state = 'pruned') execute function S.cut()";
+    bench.execute(cut).await;
+    let service = service(&bench, HOUR).await;
+    until(&service, is_first_faulty).await;
+    service.shutdown().await;
+    assert_eq!(bench.rows("done_entries_0").await, 2);
+}
+
 /// H30: a slot with a failure whose body is lost does not stop the others either.
 #[tokio::test]
 async fn a_lost_body_stops_one_slot_and_not_the_ring() {
