@@ -1509,6 +1509,22 @@ end
 comment on function {schema}.request_outcome(bigint) is
   'The outcome of a request: null while it waits; retried; stopping, while a job that ran is being cancelled; the state in which the job was left otherwise, such as cancelled, completed or failed; key_taken, for a retry while another job has the unique key; not_found; refused, if PostgreSQL refuses the change because of the job''s data; unknown after a day.';
 
+-- Maintainers of older releases repair the sequence of requests like the others, without new grants.
+do {quote}
+declare
+  maintainer text;
+begin
+  for maintainer in
+    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end
+      from pg_catalog.pg_class c
+     cross join pg_catalog.aclexplode(c.relacl) as a
+     where c.oid = {position_seq} and a.privilege_type = 'UPDATE' and a.grantee <> c.relowner
+  loop
+    execute pg_catalog.format('grant update on sequence %I.requests_request_id_seq to %s', {schema_name}, maintainer);
+  end loop;
+end
+{quote};
+
 -- Owners and privileges of the functions. They are selected by signature: the schema may hold the application's overloads.
 do {quote}
 declare

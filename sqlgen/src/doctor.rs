@@ -1,10 +1,13 @@
 //! Questions of the doctor, and the statements that mend what it finds. Not steps: they read catalogs, sessions and settings, which
 //! no decision of the engine depends on.
 
+mod remedy;
+
 use std::fmt::Display;
 
 use awa_core::SchemaName;
 use awa_core::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
+pub use remedy::Remedy;
 
 use crate::Sql;
 use crate::template::{Template, Words, quoted, quoted_literal, template};
@@ -186,6 +189,8 @@ impl Sql {
 }
 
 /// A statement that mends something. Its [`Display`] is one line without control characters, whatever names hold.
+///
+/// Those that end, drop, roll back or advance something are unconditional. [`Remedy`] has alternatives that are safe to run late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the fields are what the statement names")]
 pub enum Mend<'a> {
@@ -252,26 +257,6 @@ impl Display for Mend<'_> {
                 let sequence = literal(&format!("{}.{}", quoted(schema.as_str()), quoted(name)));
                 let words: &Words<'_> = &[("sequence", &sequence), ("value", value)];
                 spelled(template!("mend/AdvanceSequence"), words)
-            }
-        };
-        f.write_str(text.trim_end())
-    }
-}
-
-/// A statement like a [`Mend`], of those that were added later.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the fields are what the statement names")]
-#[non_exhaustive]
-pub enum Remedy<'a> {
-    /// Lists the tables of a publication.
-    ListPublished { name: &'a str },
-}
-
-impl Display for Remedy<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text = match self {
-            Self::ListPublished { name } => {
-                template!("mend/ListPublished").spell_alone(&[("name", &literal(name))])
             }
         };
         f.write_str(text.trim_end())

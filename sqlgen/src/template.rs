@@ -187,7 +187,7 @@ fn filled(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
 }
 
 /// A dollar quote that doesn't occur in `name`, so that the name can't end the quoted text.
-fn dollar_quote(name: &str) -> String {
+pub(crate) fn dollar_quote(name: &str) -> String {
     let mut tag = "$awa$".to_owned();
     while name.contains(&tag) {
         tag.insert(1, 'q');

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::{Command, counted, time};
+use super::words::{Command, counted, time, timestamp};
 
 /// Failed jobs of a queue from which on keeping dead letters is worth it.
 const COPIED_MIN: i64 = 10_000;
@@ -20,6 +20,8 @@ pub(super) struct Failures {
     expiring: i64,
     /// When the first of these failed.
     first_us: Option<i64>,
+    /// When the last of these failed.
+    last_us: Option<i64>,
     /// Whether some of these are dead letters.
     is_dead_letter: bool,
     /// Jobs in the job ring.
@@ -31,7 +33,7 @@ pub(super) struct Failures {
 pub(super) fn judge(scene: &Scene<'_>, queues: Vec<Failures>) -> Vec<Finding> {
     let mut found = Vec::new();
     for of in &queues {
-        found.extend(of.first_us.map(|first_us| expires(scene, of, first_us)));
+        found.extend(of.first_us.zip(of.last_us).map(|failed| expires(scene, of, failed)));
         if of.in_ring >= COPIED_MIN && !of.keeps_dead_letters {
             found.push(is_copied(scene, of));
         }
@@ -39,7 +41,7 @@ pub(super) fn judge(scene: &Scene<'_>, queues: Vec<Failures>) -> Vec<Finding> {
     found
 }
 
-fn expires(scene: &Scene<'_>, of: &Failures, first_us: i64) -> Finding {
+fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) -> Finding {
     let options = &scene.options;
     let kept: Duration =
         if of.is_dead_letter { options.dead_letter_retention } else { options.failed_retention };
@@ -50,9 +52,13 @@ fn expires(scene: &Scene<'_>, of: &Failures, first_us: i64) -> Finding {
         time(ends),
         scene.since(first_us)
     );
+    // The bound excludes later failures, including those of the retried jobs.
+    let until = timestamp(Instant::from_unix_us(last_us));
     Finding::new(Problem::FailuresExpire, Severity::Warning, queue, sentence)
         .begun(first_us)
-        .mended_by(Command::new(scene.schema, "retry").option("queue", queue))
+        .mended_by(
+            Command::new(scene.schema, "retry").option("queue", queue).option("until", &until),
+        )
 }
 
 fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {

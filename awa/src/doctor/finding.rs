@@ -116,7 +116,9 @@ pub struct Finding {
     /// When the problem began, by the database clock, if known.
     pub since: Option<Instant>,
     /// A command that fixes the problem or, failing that, shows more detail. It is a shell command,
-    /// or SQL if it ends with a semicolon, and contains no control characters.
+    /// or SQL if it ends with a semicolon, and contains no control characters. It is safe to run
+    /// late or twice. Decisions that can lose data, such as dropping a replication slot, are left
+    /// to you: the command then only shows the details.
     pub mend: Option<String>,
     pub(super) sentence: String,
 }

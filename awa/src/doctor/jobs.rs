@@ -49,17 +49,23 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         Finding::new(Problem::OldestJobWaits, severity, queue, sentence).begun(*due_us)
     };
     if let (Some(by), Some(reason), Some(us)) = (&of.paused_by, &of.reason, of.paused_us) {
-        let (paused, resume) = if of.all_paused == Some(true) {
-            ("all queues are paused", Command::new(scene.schema, "resume --all"))
+        let paused = if of.all_paused == Some(true) {
+            "all queues are paused"
         } else {
-            ("the queue is paused", Command::new(scene.schema, "resume").name(queue))
+            "the queue is paused"
         };
         let why = format!("{paused} by {by:?} {} ({reason:?})", scene.since(us));
-        return found(Severity::Note, format!("{waits}, because {why}.")).mended_by(resume);
+        // A late `awa resume` would end somebody's newer pause.
+        let sentence =
+            format!("{waits}, because {why}. Use `awa resume` once that no longer applies.");
+        return found(Severity::Note, sentence).mended_by(Command::new(scene.schema, "queues"));
     }
     if *workers == 0 {
-        let work = Command::new(scene.schema, "work --exec=./handler").name(queue);
-        found(Severity::Urgent, format!("{waits}, and the queue has no workers.")).mended_by(work)
+        let sentence = format!(
+            "{waits}, and the queue has no workers. Start your service's workers, or `awa work`."
+        );
+        found(Severity::Urgent, sentence)
+            .mended_by(Command::new(scene.schema, "counts").name(queue))
     } else {
         let processes = if *workers == 1 { "process" } else { "processes" };
         let but = format!("although the queue has {workers} worker {processes}");

@@ -2,7 +2,8 @@
 
 use serde::Deserialize;
 
-use awa_driver::Mend;
+use awa_driver::core::Instant;
+use awa_driver::{Mend, Remedy};
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
@@ -37,7 +38,7 @@ pub(super) fn sessions(scene: &Scene<'_>, sessions: Vec<Session>) -> Vec<Finding
         );
         Finding::new(Problem::SessionPins, Severity::Warning, pid.to_string(), sentence)
             .begun(since_us)
-            .mended_by(Mend::EndSession { pid })
+            .mended_by(Remedy::EndTransaction { pid, started: Instant::from_unix_us(since_us) })
     });
     found.collect()
 }
@@ -54,12 +55,12 @@ pub(super) struct Prepared {
 pub(super) fn prepared(scene: &Scene<'_>, transactions: Vec<Prepared>) -> Vec<Finding> {
     let found = transactions.into_iter().map(|Prepared { gid, role, since_us }| {
         let sentence = format!(
-            "Prepared transaction {gid:?} (role {role:?}) has been pending {}: it holds its locks, and vacuum cannot remove dead rows.",
+            "Prepared transaction {gid:?} (role {role:?}) has been pending {}: it holds its locks, and vacuum cannot remove dead rows. Ask its transaction manager whether it needs COMMIT PREPARED or ROLLBACK PREPARED.",
             scene.since(since_us)
         );
         Finding::new(Problem::PreparedPins, Severity::Warning, &gid, sentence)
             .begun(since_us)
-            .mended_by(Mend::RollBackPrepared { gid: &gid })
+            .mended_by(Remedy::ShowPrepared { gid: &gid })
     });
     found.collect()
 }
@@ -90,10 +91,10 @@ pub(super) fn replicas(scene: &Scene<'_>, replicas: Vec<Replica>) -> Vec<Finding
         let bytes = size(bytes.unwrap_or(0));
         let rows = if xids.is_some() { ", and vacuum cannot remove dead rows" } else { "" };
         let sentence = format!(
-            "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}."
+            "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}. Reconnect its standby or subscriber. Drop the slot only if that is gone permanently, because it could not resume afterwards."
         );
         let found = Finding::new(Problem::ReplicationSlotPins, Severity::Warning, &name, sentence)
-            .mended_by(Mend::DropReplicationSlot { name: &name });
+            .mended_by(Remedy::ShowReplicationSlot { name: &name });
         match since_us {
             Some(us) => found.begun(us),
             None => found,

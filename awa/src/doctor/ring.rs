@@ -165,24 +165,24 @@ fn blockers(scene: &Scene<'_>, due: &[&Slot], attempts: &[Attempt]) -> Vec<Findi
     }
     let found = by_blocker.into_iter().map(|(blocker, (slots, job, since_us))| {
         let (these, since) = (numbered(&slots), scene.since(since_us));
-        let (subject, sentence, mend) = match blocker {
+        let (subject, why) = match blocker {
             Blocker::Waiting(queue) => {
-                let why = format!("job {job} in queue {queue:?} has been waiting {since}");
-                let mend = Command::new(scene.schema, "show").name(&job.to_string());
-                (queue, format!("{these} of the job ring cannot be pruned because {why}."), mend)
+                let why = format!("job {job} in queue {queue:?} has been waiting {since}.");
+                (queue, why)
             }
             Blocker::Running(job) => {
                 let queue = attempts.iter().find(|attempt| attempt.job == job);
                 let queue = queue.and_then(|attempt| attempt.queue.as_deref()).unwrap_or("unknown");
-                let why = format!("job {job} in queue {queue:?} has been running {since}");
-                let mend = Command::new(scene.schema, "cancel").name(&job.to_string());
-                let sentence = format!("{these} of the job ring cannot be pruned because {why}.");
-                (job.to_string(), sentence, mend)
+                let why = format!(
+                    "job {job} in queue {queue:?} has been running {since}. If it is stuck, use `awa cancel`."
+                );
+                (job.to_string(), why)
             }
         };
+        let sentence = format!("{these} of the job ring cannot be pruned because {why}");
         Finding::new(Problem::SlotBlocked, Severity::Warning, subject, sentence)
             .begun(since_us)
-            .mended_by(mend)
+            .mended_by(Command::new(scene.schema, "show").name(&job.to_string()))
     });
     found.collect()
 }

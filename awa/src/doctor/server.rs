@@ -1,6 +1,6 @@
 //! The server and the installation: sequences, rights, catalogs and settings.
 
-use awa_driver::Mend;
+use awa_driver::{Mend, Remedy};
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
@@ -19,10 +19,15 @@ pub(super) struct Behind {
 /// Reports sequences that went back.
 pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Finding> {
     let found = sequences.into_iter().map(|Behind { name, last, needed, target }| {
+        let harm = match name.as_str() {
+            "queue_lanes_lane_id_seq" => "Declaring a queue can fail",
+            "requests_request_id_seq" => "Cancel and retry requests can fail or report a wrong outcome",
+            _ => "New jobs will not run",
+        };
         let sentence = format!(
-            "Sequence {name:?} is at {last}, but rows have values up to {needed}, which can happen after a logical replication switchover. New jobs will not run until the maintenance leader repairs it."
+            "Sequence {name:?} is at {last}, but rows have values up to {needed}, which can happen after a logical replication switchover. {harm} until the maintenance leader repairs it."
         );
-        let mend = Mend::AdvanceSequence { schema: scene.schema, name: &name, value: target };
+        let mend = Remedy::AdvanceIfBehind { schema: scene.schema, name: &name, needed, target };
         Finding::new(Problem::SequenceBehind, Severity::Urgent, &name, sentence).mended_by(mend)
     });
     found.collect()
@@ -98,8 +103,9 @@ enum SettingName {
 /// A setting that hurts.
 #[derive(Debug, Deserialize)]
 pub(super) struct Setting {
-    role: Option<String>,
-    database: Option<String>,
+    /// The OID and name of the role, if it is set for one.
+    role: Option<(u32, String)>,
+    database: Option<(u32, String)>,
     name: SettingName,
     value: String,
     needed: Option<i64>,
@@ -111,57 +117,68 @@ pub(super) fn settings(settings: Vec<Setting>) -> Vec<Finding> {
     settings.into_iter().map(|of| setting(&of)).collect()
 }
 
+impl SettingName {
+    /// Returns the name, the harm, and the right value if it is a boolean.
+    const fn describe(self) -> (&'static str, &'static str, Option<&'static str>) {
+        match self {
+            Self::StatementTimeout => (
+                "statement_timeout",
+                "claims and enqueues can time out while the server is busy",
+                None,
+            ),
+            Self::LockTimeout => {
+                ("lock_timeout", "operations can fail while waiting for locks", None)
+            }
+            Self::TransactionTimeout => (
+                "transaction_timeout",
+                "claims and enqueues can lose their connection while the server is busy",
+                None,
+            ),
+            Self::DefaultTransactionReadOnly => {
+                ("default_transaction_read_only", "no job can be enqueued or claimed", Some("off"))
+            }
+            Self::Autovacuum => ("autovacuum", "dead rows are never removed", Some("on")),
+            Self::TrackCounts => ("track_counts", "autovacuum cannot detect dead rows", Some("on")),
+            Self::TrackActivities => {
+                ("track_activities", "blocking sessions cannot be identified", Some("on"))
+            }
+            Self::MaxLocksPerTransaction => (
+                "max_locks_per_transaction",
+                "transactions that read all slots run out of lock space",
+                None,
+            ),
+        }
+    }
+}
+
 fn setting(of: &Setting) -> Finding {
     let Setting { role, database, name, value, needed, restart } = of;
-    let (name, harm, better, severity) = match name {
-        SettingName::StatementTimeout => (
-            "statement_timeout",
-            "claims and enqueues can time out while the server is busy",
-            "0",
-            Severity::Warning,
-        ),
-        SettingName::LockTimeout => {
-            ("lock_timeout", "operations can fail while waiting for locks", "0", Severity::Warning)
-        }
-        SettingName::TransactionTimeout => {
-            ("transaction_timeout", "large slots cannot be pruned", "0", Severity::Warning)
-        }
-        SettingName::DefaultTransactionReadOnly => (
-            "default_transaction_read_only",
-            "no job can be enqueued or claimed",
-            "off",
-            Severity::Urgent,
-        ),
-        SettingName::Autovacuum => {
-            ("autovacuum", "dead rows are never removed", "on", Severity::Warning)
-        }
-        SettingName::TrackCounts => {
-            ("track_counts", "autovacuum cannot detect dead rows", "on", Severity::Warning)
-        }
-        SettingName::TrackActivities => {
-            ("track_activities", "blocking sessions cannot be identified", "on", Severity::Warning)
-        }
-        SettingName::MaxLocksPerTransaction => (
-            "max_locks_per_transaction",
-            "transactions that read all slots run out of lock space",
-            "64",
-            Severity::Warning,
-        ),
-    };
+    let stops_jobs = matches!(name, SettingName::DefaultTransactionReadOnly);
+    let severity = if stops_jobs { Severity::Urgent } else { Severity::Warning };
+    let (name, harm, better) = name.describe();
+    let [role, database] =
+        [role, database].map(|owner| owner.as_ref().map(|(oid, name)| (*oid, name.as_str())));
     let whose = match (role, database) {
-        (Some(role), Some(database)) => format!(" for role {role:?} in database {database:?}"),
-        (Some(role), None) => format!(" for role {role:?}"),
-        (None, Some(database)) => format!(" for database {database:?}"),
+        (Some((_, role)), Some((_, database))) => {
+            format!(" for role {role:?} in database {database:?}")
+        }
+        (Some((_, role)), None) => format!(" for role {role:?}"),
+        (None, Some((_, database))) => format!(" for database {database:?}"),
         (None, None) => String::new(),
     };
     let after = if *restart { "; changing it requires a server restart" } else { "" };
-    let sentence = format!("The setting {name} is {value}{whose}, so {harm}{after}.");
-    let needed = needed.map(|needed| needed.to_string());
-    let mend = if role.is_some() || database.is_some() {
-        Mend::ResetSetting { role: role.as_deref(), database: database.as_deref(), name }
+    let (advice, mend) = if role.is_some() || database.is_some() {
+        (String::new(), Remedy::ResetIfUnchanged { role, database, name, value }.to_string())
+    } else if let Some(value) = better {
+        (String::new(), Mend::SetForServer { name, value, restart: *restart }.to_string())
     } else {
-        let value = needed.as_deref().unwrap_or(better);
-        Mend::SetForServer { name, value, restart: *restart }
+        // Setting a number late could overwrite a better one.
+        let advice = match needed {
+            Some(needed) => format!(" Raise it to at least {needed}."),
+            None => " Raise it.".to_owned(),
+        };
+        (advice, Remedy::ShowSetting { name }.to_string())
     };
+    let sentence = format!("The setting {name} is {value}{whose}, so {harm}{after}.{advice}");
     Finding::new(Problem::Setting, severity, name, sentence).mended_by(mend)
 }

@@ -15,6 +15,11 @@ pub(super) fn time(at: Instant) -> String {
     format!("{} UTC", at.utc())
 }
 
+/// An exact time for a command, such as `2026-11-30T08:15:00.000000Z`.
+pub(super) fn timestamp(at: Instant) -> String {
+    format!("{}.{:06}Z", at.utc().replace(' ', "T"), at.unix_us().rem_euclid(1_000_000))
+}
+
 /// A time span in its largest unit: `40 s`, `12 min`, `5 h`, `3 days`.
 pub(super) fn span(span: Duration) -> String {
     match span.as_secs() {
@@ -69,7 +74,7 @@ impl Command {
 
     /// Has `psql` run the SQL that the command prints.
     pub(super) fn run_by_psql(self) -> Self {
-        Self(format!("{} | psql", self.0))
+        Self(format!("{} | psql \"$DATABASE_URL\"", self.0))
     }
 }
 

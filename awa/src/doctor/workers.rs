@@ -25,7 +25,7 @@ pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
         );
         Finding::new(Problem::WorkerSilent, Severity::Warning, &host, sentence)
             .begun(beat_us)
-            .mended_by(format!("ssh {} ps -o pid,stat,etime,args -p {process}", quoted(&host)))
+            .mended_by(format!("ssh -- {} ps -o pid,stat,etime,args -p {process}", quoted(&host)))
     });
     found.collect()
 }
@@ -43,10 +43,7 @@ pub(super) fn leaderless(scene: &Scene<'_>, leases: Vec<Ended>) -> Vec<Finding> 
         let since = scene.since(of.ended_us);
         let harm = "scheduled and retryable jobs do not start, and no disk space is reclaimed";
         let (why, mend) = if of.workers == 0 {
-            (
-                "no worker is running",
-                Command::new(scene.schema, "work --exec=./handler").name("default"),
-            )
+            ("no worker is running", Command::new(scene.schema, "queues"))
         } else {
             let grants = Command::new(scene.schema, "grants maintainer --to=ROLE").run_by_psql();
             ("the running workers lack the privileges or have maintenance disabled", grants)

@@ -1,6 +1,7 @@
 //! The doctor: each test causes a fault on a real server, reads the sentence and, where the command is SQL, runs it.
 
 mod jobs;
+mod late;
 mod ring;
 mod server;
 
@@ -46,8 +47,8 @@ async fn finding(client: &Client, problem: Problem) -> Finding {
 /// Runs the SQL that a finding names, and waits until there is no such finding.
 async fn mend(bench: &Bench, finding: &Finding) {
     let command = finding.mend.as_deref().unwrap();
-    // One by one: some must not run in a transaction.
-    for statement in command.split_inclusive(';') {
+    // One by one, because some must not run in a transaction. A DO block is one statement.
+    for statement in command.split_inclusive(|c| c == ';' && !command.starts_with("do ")) {
         bench.sql.batch_execute(statement).await.unwrap_or_else(|e| panic!("{statement}: {e}"));
     }
     let gone = async {

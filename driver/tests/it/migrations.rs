@@ -14,6 +14,11 @@ async fn connect() -> Client {
     connector.connect().await.unwrap().into_client()
 }
 
+/// Counts the sessions that a suggested command would terminate.
+async fn matches(client: &Client, terminate: &str) -> usize {
+    client.query(&terminate.replace("pg_terminate_backend", ""), &[]).await.unwrap().len()
+}
+
 /// An installation of v034 with the queue `q`.
 async fn of_v034(client: &Client, schema: &str) {
     client.batch_execute(&create_schema(schema)).await.unwrap();
@@ -78,7 +83,10 @@ async fn a_migration_without_patience_names_who_is_in_its_way() {
     for words in [format!("process {pid} "), format!("select pg_terminate_backend({pid})")] {
         assert!(said.contains(&words), "{said}");
     }
+    let terminate = said.split('`').nth(1).unwrap();
+    assert_eq!(matches(&client, terminate).await, 1);
     open.rollback().await.unwrap();
+    assert_eq!(matches(&client, terminate).await, 0);
     let done = migrate_within(&mut client, &name, Duration::ZERO).await.unwrap();
     assert_eq!(done.applied, (35..=LATEST).collect::<Vec<_>>());
 }
@@ -117,6 +125,9 @@ async fn a_first_migration_names_the_session_that_holds_its_lock() {
     for words in [format!("process {pid} "), format!("select pg_terminate_backend({pid})")] {
         assert!(said.contains(&words), "{said}");
     }
+    let terminate = said.split('`').nth(1).unwrap();
+    assert_eq!(matches(&client, terminate).await, 1);
     stranger.batch_execute(&format!("select pg_advisory_unlock({key})")).await.unwrap();
+    assert_eq!(matches(&client, terminate).await, 0);
     assert_eq!(migrate_within(&mut client, &name, Duration::ZERO).await.unwrap().from, None);
 }

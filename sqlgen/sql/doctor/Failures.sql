@@ -1,15 +1,15 @@
--- Looks at the failed jobs of each queue: how many can be retried for less than an hour, and when the first of them failed; and how
+-- Looks at the failed jobs of each queue: how many can be retried for less than an hour, and when the first and last of them failed; and how
 -- many lie in the job ring, by the counters. Slots of dead letters have numbers from 100 on.
 -- {failed_us}, {dead_us}: how long failed jobs and dead letters are kept, in microseconds.
 with expiring as materialized (
-  select d.lane_id, count(*) as n, min(d.finalized_at) as first, false as is_dead_letter
+  select d.lane_id, count(*) as n, min(d.finalized_at) as first, max(d.finalized_at) as last, false as is_dead_letter
     from {schema}.done_entries d
    where d.ready_slot < 100 and d.state = 'failed'
      and statement_timestamp() - d.finalized_at <= interval '0.000001 s' * {failed_us}
      and statement_timestamp() - d.finalized_at > interval '0.000001 s' * {failed_us} - interval '1 h'
    group by d.lane_id
    union all
-  select d.lane_id, count(*), min(d.finalized_at), true
+  select d.lane_id, count(*), min(d.finalized_at), max(d.finalized_at), true
     from {schema}.done_entries d
    where d.ready_slot >= 100 and d.state = 'failed'
      and statement_timestamp() - d.finalized_at <= interval '0.000001 s' * {dead_us}
@@ -26,6 +26,7 @@ counted as materialized (
    group by c.lane_id
 )
 select l.queue, coalesce(sum(e.n), 0)::bigint as expiring, (extract(epoch from min(e.first)) * 1000000)::bigint as first_us,
+       (extract(epoch from max(e.last)) * 1000000)::bigint as last_us,
        coalesce(bool_or(e.is_dead_letter), false) as is_dead_letter,
        coalesce((select sum(c.n) from counted c join {schema}.queue_lanes o on o.lane_id = c.lane_id where o.queue = l.queue), 0)::bigint as in_ring,
        exists (select from {schema}.dead_letter_queues k where k.queue = l.queue) as keeps_dead_letters

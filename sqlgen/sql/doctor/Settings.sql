@@ -1,9 +1,11 @@
 -- Looks for settings that hurt: those of the server, and those that a role with rights to the schema, or the database, has for its sessions.
 --
--- role, database: for whom the setting holds, NULL for all. ms: a time limit in milliseconds. needed: for max_locks_per_transaction, the value
+-- role, database: for whom the setting holds, as [oid, name], NULL for all. ms: a time limit in milliseconds. needed: for max_locks_per_transaction, the value
 -- that lets 16 transactions at a time lock all tables and indexes of the schema. restart: whether a new value needs one.
+-- Prunes, repairs and migrations lift the time limits, so these need only allow for short transactions.
 with given as materialized (
-  select r.rolname::text as role, d.datname::text as database, split_part(c.entry, '=', 1) as name,
+  select case when r.oid is not null then json_build_array(r.oid::bigint, r.rolname) end as role,
+         case when d.oid is not null then json_build_array(d.oid::bigint, d.datname) end as database, split_part(c.entry, '=', 1) as name,
          substr(c.entry, strpos(c.entry, '=') + 1) as value
     from pg_db_role_setting s
    cross join unnest(s.setconfig) as c (entry)
@@ -32,7 +34,7 @@ locks as (
 )
 select l.role, l.database, l.name, l.value, l.ms, null::bigint as needed, false as restart
   from limits l
- where l.ms > 0 and l.ms < case l.name when 'statement_timeout' then 5000 when 'lock_timeout' then 1000 else 600000 end
+ where l.ms > 0 and l.ms < case l.name when 'lock_timeout' then 1000 else 5000 end
  union all
 select g.role, g.database, g.name, g.value, null, null, false
   from given g

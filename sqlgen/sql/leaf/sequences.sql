@@ -5,11 +5,14 @@
 --
 -- The index gives the last row of a lane. Of its evidence the newest eight are read, since a few have no
 -- `spent_to`. While a subscription is still copying tables there is no result: the rows are not complete yet.
+--
+-- On PostgreSQL 18, pg_sequence_last_value returns NULL both for an unused sequence and without the privilege to read it.
+-- currval then raises the permission error that older versions raise.
 measured as materialized (
-  select s.name, s.last, coalesce(s.needed, 0) as needed,
+  select s.name, coalesce(s.needed, 0) as needed,
+         coalesce(pg_sequence_last_value(q.id), case when has_sequence_privilege(q.id, 'select, usage') then 0 else currval(q.id) end) as last,
          (coalesce(s.needed, 0) + s.margin + s.step - 1) / s.step * s.step as target
     from (select 'position_seq' as name, 1 as step, 1048576 as margin,
-                 coalesce(pg_sequence_last_value({position_seq}), 0) as last,
                  greatest((select max(greatest(r.lane_seq, e.lane_seq))
                              from {schema}.queue_lanes l
                              left join lateral (select r.lane_seq
@@ -27,12 +30,15 @@ measured as materialized (
                           (select max(d.job_id) from {schema}.deferred_jobs d)) as needed
            union all
           select 'lease_claim_receipt_id_seq', 4096, 4194304,
-                 coalesce(pg_sequence_last_value({receipt_seq}), 0),
                  (select max(b.batch_id) from {schema}.lease_claim_batches b)
            union all
           select 'queue_lanes_lane_id_seq', 1, 0,
-                 coalesce(pg_sequence_last_value(format('%I.queue_lanes_lane_id_seq', {schema_name})::regclass), 0),
-                 (select max(l.lane_id) from {schema}.queue_lanes l)) as s
+                 (select max(l.lane_id) from {schema}.queue_lanes l)
+           union all
+          select 'requests_request_id_seq', 1, 1048576,
+                 greatest((select max(r.request_id) from {schema}.requests r),
+                          (select max(o.request_id) from {schema}.request_outcomes o))) as s
+   cross join lateral (select format('%I.%I', {schema_name}, s.name)::regclass as id) as q
    where not exists (select
                        from pg_subscription_rel s
                        join pg_class c on c.oid = s.srrelid

@@ -25,9 +25,10 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
     assert_eq!(bench.client.diagnose().await.unwrap(), [], "5 minutes have not passed");
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
     let waits = format!("Job {} in queue \"q\" has been waiting since 2", jobs[0]);
-    reads(&found, Severity::Urgent, &waits, " s), and the queue has no workers.");
+    reads(&found, Severity::Urgent, &waits, ", or `awa work`.");
+    assert!(found.to_string().contains(" s), and the queue has no workers."), "{found}");
     assert_eq!((found.subject.as_str(), found.since.is_some()), ("q", true));
-    assert_eq!(found.mend, Some(awa_on(&bench) + "work --exec=./handler q"));
+    assert_eq!(found.mend, Some(awa_on(&bench) + "counts q"));
 
     let worker = Worker::new(bench.client.clone()).queue("q", 1).claim_ahead(false);
     let worker = worker.handler_of("k", |_, _: i64| std::future::pending());
@@ -46,12 +47,17 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
 
     bench.client.pause(Some("q"), "ada", "mail server", None).await.unwrap();
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
-    reads(&found, Severity::Note, "Job ", " s) (\"mail server\").");
+    reads(
+        &found,
+        Severity::Note,
+        "Job ",
+        " s) (\"mail server\"). Use `awa resume` once that no longer applies.",
+    );
     assert!(
         found.to_string().contains(", because the queue is paused by \"ada\" since 2"),
         "{found}"
     );
-    assert_eq!(found.mend, Some(awa_on(&bench) + "resume q"));
+    assert_eq!(found.mend, Some(awa_on(&bench) + "queues"));
     worker.shutdown(Duration::ZERO).await.unwrap();
 }
 
@@ -85,7 +91,8 @@ async fn failures_that_go_within_the_hour_are_reported() {
     let [found] = found.as_slice() else { panic!("{found:#?}") };
     let start = "3 failed jobs in queue \"q\" will pass the retention period within an hour and may then be pruned. The first expires at 2";
     reads(found, Severity::Warning, start, " s).");
-    assert_eq!(found.mend, Some(awa_on(&bench) + "retry --queue=q"));
+    let retry = awa_on(&bench) + "retry --queue=q --until=2";
+    assert!(found.mend.as_ref().unwrap().starts_with(&retry), "{found:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,5 +165,5 @@ async fn a_name_breaks_no_line() {
         .await;
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
     assert!(found.to_string().contains(r#"queue "a\nb\u{1b}" has"#), "{found}");
-    assert_eq!(found.mend, Some(awa_on(&bench) + r"work --exec=./handler $'a\012b\033'"));
+    assert_eq!(found.mend, Some(awa_on(&bench) + r"counts $'a\012b\033'"));
 }

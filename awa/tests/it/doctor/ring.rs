@@ -48,8 +48,8 @@ async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
     let start = format!(
         "Slot 0 of the job ring cannot be pruned because job {job} in queue \"q\" has been running since 2"
     );
-    reads(&found, Severity::Warning, &start, " s).");
-    assert_eq!(found.mend, Some(awa_on(&bench) + &format!("cancel {job}")));
+    reads(&found, Severity::Warning, &start, " s). If it is stuck, use `awa cancel`.");
+    assert_eq!(found.mend, Some(awa_on(&bench) + &format!("show {job}")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,7 +76,6 @@ async fn a_session_that_holds_slots_is_reported() {
         ),
         "{found}"
     );
-    assert_eq!(found.mend, Some(format!("select pg_terminate_backend({pid});")));
     mend(&bench, &found).await;
     assert!(reader.simple_query("select").await.is_err());
 }

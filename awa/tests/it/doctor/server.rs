@@ -25,10 +25,13 @@ async fn a_prepared_transaction_that_is_left_over_is_reported() {
     let bench = changeable().await;
     bench.execute("begin; select pg_current_xact_id(); prepare transaction E'it''s\\n1'").await;
     let found = finding(&bench.client, Problem::PreparedPins).await;
-    let end = " s): it holds its locks, and vacuum cannot remove dead rows.";
+    let end = " s): it holds its locks, and vacuum cannot remove dead rows. Ask its transaction manager whether it needs COMMIT PREPARED or ROLLBACK PREPARED.";
     reads(&found, Severity::Warning, "Prepared transaction \"it's\\n1\" (role ", end);
-    assert_eq!(found.mend.as_deref(), Some(r"rollback prepared U&'it''s\000A1';"));
-    mend(&bench, &found).await;
+    let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
+    assert_eq!(shown.get::<_, &str>("gid"), "it's\n1");
+    // The transaction manager can still commit it.
+    bench.execute("commit prepared E'it''s\\n1'").await;
+    assert_eq!(findings(&bench.client, Problem::PreparedPins).await, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,9 +39,13 @@ async fn a_replication_slot_that_nobody_reads_is_reported() {
     let bench = changeable().await;
     bench.execute("select pg_create_physical_replication_slot('left_over', true)").await;
     let found = finding(&bench.client, Problem::ReplicationSlotPins).await;
-    let end = " of WAL for it.";
+    let end = " of WAL for it. Reconnect its standby or subscriber. Drop the slot only if that is gone permanently, because it could not resume afterwards.";
     reads(&found, Severity::Warning, "Replication slot \"left_over\" has been inactive", end);
-    mend(&bench, &found).await;
+    let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
+    assert_eq!(shown.get::<_, &str>("slot_name"), "left_over");
+    // The slot still exists.
+    bench.execute("select pg_drop_replication_slot('left_over')").await;
+    assert_eq!(findings(&bench.client, Problem::ReplicationSlotPins).await, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,10 +64,8 @@ async fn settings_that_hurt_are_reported() {
     let found = finding(&bench.client, Problem::Setting).await;
     let end = "is 1s for role \"Ada \\\"L\\\"\\n\", so claims and enqueues can time out while the server is busy.";
     reads(&found, Severity::Warning, "The setting statement_timeout ", end);
-    assert_eq!(
-        found.mend.as_deref(),
-        Some("alter role U&\"Ada \"\"L\"\"\\000A\" reset statement_timeout;")
-    );
+    let reset = "alter role U&\"Ada \"\"L\"\"\\000A\" reset statement_timeout;";
+    assert!(found.mend.as_ref().unwrap().contains(reset), "{found:?}");
     assert_eq!((found.subject.as_str(), role.len()), ("statement_timeout", 8));
     mend(&bench, &found).await;
 
@@ -89,10 +94,11 @@ async fn too_few_locks_are_reported() {
     let server = private(&[("max_locks_per_transaction", "20"), ("max_connections", "50")]);
     let bench = Bench::at(server.url(), "awa").await;
     let found = finding(&bench.client, Problem::Setting).await;
-    let end = " run out of lock space; changing it requires a server restart.";
-    reads(&found, Severity::Warning, "The setting max_locks_per_transaction is 20, so ", end);
-    let mend = found.mend.unwrap();
-    assert!(mend.starts_with("alter system set max_locks_per_transaction = '1"), "{mend}");
+    reads(&found, Severity::Warning, "The setting max_locks_per_transaction is 20, so ", ".");
+    let advice = " lock space; changing it requires a server restart. Raise it to at least 1";
+    assert!(found.to_string().contains(advice), "{found}");
+    let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
+    assert_eq!(shown.get::<_, &str>("setting"), "20");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -122,7 +128,8 @@ async fn a_role_that_lacks_rights_is_reported() {
         "Role {role:?} is used as a maintainer but lacks the privilege to insert on time_reports."
     );
     reads(&found, Severity::Warning, &text, "");
-    let command = format!("{}grants maintainer --to='{role}' | psql", awa_on(&bench));
+    let command =
+        format!("{}grants maintainer --to='{role}' | psql \"$DATABASE_URL\"", awa_on(&bench));
     assert_eq!(found.mend, Some(command));
     bench.execute(&format!("drop owned by \"{role}\"; drop role \"{role}\"")).await;
 }

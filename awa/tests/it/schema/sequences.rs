@@ -178,6 +178,46 @@ async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
     assert!(matches!(pruned, PruneOutcome::Faulty { .. }), "{pruned}");
 }
 
+/// The last value of each sequence of the installation, by the catalog.
+async fn last_values(bench: &Bench) -> Vec<(String, Option<i64>)> {
+    let query =
+        "select sequencename::text, last_value from pg_sequences where schemaname = $1 order by 1";
+    let rows = bench.sql.query(query, &[&bench.schema]).await.unwrap();
+    rows.iter().map(|row| (row.get(0), row.get(1))).collect()
+}
+
+/// H73: the repair covers every sequence in the catalog, also for a maintainer with an older release's grants.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_sequence_is_repaired() {
+    let bench = Bench::new().await;
+    bench
+        .execute(
+            r#"revoke update on sequence S.requests_request_id_seq from "awa tests ""maintainer""";
+               drop function S.functions_version"#,
+        )
+        .await;
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
+    bench.fail(2).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    // A pending request, and a later one of which only the outcome remains.
+    bench.execute("insert into S.request_outcomes select S.retry(0) + 1, 'not_found', now()").await;
+    bench.execute("select nextval('S.requests_request_id_seq')").await;
+
+    let before = last_values(&bench).await;
+    for (name, last) in &before {
+        assert!(last.is_some(), "make this test store a row that uses {name}");
+        bench.execute(&format!("alter sequence S.{name} restart")).await;
+    }
+    let session = session(&bench).await;
+    session.repair_sequences(None).await.unwrap();
+    for ((name, was), (_, now)) in before.into_iter().zip(last_values(&bench).await) {
+        // No row depends on the value of this change counter.
+        let needed = if name == "strays_seq" { Some(1) } else { was };
+        assert!(now >= needed, "add {name} to leaf/sequences.sql: it was {was:?}, and is {now:?}");
+    }
+    assert_eq!(session.sequences_behind().await.unwrap(), []);
+}
+
 mod slow {
     use super::*;
 
