@@ -328,13 +328,14 @@ pub enum Access {
 pub fn grants(schema: &str, role: &str, access: Access) -> String {
     let reader = include_str!("../sql/grants/reader.sql");
     let producer = include_str!("../sql/grants/producer.sql");
+    let enqueue = include_str!("../sql/grants/enqueue.sql");
     let worker = include_str!("../sql/grants/worker.sql");
     let maintainer = include_str!("../sql/grants/maintainer.sql");
     let scripts = match access {
         Access::Reader => vec![reader],
-        Access::Producer => vec![producer],
-        Access::Worker => vec![reader, worker],
-        Access::Maintainer => vec![reader, worker, maintainer],
+        Access::Producer => vec![producer, enqueue],
+        Access::Worker => vec![reader, enqueue, worker],
+        Access::Maintainer => vec![reader, enqueue, worker, maintainer],
     };
     let body: Vec<_> = scripts.iter().map(|sql| spell_for(sql, schema, role)).collect();
     // Run by the owner, with functions and operators of PostgreSQL's alone (H85).

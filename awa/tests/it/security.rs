@@ -1,5 +1,6 @@
 //! Privileges, and roles that misuse them.
 
+mod execute;
 mod grants;
 mod hostile_code;
 mod hostile_data;

@@ -3,4 +3,4 @@ grant usage on schema {schema} to {role};
 grant select on all tables in schema {schema} to {role};
 grant select on all sequences in schema {schema} to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.request_outcome(bigint),
-  {schema}.job_state(bigint) to {role};
+  {schema}.job_state(bigint), {schema}.counts(text), {schema}.functions_version() to {role};

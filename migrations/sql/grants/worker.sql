@@ -7,6 +7,7 @@ grant insert, update, delete
      {schema}.dead_letter_queues, {schema}.schedules, {schema}.requests, {schema}.request_outcomes,
      {schema}.time_reports, {schema}.retentions to {role};
 grant insert on {schema}.schema_home to {role};
+grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean),

@@ -1,0 +1,9 @@
+-- The functions that enqueue jobs. They run with the caller's privileges, and PUBLIC may execute them unless the database's
+-- default privileges say otherwise.
+grant execute on function {schema}.enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[]),
+  {schema}.enqueue_job(text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text),
+  {schema}.enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[]),
+  {schema}.enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[]),
+  {schema}.insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text),
+  {schema}.can_be_read(jsonb, timestamptz), {schema}.digest_text(jsonb), {schema}.end_of_period(bigint),
+  {schema}.functions_version(), {schema}.notify_workers(text) to {role};
