@@ -44,6 +44,12 @@ class Database:
         self.sql(f"create database {name} encoding 'UTF8' template template0")
         return replace(self, name=name)
 
+    def copy(self) -> "Database":
+        """Copy this database. The server waits briefly for its other sessions to end."""
+        name = f"compat{next(_numbers)}"
+        self.sql(f"create database {name} template {self.name}")
+        return replace(self, name=name)
+
     def sql(self, text: str) -> list[dict[str, Any]]:
         with psycopg.connect(self.url, autocommit=True, row_factory=dict_row) as connection:
             cursor = connection.execute(text.encode())

@@ -14,6 +14,7 @@ from .programs import probe
 from .server import Database, background, wait_until
 
 FIXTURES = HERE / "databases"
+CATALOG = HERE.parent / "awa/tests/it/schema/catalog.sql"
 # No release has a call that makes a job `waiting_external`.
 STATES = {"available", "scheduled", "running", "retryable", "completed", "failed", "cancelled"}
 QUEUES = ["mail", "crash"]
@@ -124,14 +125,26 @@ def upgrade_features(old: Tree, new: Tree, database: Database) -> Iterator[str]:
     yield from json_changes(before, observe(new.binary()), exact=True)
 
 
+def upgrade_by_script(binary: Path, original: Database) -> Iterator[str]:
+    """Upgrade two copies of a release's database, with `migrate` and with its script, and compare their catalogs."""
+    version = original.value("select max(version) from awa.schema_migrations")
+    migrated, scripted = original.copy(), original.copy()
+    migrated.awa(binary, "migrate")
+    scripted.sql(run(binary, "migrate", "--sql", "--from", str(version)))
+    expected, found = ({row["line"] for row in each.sql(CATALOG.read_text())} for each in (migrated, scripted))
+    yield from (f"the script from v{version:03} differs from `migrate` in: {line}" for line in sorted(expected ^ found))
+
+
 def check_data(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     for fixture in sorted(FIXTURES.glob("*.json")):
         database = server.create()
         database.sql(gzip.decompress(fixture.with_suffix(".sql.gz").read_bytes()).decode())
+        yield from upgrade_by_script(new.binary(), database)
         before = json.loads(fixture.read_text())
         yield from (f"{fixture.stem}: {change}" for change in upgrade(new.binary(), database, before))
     database = server.create()
     populate(old.binary(), database)
+    yield from upgrade_by_script(new.binary(), database)
     yield from (f"{RELEASE}: {change}" for change in upgrade(new.binary(), database, snapshot(old.binary(), database)))
     yield from (f"{RELEASE}: {change}" for change in upgrade_features(old, new, server.create()))
 

@@ -187,8 +187,8 @@ pub use awa_driver::core::{
     TerminalFilter, UnreadableJob, Until, UserError, WorkerId,
 };
 pub use awa_driver::{
-    Access, Connector, Damage, Error, Migrated, Mismatch, Prepared, grants_script,
-    migration_script, tokio_postgres,
+    Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,
+    UnknownVersion, grants_script, migration_script, tokio_postgres,
 };
 pub use awa_macros::JobArgs;
 pub use client::{

@@ -11,6 +11,7 @@ mod queues;
 mod repair;
 pub(crate) mod retention;
 mod schedules;
+mod script;
 mod serve;
 mod work;
 
@@ -84,13 +85,10 @@ pub(crate) async fn run(options: Options) -> Done {
             Err(Failed::other("run the demo", format!("{why}: connect to the server directly")))
         }
         Command::Demo(demo) => crate::demo::play(demo.keep, place.json, place.url).await,
-        Command::Migrate { sql: true } => {
-            let schema = awa::SchemaName::new(&place.schema)?;
-            let script = awa::migration_script(&schema);
-            place.say(&script, &json!({ "sql": script }))?;
-            Ok(ExitCode::SUCCESS)
+        Command::Migrate { sql: true, from, no_transaction } => {
+            script::print(&place, from, no_transaction)
         }
-        Command::Migrate { sql: false } => migrate(&place).await,
+        Command::Migrate { sql: false, .. } => migrate(&place).await,
         Command::Grants { access, to } => {
             let schema = awa::SchemaName::new(&place.schema)?;
             let role = awa::RoleName::new(&to)?;

@@ -77,9 +77,15 @@ pub(crate) enum Command {
     Demo(Demo),
     /// Create or upgrade Awa's schema.
     Migrate {
-        /// Print the SQL for an empty database instead of running it.
+        /// Print the SQL instead of running it. Without --from, it installs Awa.
         #[arg(long)]
         sql: bool,
+        /// Print the upgrade from this schema version, such as 44. It fails on any other version.
+        #[arg(long, value_name = "VERSION", requires = "sql")]
+        from: Option<u32>,
+        /// Omit BEGIN and COMMIT, for a migration tool that has its own transaction.
+        #[arg(long, requires = "sql")]
+        no_transaction: bool,
     },
     /// Print the SQL that grants privileges to a role.
     ///

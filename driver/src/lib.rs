@@ -32,7 +32,9 @@ pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};
 pub use lock_holder::LockHolder;
-pub use migrate::{Migrated, check, drop_installation, migrate, migrate_within};
+pub use migrate::{
+    Migrated, MigrationScript, UnknownVersion, check, drop_installation, migrate, migrate_within,
+};
 pub use pool::{Era, SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Embedded, Session, Statements};
@@ -56,7 +58,8 @@ pub fn grants_script(
     awa_migrations::grants(schema.as_str(), role.as_str(), access)
 }
 
-/// Returns the SQL script that migrates an empty database.
+/// Returns the SQL script that migrates an empty database. For a migration tool, or to upgrade, use
+/// [`MigrationScript`].
 #[must_use]
 pub fn migration_script(schema: &awa_core::SchemaName) -> String {
     awa_migrations::script(schema.as_str())

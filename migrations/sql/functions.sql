@@ -1411,6 +1411,46 @@ end
 comment on function {schema}.enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[]) is
   'Enqueues a job unless another one of its kind has the unique key, and tells which job has it. Waits for others that enqueue the same key. Several calls in one transaction should be in the order of their keys.';
 
+-- Client::declare_queue for migration tools, with the same checks and messages. A test compares them.
+create or replace function {schema}.declare_queue(queue text, shards int default 1) returns int
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_column
+declare
+  wrong constant text := case
+    when declare_queue.queue is null then 'queue must not be null'
+    when declare_queue.queue = '' then 'queue must not be empty'
+    when octet_length(declare_queue.queue) > 200 then
+      format('queue is %s bytes long; at most 200 are allowed', octet_length(declare_queue.queue))
+    when declare_queue.queue ~ E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]'
+     and not exists (select from {schema}.queue_lanes l where l.queue = declare_queue.queue) then 'queue holds a control character'
+    when declare_queue.shards is null then 'shards must not be null'
+    when declare_queue.shards not between 1 and 64 then format('shards is %s; it must lie between 1 and 64', declare_queue.shards)
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  -- Rows that exist are neither written nor locked.
+  insert into {schema}.queues as q (queue, shards)
+  select declare_queue.queue, declare_queue.shards
+   where not exists (select from {schema}.queues o where o.queue = declare_queue.queue and o.shards >= declare_queue.shards)
+      on conflict (queue) do update set shards = greatest(q.shards, excluded.shards);
+  insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
+  select declare_queue.queue, p.priority, s.shard
+    from generate_series(1, 4) as p (priority)
+   cross join unnest(array(select generate_series(0, declare_queue.shards - 1))) as s (shard)
+   where not exists (select from {schema}.queue_lanes o
+                      where o.queue = declare_queue.queue and o.priority = p.priority and o.enqueue_shard = s.shard)
+   order by p.priority, s.shard
+      on conflict (queue, priority, enqueue_shard) do nothing;
+  return (select max(l.enqueue_shard) + 1 from {schema}.queue_lanes l where l.queue = declare_queue.queue);
+end
+{quote};
+comment on function {schema}.declare_queue(text, int) is
+  'Creates a queue, or adds shards to it, and returns its number of shards. Idempotent; shards are never removed.';
+
 create or replace function {schema}.notify_workers(queue text) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -1532,7 +1572,7 @@ declare
     'await_producers(bytea, bigint, bigint)', 'lock_keys(bytea[], bigint, boolean)',
     'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
     'can_be_read(jsonb, timestamptz)', 'cancel(bigint, interval)', 'claim_error(smallint, bigint, jsonb, jsonb)',
-    'concat(anycompatiblearray)', 'counts(text)', 'digest_text(jsonb)', 'end_of_period(bigint)',
+    'concat(anycompatiblearray)', 'counts(text)', 'declare_queue(text, int)', 'digest_text(jsonb)', 'end_of_period(bigint)',
     'enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[])',
     'enqueue_job(text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text)',
     'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
@@ -1590,6 +1630,7 @@ begin
         -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
         ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique']),
         ('ready_entries', 'SELECT', array['key_holders']),
+        ('queues', 'INSERT', array['declare_queue']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys'])
       ) as r (relname, privilege_type, functions)

@@ -5,8 +5,10 @@
 //! and `{strays_seq}` (the sequences as `regclass` literals), `{channel}` (the name of the notifications' channel as a
 //! string literal) and `{quote}` (a dollar quote that the name can't end).
 
+mod script;
 mod spell;
 
+pub use script::checked_script;
 use sha2::{Digest, Sha256};
 use spell::{spell, spell_for};
 
@@ -380,7 +382,9 @@ mod tests {
     fn a_name_stands_in_no_comment() {
         let name = "x\ncreate table public.pwned();--";
         let grants = grants("s", name, Access::Maintainer);
-        for text in [script(name), functions(name), missing_rows(name), grants] {
+        for text in
+            [script(name), checked_script(name, None), functions(name), missing_rows(name), grants]
+        {
             let comments = text.lines().filter(|line| line.trim_start().starts_with("--"));
             assert!(comments.into_iter().all(|line| !line.ends_with('x')), "{text}");
         }

@@ -7,6 +7,16 @@ pub(crate) fn spell(template: &str, schema: &str) -> String {
 
 /// The same with a role's name.
 pub(crate) fn spell_for(template: &str, schema: &str, role: &str) -> String {
+    spell_with(template, schema, role, &[])
+}
+
+/// The same with further placeholders, whose values are inserted as they are.
+pub(crate) fn spell_with(
+    template: &str,
+    schema: &str,
+    role: &str,
+    words: &[(&str, String)],
+) -> String {
     let ident = quoted(schema);
     let mut text = String::with_capacity(template.len());
     let mut rest = template;
@@ -29,7 +39,7 @@ pub(crate) fn spell_for(template: &str, schema: &str, role: &str) -> String {
                 "role_name" => literal(role),
                 // Neither name ends the text that both stand in.
                 "quote" => dollar_quote(&format!("{schema} {role}")),
-                _ => return None,
+                _ => words.iter().find(|(name, _)| *name == word)?.1.clone(),
             };
             Some((value, tail))
         });
@@ -77,6 +87,11 @@ fn literal(text: &str) -> String {
 
 /// A dollar quote that doesn't occur in `name`, so that the name can't end the text it stands in.
 fn dollar_quote(name: &str) -> String {
-    let tags = (0_u32..).map(|n| format!("$awa{n}$"));
+    dollar_quote_named("awa", name)
+}
+
+/// The same with another prefix, for nested quotes.
+pub(crate) fn dollar_quote_named(prefix: &str, name: &str) -> String {
+    let tags = (0_u32..).map(|n| format!("${prefix}{n}$"));
     tags.into_iter().find(|tag| !name.contains(tag.as_str())).unwrap_or_default()
 }

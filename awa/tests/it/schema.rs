@@ -2,8 +2,10 @@
 
 mod copies;
 mod damage;
+mod declare;
 mod functions;
 mod migrate;
 mod publications;
+mod scripts;
 mod sequences;
 mod versions;

@@ -1,5 +1,6 @@
 -- {role_comment} may declare queues, enqueue, claim jobs and end their attempts, and cancel, retry and discard jobs.
 grant insert, update on {schema}.queues, {schema}.queue_lanes to {role};
+grant execute on function {schema}.declare_queue(text, int) to {role};
 grant insert on {schema}.deferred_jobs to {role};
 grant delete on {schema}.deferred_jobs, {schema}.attempt_state to {role};
 grant insert, update, delete
