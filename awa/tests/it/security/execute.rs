@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use awa::{Access, Client, Failure, Job, Worker};
+use awa::{Access, Client, Failure, Job, SchemaName, Worker};
 
 use crate::common::faults::soon;
-use crate::common::{self, Bench, WAIT_MAX, as_role, job};
+use crate::common::{self, Bench, SCHEMA, WAIT_MAX, as_role, exclusive, job, of_database};
 
 const ROLES: [(&str, Access); 4] = [
     ("execute_reader", Access::Reader),
@@ -21,14 +21,11 @@ const RELEASED: &str = "can_be_read cancel claim_error concat counts digest_text
 
 /// An installation under such default privileges, with a role for each access level.
 async fn hardened() -> Bench {
-    let bench = Bench::new().await;
-    bench
-        .execute(&format!(
-            "alter default privileges revoke execute on functions from public;
-             revoke execute on all routines in schema {} from public",
-            bench.schema
-        ))
-        .await;
+    let install = awa::migration_script(&SchemaName::new(SCHEMA).unwrap());
+    let script =
+        format!("alter default privileges revoke execute on functions from public; {install}");
+    let database = exclusive().create_database(&script).unwrap();
+    let bench = Bench::at(&of_database(exclusive().url(), &database), SCHEMA).await;
     for (role, access) in ROLES {
         common::make_role(&bench.sql, role).await;
         common::grant(&bench.sql, &bench.schema, role, access).await;
@@ -84,9 +81,10 @@ async fn every_role_works_also_after_an_upgrade_without_new_grants() {
         granted.push(denied(&bench, role).await);
     }
     let released: Vec<_> = RELEASED.split_whitespace().collect();
-    let newer = denied(&bench, "pg_monitor").await;
-    for name in newer.iter().filter(|name| !released.contains(&name.as_str())) {
-        bench.execute(&format!("drop routine S.{name} cascade")).await;
+    let newer = "select oid::regprocedure::text from pg_proc
+                  where pronamespace = $1::text::regnamespace and proname::text <> all ($2)";
+    for row in bench.sql.query(newer, &[&bench.schema, &released]).await.unwrap() {
+        bench.execute(&format!("drop routine {} cascade", row.get::<_, &str>(0))).await;
     }
     bench.execute("create or replace function S.functions_version() returns int language sql as 'select 8'").await;
     awa::migrate(&bench.url, &bench.schema).await.unwrap();
