@@ -11,7 +11,7 @@ mod queues;
 mod repair;
 pub(crate) mod retention;
 mod schedules;
-mod script;
+pub(crate) mod script;
 mod serve;
 mod work;
 
@@ -85,10 +85,8 @@ pub(crate) async fn run(options: Options) -> Done {
             Err(Failed::other("run the demo", format!("{why}: connect to the server directly")))
         }
         Command::Demo(demo) => crate::demo::play(demo.keep, place.json, place.url).await,
-        Command::Migrate { sql: true, from, no_transaction } => {
-            script::print(&place, from, no_transaction)
-        }
-        Command::Migrate { sql: false, .. } => migrate(&place).await,
+        Command::Migrate(options) if options.sql => script::print(&place, &options),
+        Command::Migrate(_) => migrate(&place).await,
         Command::Grants { access, to } => {
             let schema = awa::SchemaName::new(&place.schema)?;
             let role = awa::RoleName::new(&to)?;

@@ -76,17 +76,7 @@ pub(crate) enum Command {
     /// Run a few thousand sample jobs on a real server and verify the results.
     Demo(Demo),
     /// Create or upgrade Awa's schema.
-    Migrate {
-        /// Print the SQL instead of running it. Without --from, it installs Awa.
-        #[arg(long)]
-        sql: bool,
-        /// Print the upgrade from this schema version, such as 44. It fails on any other version.
-        #[arg(long, value_name = "VERSION", requires = "sql")]
-        from: Option<u32>,
-        /// Omit BEGIN and COMMIT, for a migration tool that has its own transaction.
-        #[arg(long, requires = "sql")]
-        no_transaction: bool,
-    },
+    Migrate(crate::commands::script::Migrate),
     /// Print the SQL that grants privileges to a role.
     ///
     /// Run the SQL as the schema's owner, and again after each upgrade.
