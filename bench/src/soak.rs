@@ -1,10 +1,12 @@
 //! Soak test: random load, random faults on workers, sessions, server and locks, and an auditor
 //! that judges the queue by the server's logical decoding. A second audit checks what handlers
-//! and producers observed.
+//! and producers observed, and a third the dumps that a database administrator takes meanwhile.
 //!
 //! The verdict does not depend on how fast the machine is: slow operations are waited for.
 
+mod admin;
 mod auditor;
+mod backup;
 mod chance;
 mod change;
 mod clock;
@@ -17,6 +19,7 @@ mod journal;
 mod load;
 mod pgoutput;
 mod plan;
+mod reads;
 mod slot;
 mod witness;
 mod worker;
@@ -33,7 +36,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use admin::Admin;
 use auditor::{Auditor, Tally, Violation, Wrong};
+use backup::{Backup, Register};
 use clock::At;
 use crew::Crew;
 use events::Events;
@@ -41,6 +46,7 @@ use faults::Ground;
 use features::Producers;
 use journal::Journal;
 use load::Told;
+use reads::Reads;
 use slot::Slot;
 use witness::Witness;
 
@@ -91,16 +97,16 @@ impl Soak {
         for planned in &plan {
             println!("  {planned}");
         }
-        let server = self.server()?;
+        let (server, spare) = (self.server("on")?, self.server("off")?);
         let url = server.url().to_owned();
         let slot = install(&url).await?;
         let journal = Journal::create(&self.journal)?;
-        let mut events = self.journal.clone().into_os_string();
-        events.push(".events");
-        let events = Arc::new(Events::create(events.as_ref())?);
+        let events = Arc::new(Events::create(&self.beside_journal(".events"))?);
+        let admin = Admin::new(&url, spare.url(), self.beside_journal(".dump")).await?;
         let audit = Audit {
             auditor: Auditor::new(FAILED_RETENTION),
             witness: Witness::default(),
+            register: Register::default(),
             events: Arc::clone(&events),
             journal,
             slot,
@@ -116,13 +122,16 @@ impl Soak {
         let proxy = Proxy::to(&server)?;
         let crew = Crew::start(&proxy.url(), WORKERS, events.file.try_clone()?)?;
         let ground = Arc::new(Ground { url: url.clone(), proxy, crew });
+        let (stop, stopped) = watch::channel(false);
         let load_and_drain = async {
-            let told = self.load(&ground, &plan, lasts, events).await?;
+            let told = self.load(&ground, &plan, lasts, events, stop).await?;
             println!("{}  load and faults have ended; the queue drains", At::now());
             anyhow::Ok((told, drain::drained(&url, DRAIN_WITHIN).await))
         };
-        let (told, drained) = tokio::select! {
-            done = load_and_drain => done?,
+        let all =
+            async { tokio::try_join!(load_and_drain, admin.work(stopped), admin.compare_reads()) };
+        let ((told, drained), backups, reads) = tokio::select! {
+            done = all => done?,
             Err(error) = ground.crew.supervise() => return Err(error),
             early = &mut audit => {
                 early??;
@@ -137,11 +146,19 @@ impl Soak {
         }
         audit.compare(&Client::connect(&url, SCHEMA).await?, &told).await?;
         audit.judge_observations(!lasts.is_zero())?;
+        audit.judge_administration(&backups, &reads);
         audit.verdict(self.seed, plan.len())
     }
 
-    fn server(&self) -> Result<Server> {
-        let settings = [("wal_level", "logical"), ("log_min_messages", "fatal")];
+    fn beside_journal(&self, suffix: &str) -> PathBuf {
+        let mut path = self.journal.clone().into_os_string();
+        path.push(suffix);
+        path.into()
+    }
+
+    fn server(&self, autovacuum: &str) -> Result<Server> {
+        let settings =
+            [("wal_level", "logical"), ("log_min_messages", "fatal"), ("autovacuum", autovacuum)];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
         let version = self.postgres;
         Ok(Server::acquire(&Options {
@@ -159,10 +176,11 @@ impl Soak {
         plan: &[plan::Planned],
         lasts: Duration,
         events: Arc<Events>,
+        stop: watch::Sender<bool>,
     ) -> Result<Arc<Told>> {
         let began = Instant::now();
         let told = Arc::new(Told::default());
-        let (stop, stopped) = watch::channel(false);
+        let stopped = stop.subscribe();
         let mut busy = JoinSet::new();
         for number in 1..=PRODUCERS {
             let url = ground.proxy.url();
@@ -188,6 +206,7 @@ async fn install(url: &str) -> Result<Slot> {
     awa::migrate(url, SCHEMA).await?;
     let sql = crate::lab::connect(url).await?;
     sql.batch_execute(include_str!("../sql/soak/install.sql")).await?;
+    sql.batch_execute(admin::PUBLISH_ALL).await?;
     Slot::create(url).await
 }
 
@@ -195,6 +214,7 @@ async fn install(url: &str) -> Result<Slot> {
 struct Audit {
     auditor: Auditor,
     witness: Witness,
+    register: Register,
     events: Arc<Events>,
     journal: Journal,
     slot: Slot,
@@ -207,9 +227,10 @@ impl Audit {
         loop {
             let is_last = *ended.borrow();
             let commits = self.slot.read().await?;
-            for commit in &commits {
+            for (xid, commit) in &commits {
                 let mut audited = self.auditor.commit(commit);
                 audited.violations.extend(self.witness.commit(commit));
+                self.register.note(*xid, commit, &audited);
                 self.journal.note(commit, &audited)?;
                 for violation in &audited.violations {
                     println!("{}  {}", commit.at, told(violation));
@@ -250,6 +271,31 @@ impl Audit {
             self.violations.push(Violation { job: None, wrong: Wrong::Untested });
         }
         Ok(())
+    }
+
+    /// Judges the administrator's dumps, and the effect of maintenance on the rows read.
+    fn judge_administration(&mut self, backups: &[Backup], reads: &Reads) {
+        for backup in backups {
+            let violations = self.register.judge(backup);
+            let (at, contents) = (backup.began.at, &backup.contents);
+            let how = if backup.window_ends.is_none() { "with" } else { "without" };
+            let (jobs, pruned) = (contents.jobs.len(), contents.pruned);
+            println!(
+                "the dump of {at}, {how} a hold, has {jobs} jobs and counts {pruned} as pruned"
+            );
+            if self.register.is_in_window(backup) {
+                println!("  it began during a prune, which excuses {} findings", violations.len());
+            } else {
+                self.violations.extend(violations);
+            }
+        }
+        let Reads { undisturbed, maintained } = *reads;
+        println!(
+            "rows read per job: {undisturbed:.1} undisturbed, {maintained:.1} after maintenance"
+        );
+        if maintained > 2.0 * undisturbed {
+            self.violations.push(Violation { job: None, wrong: Wrong::ReadsMore });
+        }
     }
 
     /// Prints the totals, or the violations with the history of their jobs.

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use awa::QueueCounts;
 
-pub(crate) use job::is_rescue;
-use job::{Job, Leave, Place};
+use job::{Job, Place};
+pub(crate) use job::{Leave, is_rescue};
 pub(crate) use wrong::{Violation, Wrong};
 
 use crate::soak::change::{Change, Emptied, End};
@@ -51,6 +51,9 @@ pub(crate) struct Audited {
     pub(crate) violations: Vec<Violation>,
     /// The jobs that changes were about, each with the index of its change in the transaction.
     pub(crate) told: Vec<(i64, usize)>,
+    pub(crate) enqueued: Vec<i64>,
+    /// Jobs that are now gone permanently.
+    pub(crate) left: Vec<(i64, Leave)>,
     /// Attempts that ended, with their deadlines.
     closed: Vec<(i64, i16, Option<At>)>,
 }
@@ -200,6 +203,7 @@ impl Auditor {
             && !self.jobs.contains_key(&job)
         {
             self.tally.enqueued += 1;
+            audited.enqueued.push(job);
             let is_trash = kind == TRASH;
             let (places, handled) = (vec![place], Vec::new());
             let new =
@@ -387,6 +391,7 @@ impl Auditor {
                     } += 1;
                     self.jobs.remove(&id);
                     self.gone.insert(id);
+                    audited.left.push((id, how));
                 }
                 ([], None) => self.report(id, Wrong::Lost, audited),
                 ([_, _, ..], _) => {

@@ -45,7 +45,7 @@ impl Told {
     /// Reports errors that are bugs or faults of Awa. Others are expected, since the server comes and goes.
     pub(crate) fn hear<T>(&self, answer: Result<T, Error>) -> Option<T> {
         if let Err(error) = &answer
-            && (error.is_bug() || error.as_fault().is_some())
+            && (error.is_bug() || error.as_fault().is_some() || lacks_replica_identity(error))
         {
             self.report(format!("{error:#}"));
         }
@@ -63,6 +63,11 @@ impl Told {
         let recent = &enqueued[enqueued.len().saturating_sub(last)..];
         (!recent.is_empty()).then(|| JobId(chance.of(recent)))
     }
+}
+
+/// Whether the administrator's publication made PostgreSQL reject an update or a delete.
+fn lacks_replica_identity(error: &Error) -> bool {
+    format!("{error:#}").contains("replica identity")
 }
 
 /// Enqueues until `stop` turns true.

@@ -11,7 +11,7 @@ use crate::soak::clock::At;
 /// A message that the audit needs.
 pub(crate) enum Message {
     /// The begin of a transaction that committed at this position of the WAL and at this time.
-    Begin { lsn: u64, at: At },
+    Begin { lsn: u64, at: At, xid: u32 },
     /// The end of a transaction; the next one begins behind this position.
     Commit { end_lsn: u64 },
     /// A row was inserted or updated.
@@ -84,7 +84,11 @@ impl Decoder {
     pub(crate) fn read(&mut self, message: &[u8]) -> Result<Message> {
         let mut bytes = Bytes(message);
         Ok(match bytes.u8()? {
-            b'B' => Message::Begin { lsn: bytes.u64()?, at: At(bytes.u64()?.cast_signed()) },
+            b'B' => Message::Begin {
+                lsn: bytes.u64()?,
+                at: At(bytes.u64()?.cast_signed()),
+                xid: bytes.u32()?,
+            },
             b'C' => {
                 bytes.take(1 + 8)?;
                 Message::Commit { end_lsn: bytes.u64()? }

@@ -34,8 +34,8 @@ impl Slot {
         Ok(Self { url, sql: Some(sql), decoder: Decoder::default(), read_to: 0 })
     }
 
-    /// The next transactions in the order of their commits; none if all were read.
-    pub(crate) async fn read(&mut self) -> Result<Vec<Commit>> {
+    /// The next transactions and their ids, in the order of their commits; none if all were read.
+    pub(crate) async fn read(&mut self) -> Result<Vec<(u32, Commit)>> {
         let began = Instant::now();
         loop {
             match self.peek().await {
@@ -83,21 +83,21 @@ impl Slot {
         }
     }
 
-    fn decode(&mut self, messages: &[Vec<u8>]) -> Result<Vec<Commit>> {
+    fn decode(&mut self, messages: &[Vec<u8>]) -> Result<Vec<(u32, Commit)>> {
         let mut commits = Vec::new();
         let mut under_way = None;
         for message in messages {
             let message = self.decoder.read(message)?;
-            if let Message::Begin { lsn, at } = message {
-                under_way = Some((lsn, Commit { at, changes: Vec::new() }));
+            if let Message::Begin { lsn, at, xid } = message {
+                under_way = Some((lsn, xid, Commit { at, changes: Vec::new() }));
                 continue;
             }
-            let Some((lsn, commit)) = &mut under_way else { continue };
+            let Some((lsn, _, commit)) = &mut under_way else { continue };
             match message {
                 Message::Commit { .. } => {
                     if *lsn > self.read_to {
                         self.read_to = *lsn;
-                        commits.extend(under_way.take().map(|(_, commit)| commit));
+                        commits.extend(under_way.take().map(|(_, xid, commit)| (xid, commit)));
                     }
                 }
                 Message::Written(row) => commit.changes.extend(change::written(&row)?),

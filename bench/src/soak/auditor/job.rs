@@ -31,7 +31,7 @@ pub(super) struct Job {
 
 /// How a job leaves for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Leave {
+pub(crate) enum Leave {
     /// Dropped with its slot, past its retention.
     Dropped,
     /// Deleted by an operator.

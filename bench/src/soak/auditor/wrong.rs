@@ -57,6 +57,10 @@ pub(crate) enum Wrong {
     FailedForAnother { killer: i64 },
     /// The job failed for killing its worker, with an error that does not say so.
     Unexplained { error: String },
+    /// A restored dump is incomplete or inconsistent.
+    Restored(String),
+    /// Routine maintenance more than doubled the rows read per job.
+    ReadsMore,
     /// The load never exercised some guarantee, so the audit says nothing about it.
     Untested,
 }
@@ -119,6 +123,8 @@ impl Display for Wrong {
             Self::Unexplained { error } => {
                 write!(f, "killed its worker, but failed with {error:?}")
             }
+            Self::Restored(what) => write!(f, "{what}"),
+            Self::ReadsMore => write!(f, "maintenance more than doubled the rows read per job"),
             Self::Untested => write!(f, "the load did not exercise every feature"),
         }
     }
