@@ -13,6 +13,6 @@ select case when {has_lanes} then j.lane_id end,
        with ordinality as j (lane_id, kind, args, max_attempts, payload, run_at, delay_us, place)
  where (select pg_catalog.bool_and(coalesce(d.run_at operator(pg_catalog.>) pg_catalog.statement_timestamp(),
                                             d.delay_us operator(pg_catalog.>) 0::bigint))
-          from unnest((select $6::timestamptz[]), (select $7::bigint[])) as d (run_at, delay_us))
+          from rows from (pg_catalog.unnest((select $6::timestamptz[])), pg_catalog.unnest((select $7::bigint[]))) as d (run_at, delay_us))
  order by j.place
 returning job_id, pg_catalog.pg_current_xact_id() as xid
