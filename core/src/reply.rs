@@ -21,7 +21,7 @@ use crate::ring::{Opening, RingView, Segment, Slot};
 use crate::schedule::Schedule;
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
-use crate::visibility::Snapshot;
+use crate::visibility::{HistoryId, Snapshot};
 use crate::words::texts;
 use crate::worker::{ListedWorker, SilentWorker};
 use crate::yielding::{Readers, YieldState};
@@ -224,6 +224,8 @@ replies! {
     ReadersFound(readers: Readers);
     /// The clock, the snapshot's xmin, the size of all rings, and the stored state of yielding.
     YieldsRead { now: Instant, xmin: Xid, bytes: i64, state: YieldState };
+    /// The identity of the server's history; `None` if it has none, as on a standby.
+    HistoryRead(history: Option<HistoryId>);
 }
 
 /// The result of a poll.

@@ -461,4 +461,10 @@ steps! {
     StoreYields { state: YieldState } -> Marked [waits]: "store the state of yielding";
     /// Count a truncation, so that a dump with an older snapshot can be recognised. The last step before COMMIT.
     CountTruncation -> Marked: "count a truncation";
+
+    // --- Windows behind a pooler ---
+    /// Read the identity of the server's history. If the step `creates`, it stores a new marker where a crash or a failover
+    /// has removed it; otherwise it writes nothing.
+    ReadHistory { creates: bool } -> HistoryRead:
+        "{} the identity of the server's history", if *creates { "read or create" } else { "read" };
 }

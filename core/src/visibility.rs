@@ -80,6 +80,19 @@ pub struct Sample {
     pub xid: Xid,
 }
 
+/// Identifies a history of the server. It changes whenever committed transactions may have been undone, as by a crash, a
+/// failover or a restore. A [`Window`] is valid only in the history in which it was learned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct HistoryId(i64);
+
+impl HistoryId {
+    /// Wraps the number that the storage returned.
+    #[must_use]
+    pub const fn new(id: i64) -> Self {
+        Self(id)
+    }
+}
+
 /// The knowledge of one process about one lane between two claims. Dropped whole on any connection
 /// error and whenever the sequence is seen to go back: then the next claim looks at every position.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -46,6 +46,43 @@ begin
 end
 {quote};
 
+-- Identifies the server's history (docs/VISIBILITY.md, section 9). The result changes whenever committed transactions may
+-- have been undone. It is NULL on a standby and without a marker; `creates` adds a missing marker.
+create or replace function {schema}.history_id(creates boolean) returns bigint
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  markers text;
+  homes   text;
+begin
+  -- A standby rejects any statement that names an unlogged table.
+  if pg_is_in_recovery() then
+    return null;
+  end if;
+  if history_id.creates then
+    -- A marker that was made logged would survive a crash. SET LOGGED changes its file, so workers come here after it.
+    if (select c.relpersistence from pg_class c
+         where c.oid = to_regclass(format('%I.history_marker', {schema_name}))) <> 'u' then
+      return null;
+    end if;
+    insert into {schema}.history_marker select where not exists (select from {schema}.history_marker);
+  end if;
+  -- A restore writes rows in another transaction and another file; a file's path includes the database's OID. A dump may lack
+  -- the marker, and a partial restore may truncate only other tables.
+  select string_agg(concat_ws(' ', m.value, m.xmin, pg_relation_filepath(m.tableoid)), ' ' order by m.ctid) into markers
+    from {schema}.history_marker m;
+  select string_agg(concat_ws(' ', h.xmin, pg_relation_filepath(h.tableoid)), ' ' order by h.ctid) into homes
+    from {schema}.schema_home h;
+  if markers is null then
+    return null;
+  end if;
+  return ('x' || left(encode(sha256(convert_to(
+    concat_ws(';', extract(epoch from pg_postmaster_start_time()), markers, homes,
+              pg_relation_filepath(to_regclass(format('%I.queue_lanes', {schema_name})))), 'UTF8')), 'hex'), 16))::bit(64)::bigint;
+end
+{quote};
+
 -- Why no claim can take a job, by what a claim reads and counts of it; NULL if one can. A row that was inserted by hand may
 -- have anything in it, and a text beyond 1 GB can't be told from others before it is unpacked.
 create or replace function {schema}.claim_error(attempt smallint, run_lease bigint, args jsonb, payload jsonb) returns text
@@ -1578,6 +1615,7 @@ declare
     'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
     'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
     'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
+    'history_id(boolean)',
     'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
     'is_open(int, bigint)', 'job_state(bigint)', 'keep_token(bytea, bytea, bigint, bigint[])',
     'key_holders(bytea[], text)', 'notify_workers(text)', 'read_token(bytea)', 'request_outcome(bigint)',
@@ -1608,6 +1646,11 @@ begin
   loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
+
+  -- Also for roles that an older program grants later. A caller can only add a missing marker.
+  if pg_catalog.format('%I.history_id(boolean)', {schema_name})::pg_catalog.regprocedure <> all (existing) then
+    grant execute on function {schema}.history_id(boolean) to public;
+  end if;
 
   for entry in
     with granted as (

@@ -16,7 +16,8 @@ select m.version
                (43, 'time_reports', null),
                (44, 'schema_home', null),
                (45, 'retentions', null),
-               (46, 'prune_yields', null)) as m (version, relation, part)
+               (46, 'prune_yields', null),
+               (47, 'history_marker', null)) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

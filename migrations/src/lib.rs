@@ -123,6 +123,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v046.sql"),
     },
+    Migration {
+        version: 47,
+        name: "history marker",
+        oldest: 35,
+        template: include_str!("../sql/v047.sql"),
+    },
 ];
 
 /// The version that this build needs.

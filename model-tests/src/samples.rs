@@ -25,6 +25,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(operators()?);
     steps.extend(retention());
     steps.extend(yielding());
+    steps.push(Step::ReadHistory { creates: false });
     Ok(steps)
 }
 

@@ -15,6 +15,7 @@ mod check;
 mod dead_letter;
 mod death;
 mod dump;
+mod history;
 mod identity;
 mod job;
 mod json;
@@ -46,6 +47,7 @@ use awa_core::{Generation, Opening, Readers, Segment, limits};
 use awa_core::{Instant, JobId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Step, Xid};
 
 pub use check::invariant;
+pub(crate) use history::Rewind;
 pub use lane::Stage;
 pub use lock::SessionId;
 pub use mutation::Mutation;
@@ -126,6 +128,7 @@ pub struct World {
     deleted: i64,
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
+    history: history::History,
 }
 
 impl Default for World {
@@ -161,6 +164,7 @@ impl World {
             enqueued: 0,
             deleted: 0,
             readers: None,
+            history: history::History::default(),
         };
         let (by, opened_at) = (table::SETTLED, world.now);
         let sizes = [queue_slots, lease_slots, claim_slots, Self::DEAD_LETTER_SLOTS];
@@ -256,6 +260,7 @@ impl World {
                 self.claim(s, (*lane, window), (*limit, *bytes_max), *deadline, *worker)
             }
             Step::ReadOwnXid => Ok(Reply::OwnXid(self.own_xid(s))),
+            Step::ReadHistory { creates } => Ok(self.read_history(s, *creates)),
             Step::PollLanes { lanes } => self.poll(s, lanes),
             Step::FailUnclaimable { lane, limit } => self.fail_unclaimable(s, *lane, *limit),
             Step::Fence { batches } => self.fence(s, batches),

@@ -107,6 +107,10 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let id: Option<i64> = only(rows)?.get("xid")?;
             Reply::OwnXid(id.map(|id| Xid(id.cast_unsigned())))
         }
+        Kind::HistoryRead => {
+            let id: Option<i64> = only(rows)?.get("history")?;
+            Reply::HistoryRead(id.map(awa_core::HistoryId::new))
+        }
         Kind::StillOpen => {
             let open = |row: &R| {
                 let xid: i64 = row.get("xid")?;

@@ -236,6 +236,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             attempts::claim_ready(sql, *lane, window, (*limit, *bytes_max), *deadline, *worker)
         }
         Step::ReadOwnXid => sql.bind(sql!("ReadOwnXid"), values![]),
+        Step::ReadHistory { creates } => sql.bind(sql!("ReadHistory"), values![*creates]),
         Step::PollLanes { lanes } => attempts::poll_lanes(sql, lanes),
         Step::FailUnclaimable { lane, limit } => {
             let values = values![lane.0, i64::from(*limit), ERRORS_KEPT_MAX as i64];

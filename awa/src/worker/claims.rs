@@ -1,19 +1,22 @@
 //! Claims jobs as the scheduler says and starts their handlers.
 
+mod eras;
+mod obstacles;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::ask::{PollLanes, TryLane, WaitBriefly};
-use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
+use awa_driver::Error;
+use awa_driver::core::ask::TryLane;
+use awa_driver::core::ops::{ClaimOutcome, LaneLock, LanePoll};
 use awa_driver::core::reply::Polled;
 use awa_driver::core::runtime::lane_discovery::{LaneDiscovery, Look};
 use awa_driver::core::runtime::scheduler::{
     Claimed, LaneSpec, QueueNo, QueueSpec, Scheduler, SchedulerAction, SchedulerConfig, Wake,
 };
 use awa_driver::core::runtime::windows::Windows;
-use awa_driver::core::{Fault, Lane, LaneId, QueueName, Refusal, Span, Window, WorkerId, limits};
-use awa_driver::{Era, Error, Session};
+use awa_driver::core::{Fault, Lane, LaneId, QueueName, Refusal, Span, Window};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -29,6 +32,8 @@ use crate::worker::heartbeat::HeldLease;
 use crate::worker::listen::Woken;
 use crate::worker::measure;
 use crate::worker::run::Runner;
+use eras::{Era, KnownHistory};
+use obstacles::{claim_readable, tell_holder};
 
 /// Reports that an attempt's end is with the batcher, and that its place is free.
 #[derive(Debug)]
@@ -72,7 +77,7 @@ type LanesFound = Vec<(QueueNo, Arc<[Lane]>)>;
 struct PollDone {
     era: Option<Era>,
     asked: Vec<(LaneId, Window)>,
-    outcome: Result<Polled, Refusal>,
+    outcome: Result<Option<Polled>, Refusal>,
 }
 
 pub(crate) async fn start(
@@ -97,6 +102,7 @@ pub(crate) async fn start(
         plan,
         lanes_of,
         windows: Windows::default(),
+        history: KnownHistory::default(),
         waiting,
         talking: JoinSet::new(),
         running: JoinSet::new(),
@@ -115,55 +121,13 @@ fn stopped() -> StopSignal {
     watch::channel(Some(StopReason::Shutdown)).1
 }
 
-/// Logs which session kept a claim waiting, and ends that session if its client is frozen.
-async fn tell_holder(session: &Session, lane: LaneId) {
-    match session.end_frozen_holder(lane).await {
-        Ok(Some(holder)) => tracing::warn!(%lane, %holder, "a claim waits for another session"),
-        Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
-        Err(error) => {
-            tracing::warn!(%lane, error = %format_args!("{error:#}"), "a claim waits for another session");
-        }
-    }
-}
-
-/// Claims jobs. If the server refuses to read some jobs' rows, those jobs are failed before the
-/// claim is tried again, so that none of them blocks its lane (H87). Also returns the window that
-/// the last claim used.
-async fn claim_readable(
-    session: &mut Session,
-    lane: LaneId,
-    mut from: Window,
-    (rows, lock): (u16, LaneLock),
-    deadline: Option<Span>,
-    worker: WorkerId,
-) -> Result<(Window, Result<ClaimOutcome, Refusal>), Error> {
-    loop {
-        let bytes_max = limits::CLAIM_BYTES_MAX;
-        let claim = Claim::new(lane, from.clone(), rows.into(), bytes_max, deadline)?.by(worker);
-        let error = match session.run(claim.locking(lock)).await {
-            Ok(outcome) => return Ok((from, outcome)),
-            Err(error) if error.is_invalid_data() => error,
-            Err(error) => return Err(error),
-        };
-        let ended = session.run(FailUnclaimable::new(lane, rows.into())?).await?;
-        let ended = ended.map_err(|refusal| Error::refused("end unreadable jobs", refusal))?;
-        if ended.is_empty() {
-            return Err(error);
-        }
-        let error = format!("{error:#}");
-        for job in ended {
-            tracing::warn!(%job, %error, "a job failed permanently: no claim can take it");
-        }
-        from = Window::default();
-    }
-}
-
 struct Claimer {
     plan: Plan,
     scheduler: Scheduler,
     lanes_of: Vec<Vec<LaneId>>,
     lane_discovery: LaneDiscovery,
     windows: Windows<Era>,
+    history: KnownHistory,
     /// Claimed jobs that wait for a place, by queue, in the order of their claims, with the time
     /// when the claim began.
     waiting: Vec<VecDeque<(HeldJob, tokio::time::Instant)>>,
@@ -352,20 +316,21 @@ impl Claimer {
     }
 
     fn claim(&mut self, queue: QueueNo, lane: LaneId, how: (u16, LaneLock), asks_first: bool) {
-        let learned = self.windows.begin_claim(lane);
+        let (learned, history) = (self.windows.begin_claim(lane), self.history.clone());
         let deadline = self.plan.deadline.map(Into::into);
         let (client, lease) = (self.plan.client.clone(), self.plan.lease.clone());
         self.talking.spawn(async move {
             let claim = async {
                 let mut session = client.session().await?;
+                let era = history.era(&mut session).await?;
                 let begun = tokio::time::Instant::now();
                 let worker = lease.claim()?;
-                let era = session.era();
                 let from = learned.in_era(era);
                 if asks_first && session.run(TryLane { lane }).await? == Ok(false) {
                     return Ok(ClaimDone { begun, era, from, outcome: Err(Refusal::LaneBusy) });
                 }
                 let pending = lease.holdings().begin_claim();
+                let from = (from, era.and_then(Era::history));
                 let (from, outcome) =
                     claim_readable(&mut session, lane, from, how, deadline, worker).await?;
                 if let Err(Refusal::LockTimeout) = outcome {
@@ -387,6 +352,7 @@ impl Claimer {
             Ok(done) => done,
             Err(error) => {
                 self.windows.handle_claim_failed(lane);
+                self.history.forget();
                 // An answer that can't be read may have come after COMMIT.
                 if error.is_outcome_unknown() || error.is_bug() {
                     self.plan.lease.note_claim_lost();
@@ -398,6 +364,10 @@ impl Claimer {
         };
         self.windows.handle_claim(lane, era, from, &outcome);
         tell_fault(match outcome {
+            Ok(outcome) if outcome.is_of_another_history() => {
+                self.history_changed();
+                self.scheduler.handle_claim_failed(lane, now)
+            }
             Ok(ClaimOutcome::Claimed { jobs, bounded: more, attempted_at, .. }) => {
                 let rows = jobs.len() as u16;
                 let since = jobs.iter().map(|job| job.run_at).min().unwrap_or(attempted_at);
@@ -448,35 +418,44 @@ impl Claimer {
 
     fn poll(&mut self, queues: &[QueueNo]) {
         let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
-        let learned = self.windows.begin_poll(lanes);
+        let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
         let client = self.plan.client.patient();
         self.talking.spawn(async move {
             let poll = async {
                 let mut session = client.session().await?;
-                let era = session.era();
+                let era = history.era(&mut session).await?;
                 let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
-                // The first step has the server plan the poll once a connection.
-                let poll = (WaitBriefly, PollLanes { lanes: asked.clone() });
-                let outcome = session.run(poll).await?.map(|((), polled)| polled);
+                let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));
+                let outcome = session.run(poll).await?;
                 Ok(PollDone { era, asked, outcome })
             };
             Done::Poll { result: operate("poll", poll).await }
         });
     }
 
+    fn history_changed(&self) {
+        tracing::info!("the server may have restarted or been restored; searching lanes again");
+        self.history.forget();
+    }
+
     fn polled(&mut self, result: Result<PollDone, Error>) {
         let now = self.clock.now();
         tell_fault(match result {
-            Ok(PollDone { era, asked, outcome: Ok(polled) }) => {
+            Ok(PollDone { era, asked, outcome: Ok(Some(polled)) }) => {
                 self.windows.handle_polled(era, asked, &polled);
                 self.scheduler.handle_paused_lanes(&polled.paused);
                 self.scheduler.handle_polled(&polled.holding, now)
+            }
+            Ok(PollDone { outcome: Ok(None), .. }) => {
+                self.history_changed();
+                self.scheduler.handle_poll_failed(now)
             }
             Ok(PollDone { outcome: Err(refusal), .. }) => {
                 tracing::debug!(%refusal, "a poll was refused");
                 self.scheduler.handle_poll_failed(now)
             }
             Err(error) => {
+                self.history.forget();
                 self.plan.client.log_failed("looking for jobs", &error);
                 self.scheduler.handle_poll_failed(now)
             }

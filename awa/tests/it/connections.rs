@@ -6,6 +6,7 @@ mod lost_clients;
 mod lost_servers;
 mod outcomes;
 mod pgbouncer;
+mod pooled_windows;
 mod sessions;
 mod settings;
 mod stalled;

@@ -1,6 +1,7 @@
 //! The operations that the gate measures.
 
 mod later;
+mod pooled;
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use awa::engine::ops::{
     PruneOutcome, Rotate,
 };
 use awa::engine::rules::Floor;
-use awa::engine::{ClaimedJob, LaneId, NewJob, Ring, Span, Window, limits};
+use awa::engine::{ClaimedJob, HistoryId, LaneId, NewJob, Ring, Span, Window, limits};
 use awa::{Kind, QueueName};
 
 use super::{Cost, Observer};
@@ -40,6 +41,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
         observer: Observer::new(&place, client).await?,
         lane,
         window: Window::default(),
+        history: None,
         taken: Vec::new(),
     };
     bench.ways_in().await?;
@@ -49,6 +51,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.looking().await?;
     bench.prune().await?;
     bench.later().await?;
+    bench.pooled().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop((bench, contender));
     lab.clear(place).await?;
@@ -59,6 +62,8 @@ struct Gate<'a> {
     observer: Observer<'a>,
     lane: LaneId,
     window: Window,
+    /// The identity that claims verify behind a pooler.
+    history: Option<HistoryId>,
     taken: Vec<(String, Cost)>,
 }
 
@@ -90,7 +95,7 @@ impl Gate<'_> {
         loop {
             let window = std::mem::take(&mut self.window);
             let claim = Claim::new(self.lane, window, limit as i64, bytes, deadline)?;
-            match self.observer.run(claim).await? {
+            match self.observer.run(claim.verifying(self.history)).await? {
                 ClaimOutcome::Claimed { jobs, window, .. } => {
                     self.window = window;
                     return Ok(jobs);

@@ -3,15 +3,17 @@
 use alloc::vec::Vec;
 
 use super::books::balance;
-use super::{Ended, Operation, Stop, Transaction};
+use super::{End, Ended, Operation, Stop, Transaction};
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, WorkerId};
 use crate::job::{ClaimedJob, in_range};
 use crate::limits::{CLAIM_BYTES_MAX, CLAIM_ROWS_MAX};
 use crate::reply::Refusal;
-use crate::step::ask::{self, ClaimReady, LockLane, ReadOwnXid, ReadPosition, TryLane};
+use crate::step::ask::{
+    self, ClaimReady, LockLane, ReadHistory, ReadOwnXid, ReadPosition, TryLane,
+};
 use crate::time::{Instant, Span};
-use crate::visibility::{Sample, Window};
+use crate::visibility::{HistoryId, Sample, Window};
 
 /// One claim of a lane: a transaction of one flush.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -23,6 +25,7 @@ pub struct Claim {
     deadline: Option<Span>,
     worker: Option<WorkerId>,
     lock: LaneLock,
+    history: Option<HistoryId>,
 }
 
 /// How a claim locks its lane, which another claim may have locked.
@@ -54,11 +57,21 @@ pub enum ClaimOutcome {
         requests: bool,
     },
     /// The ring was rotated since the lane was last claimed, or a row went to another segment than
-    /// the open one. Nothing was searched: claim again.
+    /// the open one, or [the history has changed](Self::is_of_another_history). Nothing was taken:
+    /// claim again.
     Rotated {
         /// The window for that claim, which searches all segments.
         window: Window,
     },
+}
+
+impl ClaimOutcome {
+    /// Whether a [verifying](Claim::verifying) claim found another history and was rolled back. Its window is then empty,
+    /// whereas a rotation keeps the window's samples.
+    #[must_use]
+    pub fn is_of_another_history(&self) -> bool {
+        matches!(self, Self::Rotated { window } if *window == Window::default())
+    }
 }
 
 impl Claim {
@@ -77,7 +90,8 @@ impl Claim {
     ) -> Result<Self, UserError> {
         let limit = in_range(Field::Limit, limit, 1, CLAIM_ROWS_MAX.into())? as u16;
         let bytes_max = in_range(Field::Limit, bytes_max, 1, CLAIM_BYTES_MAX)?;
-        Ok(Self { lane, window, limit, bytes_max, deadline, worker: None, lock: LaneLock::Wait })
+        let (worker, lock, history) = (None, LaneLock::Wait, None);
+        Ok(Self { lane, window, limit, bytes_max, deadline, worker, lock, history })
     }
 
     /// Names the worker process that runs the jobs: if it falls silent, they are given to others. Without one, only
@@ -94,16 +108,25 @@ impl Claim {
         self.lock = lock;
         self
     }
+
+    /// Commits only if the server's history is still `history`, for connections that may reach another server with each
+    /// transaction. The caller must have read that identity before this claim and before any transaction that its window
+    /// learned from. `None` verifies nothing.
+    #[must_use]
+    pub const fn verifying(mut self, history: Option<HistoryId>) -> Self {
+        self.history = history;
+        self
+    }
 }
 
 impl Operation for Claim {
     /// A claim of a paused queue is refused as [`Refusal::QueuePaused`]. A refused claim leaves the
-    /// lane's window valid: PostgreSQL confirmed that nothing of the claim happened, on the same
-    /// connection and so in the same history. Only a broken connection invalidates the window.
+    /// lane's window valid: PostgreSQL confirmed that nothing of the claim happened, and the window
+    /// still belongs to the history in which it was learned.
     type Outcome = ClaimOutcome;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<ClaimOutcome> {
-        let Self { lane, window, limit, bytes_max, deadline, worker, lock } = self;
+        let Self { lane, window, limit, bytes_max, deadline, worker, lock, history } = self;
         // The lock is a statement of its own, so that the claim's snapshot is younger than it; the
         // position is read before the transaction has an id (docs/VISIBILITY.md, section 4).
         let claim = ClaimReady { lane, window: window.clone(), limit, bytes_max, deadline, worker };
@@ -111,14 +134,23 @@ impl Operation for Claim {
             LaneLock::Wait => (Some(LockLane { lane }), None),
             LaneLock::Try => (None, Some(TryLane { lane })),
         };
-        let ((_, locked), (position, open, paused, requests), claimed, own) =
-            tx.last((lock, ReadPosition { lane }, claim, ReadOwnXid)).await?;
+        let steps = (lock, ReadPosition { lane }, claim, ReadOwnXid);
+        let (answers, found) = match history {
+            None => (tx.last(steps).await?, None),
+            // Read last, so that it also covers a restore between two statements. COMMIT waits for the answer.
+            Some(_) => tx.ask((steps, ReadHistory { creates: false })).await?,
+        };
+        let ((_, locked), (position, open, paused, requests), claimed, own) = answers;
         if locked == Some(false) {
             // Not an empty claim: nothing was searched, and the window must not move.
             return Err(Stop::Refused(Refusal::LaneBusy).into());
         }
         if paused {
             return Err(Stop::Refused(Refusal::QueuePaused).into());
+        }
+        if found != history {
+            // Rolls back: evidence from an invalid window would hide jobs permanently (B12).
+            return Err(End::With(ClaimOutcome::Rotated { window: Window::default() }));
         }
         if claimed.moved {
             return Ok(ClaimOutcome::Rotated { window: window.after_rotation() });
@@ -127,7 +159,7 @@ impl Operation for Claim {
         // Without the position at which the limit was reached, the next claim would skip the rows
         // that were left. A claim that may take something takes at least one job.
         balance("last positions of a bounded claim", bounded.into(), last.is_some().into())?;
-        // The window moves here, after the COMMIT was confirmed, and not before.
+        // The caller gets the new window only after the COMMIT is confirmed.
         let window = if window.is_of_another_history(position) {
             Window::default()
         } else {

@@ -12,8 +12,8 @@ use crate::ops::ClaimOutcome;
 use crate::reply::{Polled, Refusal};
 use crate::visibility::Window;
 
-/// The windows of a worker's lanes. An `Era` is a server's history as one connection knows it; connections that may
-/// lead to another server each time have none.
+/// The windows of a worker's lanes. An `Era` is a server's history, known by a direct connection or by an identity
+/// that each claim and poll verifies. Without an era, no window is used.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Windows<Era> {
     learned: BTreeMap<LaneId, Learned<Era>>,

@@ -12,7 +12,7 @@ grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), 
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean),
-  {schema}.await_producers(bytea, bigint, bigint),
+  {schema}.await_producers(bytea, bigint, bigint), {schema}.history_id(boolean),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint),

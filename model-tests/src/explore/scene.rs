@@ -12,7 +12,9 @@ use std::sync::Arc;
 use awa_core::ask::{DeclareQueue, KeepDeadLetters};
 use awa_core::ops::RetryFailed;
 use awa_core::runtime::windows::Windows;
-use awa_core::{CancelRequest, ClaimedJob, JobId, LaneId, LaneSeq, QueueName, Receipt, Window};
+use awa_core::{
+    CancelRequest, ClaimedJob, HistoryId, JobId, LaneId, LaneSeq, QueueName, Receipt, Window,
+};
 
 use super::{Broken, Model, Witness};
 use crate::drive::run;
@@ -24,6 +26,7 @@ mod cancel;
 mod commit;
 mod judge;
 mod keyed;
+mod pooled;
 mod produce;
 mod running;
 mod schedule;
@@ -86,8 +89,11 @@ pub struct Actor {
     pub windows: Windows<u8>,
     /// The window that the actor's claim was made with.
     from: Window,
-    /// Number of connections that the actor has lost.
+    /// Number of connections that the actor has lost; behind a pooler, of identities that it has read.
     connection: u8,
+    is_pooled: bool,
+    /// The identity that the actor's claims and polls verify.
+    history: Option<HistoryId>,
     /// The request that the actor carries out.
     request: Option<CancelRequest>,
     /// The attempt that the actor asks for whether it may run.
@@ -137,7 +143,7 @@ impl fmt::Display for Action {
 }
 
 impl Actor {
-    fn fresh() -> Self {
+    fn fresh(script: &[Task]) -> Self {
         let (windows, from) = (Windows::default(), Window::default());
         let (doing, cursor) = (Doing::Nothing, LaneSeq(0));
         Self {
@@ -146,6 +152,8 @@ impl Actor {
             windows,
             from,
             connection: 0,
+            is_pooled: script.contains(&Task::IdentifyHistory),
+            history: None,
             request: None,
             asks_for: None,
             retry: None,
@@ -157,7 +165,7 @@ impl Actor {
     /// The windows that polls of these lanes would use.
     fn known(&self, lanes: &[i64]) -> Vec<(LaneId, Window)> {
         let learned = self.windows.begin_poll(lanes.iter().copied().map(LaneId));
-        learned.into_iter().map(|(lane, w)| (lane, w.in_era(Some(self.connection)))).collect()
+        learned.into_iter().map(|(lane, w)| (lane, w.in_era(self.era()))).collect()
     }
 
     /// Ends the task, successfully or not.
@@ -219,7 +227,7 @@ impl Model for Scene {
             world,
             ledger: Ledger::default(),
             jobs: Vec::new(),
-            actors: self.actors.iter().map(|_| Actor::fresh()).collect(),
+            actors: self.actors.iter().map(|script| Actor::fresh(script)).collect(),
             hand: Vec::new(),
             turns: Vec::new(),
             newest: None,

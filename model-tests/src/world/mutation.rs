@@ -132,6 +132,12 @@ mutations! {
     KeptCompletedStay,
     /// A producer that finds a waiting job doesn't lock its key, so the job may start before the producer commits.
     HeldKeyNotShared,
+    /// B12: the identity of the server's history never changes.
+    HistoryConstant,
+    /// B14: the identity of the server's history is its start time.
+    HistoryByStartTime,
+    /// B15: the identity of the server's history ignores where the marker was written.
+    HistoryWithoutOrigin,
 }
 
 impl Mutation {

@@ -7,6 +7,7 @@ mod dead_letters;
 mod history;
 mod keys;
 mod moves;
+mod pooled;
 mod schedules;
 
 use std::collections::BTreeSet;
@@ -205,6 +206,12 @@ fn wrong_schedules_are_caught() {
     catches(schedules());
 }
 
+/// H58: behind a pooler, no window may survive a failover, a crash or a restore.
+#[test]
+fn windows_of_another_history_are_caught() {
+    catches(pooled::pooled());
+}
+
 fn all() -> Vec<Case> {
     [
         claims(),
@@ -222,6 +229,7 @@ fn all() -> Vec<Case> {
         moves(),
         dead_letters(),
         schedules(),
+        pooled::pooled(),
     ]
     .into_iter()
     .flatten()

@@ -5,8 +5,8 @@ use awa_driver::tokio_postgres::Client;
 use awa_model_tests::history::Rings;
 use awa_model_tests::world::World;
 
-/// Tables that the World doesn't have: no step writes the first and the last, no step knows the second.
-const LEFT_OUT: [&str; 3] = ["lease_claims", "schema_migrations", "schema_home"];
+/// Tables that the World doesn't have: no step writes the first and the third, no step knows the second, and the last holds a random value.
+const LEFT_OUT: [&str; 4] = ["lease_claims", "schema_migrations", "schema_home", "history_marker"];
 
 struct Table {
     /// Quoted, with its schema.

@@ -3,10 +3,10 @@
 use std::mem;
 use std::sync::Arc;
 
-use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ResumeQueue};
+use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
 use awa_core::ops::{
-    BeginPause, Claim, Closed, Finished, KeepCompleted, MoveJob, Promote, Prune, Reschedule,
-    Rescue, RescueSilent, RetryFailed, Rollup, Rotate,
+    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
+    Reschedule, Rescue, RescueSilent, RetryFailed, Rollup, Rotate,
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
@@ -22,7 +22,7 @@ use super::{
     promise, queue,
 };
 use crate::drive::{Driving, Progress, run};
-use crate::world::{Patience, SessionId};
+use crate::world::{Patience, Rewind, SessionId};
 
 const FIRST: awa_core::Opening =
     awa_core::Opening { segment: Segment { slot: Slot(0), generation: Generation(1) }, strays: 0 };
@@ -54,7 +54,7 @@ impl Scene {
             | Twist::BusyCountsAsEmpty
             | Twist::PausedCountsAsEmpty
             | Twist::ShutsClaimsFirst
-            | Twist::WindowOutlivesConnection => learned.in_era(Some(actor.connection)),
+            | Twist::WindowOutlivesConnection => learned.in_era(actor.era()),
         }
     }
 
@@ -69,7 +69,7 @@ impl Scene {
         actor.from = self.claim_window(actor, lane);
         let (from, bytes_max) = (actor.from.clone(), limits::CLAIM_BYTES_MAX);
         let claim = Claim::new(LaneId(lane), from, limit, bytes_max, deadline);
-        let claim = claim.expect(LEGAL);
+        let claim = claim.expect(LEGAL).verifying(actor.history);
         let beats = self.actors[usize::from(a)].contains(&Task::Beat);
         if beats { claim.by(worker(a)) } else { claim }
     }
@@ -96,10 +96,8 @@ impl Scene {
             Task::ClaimFromCursor { lane } => {
                 RunningOperation::Claim(Driving::new(s, claim_from(actor.cursor, lane)))
             }
-            Task::Poll { lane } => {
-                let lanes = actor.known(&[lane]);
-                RunningOperation::Poll(Driving::new(s, PollLanes { lanes }))
-            }
+            Task::Poll { lane } => poll(actor, s, lane),
+            Task::IdentifyHistory => RunningOperation::IdentifyHistory(Driving::new(s, IDENTIFY)),
             Task::Close(how) => return closing(&state.hand, s, how),
             Task::Commit => {
                 let commit = self.commit_with_rows(state, a)?;
@@ -153,7 +151,9 @@ impl Scene {
             | Task::Wait(_)
             | Task::FindCancel
             | Task::Replicate
-            | Task::FailOver => return None,
+            | Task::FailOver
+            | Task::CrashServer
+            | Task::Restore => return None,
         };
         Some((running, None))
     }
@@ -200,7 +200,9 @@ impl Scene {
                 state.actors[usize::from(a)].ends_task();
                 Some(())
             }
-            Task::FailOver => self.fail_over(state, a),
+            Task::FailOver => self.rewind(state, a, Rewind::Failover),
+            Task::CrashServer => self.rewind(state, a, Rewind::Crash),
+            Task::Restore => self.rewind(state, a, Rewind::Restore),
             task => {
                 let (running, storing) = self.running(state, a, task)?;
                 if task == Task::Commit {
@@ -274,9 +276,10 @@ impl Scene {
         Some(())
     }
 
-    fn fail_over(&self, state: &mut State, a: u8) -> Option<()> {
+    fn rewind(&self, state: &mut State, a: u8, by: Rewind) -> Option<()> {
         let standby = state.standby.take()?;
-        (state.world, state.ledger) = (standby.world.clone(), standby.ledger.clone());
+        state.world.rewind(&standby.world, by);
+        state.ledger.clone_from(&standby.ledger);
         state.jobs.clone_from(&standby.jobs);
         // Attempts in hand may not exist on the standby, and no worker of a scene keeps running.
         state.hand.clear();
@@ -292,7 +295,7 @@ impl Scene {
 
     fn loses_connection(&self, state: &mut State, a: u8) {
         let actor = &mut state.actors[usize::from(a)];
-        if self.twist != Twist::WindowOutlivesConnection {
+        if self.twist != Twist::WindowOutlivesConnection && !actor.is_pooled {
             actor.connection += 1;
         }
         if let Some(Task::Claim { lane, .. }) = self.task(state, a).copied() {
@@ -345,6 +348,15 @@ impl Scene {
             state.breaks(Broken { name: promise::ENDS_STORED, detail });
         }
         state.actors[usize::from(a)].ends_task();
+    }
+}
+
+fn poll(actor: &Actor, s: SessionId, lane: i64) -> RunningOperation {
+    let lanes = actor.known(&[lane]);
+    if actor.is_pooled {
+        RunningOperation::PooledPoll(Driving::new(s, LanePoll::new(lanes).verifying(actor.history)))
+    } else {
+        RunningOperation::Poll(Driving::new(s, PollLanes { lanes }))
     }
 }
 
@@ -412,6 +424,7 @@ fn finished(job: &ClaimedJob, how: How) -> Finished {
 }
 
 const LEGAL: &str = "scenes are legal";
+const IDENTIFY: ReadHistory = ReadHistory { creates: true };
 const FORGET: ForgetKeys = ForgetKeys { after: None, limit: 10 };
 
 /// A claim that looks only past the last position that its actor took.

@@ -312,8 +312,11 @@ impl Scene {
                     | Twist::ShutsClaimsFirst
                     | Twist::WindowOutlivesConnection => did,
                 };
-                let (era, from) = (Some(actor.connection), mem::take(&mut actor.from));
+                let (era, from) = (actor.era(), mem::take(&mut actor.from));
                 actor.windows.handle_claim(LaneId(lane), era, from, did);
+                actor
+                    .history
+                    .take_if(|_| did.as_ref().is_ok_and(ClaimOutcome::is_of_another_history));
             }
             (
                 Some(Task::ClaimFromCursor { .. }),
@@ -321,7 +324,10 @@ impl Scene {
             ) => {
                 state.actors[actor].cursor = reaches(state.actors[actor].cursor, jobs);
             }
-            (Some(Task::Poll { lane }), Outcome::Poll(Ok(polled))) => {
+            (
+                Some(Task::Poll { lane }),
+                Outcome::Poll(Ok(polled)) | Outcome::PooledPoll(Ok(Some(polled))),
+            ) => {
                 let actor = &mut state.actors[actor];
                 let mut polled = polled.clone();
                 if self.twist == Twist::PollForgets {
@@ -331,8 +337,10 @@ impl Scene {
                     polled.paused.clear();
                 }
                 let asked = actor.known(&[lane]);
-                actor.windows.handle_polled(Some(actor.connection), asked, &polled);
+                actor.windows.handle_polled(actor.era(), asked, &polled);
             }
+            (_, Outcome::PooledPoll(Ok(None))) => state.actors[actor].history = None,
+            (_, Outcome::IdentifyHistory(Ok(history))) => state.actors[actor].identifies(*history),
             _ => {}
         }
     }
@@ -420,7 +428,7 @@ impl Scene {
             state.world.check_invariants()?;
             let confirmed =
                 state.actors.iter().filter(|a| !matches!(a.doing, Doing::Unconfirmed(..)));
-            for (lane, window) in confirmed.flat_map(|actor| actor.known(&LANES)) {
+            for (lane, window) in confirmed.flat_map(|actor| actor.trusted(&state.world)) {
                 state.world.check_window(lane, &window)?;
             }
         }
@@ -434,7 +442,7 @@ impl Scene {
             let new = LANES.map(|lane| (LaneId(lane), Window::default()));
             state.check_nothing_lost("a new process", new.into())?;
             for (a, actor) in state.actors.iter().enumerate() {
-                let known = actor.known(&LANES);
+                let known = actor.trusted(&state.world);
                 if known.iter().any(|(_, window)| *window != Window::default()) {
                     state.check_nothing_lost(&format!("actor {a}"), known)?;
                 }

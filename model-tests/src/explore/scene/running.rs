@@ -1,9 +1,11 @@
 //! The shipped operations that actors drive.
 
-use awa_core::ask::{AppendRequests, Beat, ForgetKeys, PollLanes, ResumeQueue, TakeTurn};
+use awa_core::ask::{
+    AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
+};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeleteCompleted, Ended, EnqueueKeyed,
-    FireSchedule, ForceCancel, KeepCompleted, Lost, MoveJob, MovePiece, Promote, Prune,
+    FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece, Promote, Prune,
     RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
     Turn,
 };
@@ -86,6 +88,8 @@ running_operations! {
     Pause: BeginPause,
     Resume: ResumeQueue,
     Start: StartKeyed,
+    IdentifyHistory: ReadHistory,
+    PooledPoll: LanePoll,
 }
 
 /// An operation with a [`Twist`]: steps that lock something are removed from its flushes, and it is told

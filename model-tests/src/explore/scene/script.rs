@@ -124,6 +124,13 @@ pub enum Task {
         /// Whether it enqueues a successor instead of waiting for producers.
         successor: bool,
     },
+    /// Reads the identity of the server's history. An actor with this task is behind a pooler: it notices no new connection,
+    /// and its claims and polls verify the identity.
+    IdentifyHistory,
+    /// Crashes the server, which recovers only what [`Task::Replicate`] saw and keeps its start time.
+    CrashServer,
+    /// Restores a dump, taken by [`Task::Replicate`], on the same server.
+    Restore,
 }
 
 impl Task {

@@ -22,7 +22,12 @@ fn who(scene: &Scene, a: u8) -> String {
         Some(
             Task::Enqueue(_) | Task::EnqueueKeyed { .. } | Task::EnqueueOnce { .. } | Task::Fire,
         ) => "P",
-        Some(Task::Claim { .. } | Task::ClaimFromCursor { .. } | Task::Poll { .. }) => "C",
+        Some(
+            Task::Claim { .. }
+            | Task::ClaimFromCursor { .. }
+            | Task::Poll { .. }
+            | Task::IdentifyHistory,
+        ) => "C",
         Some(
             Task::Close(_)
             | Task::Commit
@@ -57,7 +62,7 @@ fn who(scene: &Scene, a: u8) -> String {
             | Task::Resume,
         ) => "O",
         Some(Task::Wait(_)) => "T",
-        Some(Task::Replicate | Task::FailOver) | None => "S",
+        Some(Task::Replicate | Task::FailOver | Task::CrashServer | Task::Restore) | None => "S",
     };
     format!("{trade}{a}")
 }
@@ -116,6 +121,8 @@ fn act(scene: &Scene, before: &State, a: u8, after: &State) -> String {
         (None, Task::FindCancel) => "finds a request to cancel".to_owned(),
         (None, Task::Replicate) => "a standby has replayed all this".to_owned(),
         (None, Task::FailOver) => "the standby takes over".to_owned(),
+        (None, Task::CrashServer) => "the server crashes and recovers only that".to_owned(),
+        (None, Task::Restore) => "a dump of that is restored".to_owned(),
         (None, _) if after.world.is_open(s) => "hears that its COMMIT came through".to_owned(),
         (None, _) => {
             let mut undone = before.world.clone();

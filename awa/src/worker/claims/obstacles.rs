@@ -1,0 +1,48 @@
+//! Handles what can block a claim: a frozen holder of the lane, or unreadable jobs.
+
+use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
+use awa_driver::core::{HistoryId, LaneId, Refusal, Span, Window, WorkerId, limits};
+use awa_driver::{Error, Session};
+
+/// Logs which session kept a claim waiting, and ends that session if its client is frozen.
+pub(super) async fn tell_holder(session: &Session, lane: LaneId) {
+    match session.end_frozen_holder(lane).await {
+        Ok(Some(holder)) => tracing::warn!(%lane, %holder, "a claim waits for another session"),
+        Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
+        Err(error) => {
+            tracing::warn!(%lane, error = %format_args!("{error:#}"), "a claim waits for another session");
+        }
+    }
+}
+
+/// Claims jobs. If the server refuses to read some jobs' rows, those jobs are failed before the
+/// claim is tried again, so that none of them blocks its lane (H87). Also returns the window that
+/// the last claim used.
+pub(super) async fn claim_readable(
+    session: &mut Session,
+    lane: LaneId,
+    (mut from, history): (Window, Option<HistoryId>),
+    (rows, lock): (u16, LaneLock),
+    deadline: Option<Span>,
+    worker: WorkerId,
+) -> Result<(Window, Result<ClaimOutcome, Refusal>), Error> {
+    loop {
+        let bytes_max = limits::CLAIM_BYTES_MAX;
+        let claim = Claim::new(lane, from.clone(), rows.into(), bytes_max, deadline)?.by(worker);
+        let error = match session.run(claim.locking(lock).verifying(history)).await {
+            Ok(outcome) => return Ok((from, outcome)),
+            Err(error) if error.is_invalid_data() => error,
+            Err(error) => return Err(error),
+        };
+        let ended = session.run(FailUnclaimable::new(lane, rows.into())?).await?;
+        let ended = ended.map_err(|refusal| Error::refused("end unreadable jobs", refusal))?;
+        if ended.is_empty() {
+            return Err(error);
+        }
+        let error = format!("{error:#}");
+        for job in ended {
+            tracing::warn!(%job, %error, "a job failed permanently: no claim can take it");
+        }
+        from = Window::default();
+    }
+}

@@ -1,0 +1,37 @@
+//! Mutation cases: a window behind a pooler survives an event that undoes commits.
+
+use super::*;
+
+/// The worker learns a window that `event` invalidates. Then it claims or polls, while new jobs reuse and overtake the
+/// lost positions.
+fn scene(event: Task, next: Task, mutation: Mutation) -> Scene {
+    Scene {
+        actors: vec![
+            vec![Task::IdentifyHistory, CLAIM, next, Task::IdentifyHistory, CLAIM],
+            vec![ENQUEUE, Task::enqueue(&[1, 1])],
+            vec![Task::Replicate, event],
+        ],
+        prologue: [0, 2, 1, 0].map(|actor| Opening::Tasks(actor, 1)).into(),
+        mutation,
+        ..Scene::default()
+    }
+}
+
+pub(super) fn pooled() -> Vec<Case> {
+    let mutants = [
+        ("B12, pooled", "a window survives a failover", Task::FailOver, Mutation::HistoryConstant),
+        ("B14", "a window survives a crash", Task::CrashServer, Mutation::HistoryByStartTime),
+        ("B15", "a window survives a restore", Task::Restore, Mutation::HistoryWithoutOrigin),
+    ];
+    let cases = mutants.into_iter().flat_map(|(id, wrong, event, mutation)| {
+        [CLAIM, Task::Poll { lane: 1 }].map(|next| Case {
+            id,
+            wrong,
+            scene: scene(event, next, mutation),
+            breaks: invariant::NOTHING_PASSED_OVER,
+            by_ledger: Some(promise::NOTHING_LOST),
+            study_steps: None,
+        })
+    });
+    cases.collect()
+}
