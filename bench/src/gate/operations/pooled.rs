@@ -14,6 +14,8 @@ const EARLIER_CLAIMS: u64 = 300;
 
 impl Gate<'_> {
     pub(super) async fn pooled(&mut self) -> Result<()> {
+        // A backlog that is older than the window would make claims search every slot.
+        self.empty().await?;
         let options = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
         let pooled = Client::connect_with(&self.observer.place.url, SCHEMA, options).await?;
         let direct = std::mem::replace(&mut self.observer.client, pooled.clone());
