@@ -87,6 +87,7 @@ impl Sql {
                     | Step::FenceClaims { .. }
                     | Step::WaitBriefly
                     | Step::LockRing { .. }
+                    | Step::EnqueueUnique { .. }
             )
         );
         // These transactions cache no plan that reads jobs.
