@@ -4,6 +4,7 @@
 --
 -- Read by the function, and never as a table: while another session draws the value that PostgreSQL logs, each 32nd,
 -- the table shows a value that is 32 too high. Jobs up to there would count as claimed, and be lost.
+-- Without the privilege, PostgreSQL 18's function returns NULL, so currval raises the error.
 --
 -- Also lets the next statement, the claim, keep the text of its jobs in memory: 512 of ten kilobytes take more than the
 -- usual 4 MB, and a temporary file would cost a quarter of the claim.
@@ -17,8 +18,11 @@
 --
 -- Columns: position bigint, 0 if none was ever drawn; slot int, generation bigint; strays bigint; work_mem text;
 -- paused bool; asked bool.
-select coalesce(pg_sequence_last_value({position_seq}), 0) as position,
-       (o.last % 1024)::int as slot, o.last / 1024 as generation, coalesce(pg_sequence_last_value({strays_seq}), 0) as strays,
+select coalesce(pg_sequence_last_value({position_seq}),
+                case when has_sequence_privilege({position_seq}, 'select, usage') then 0 else currval({position_seq}) end) as position,
+       (o.last % 1024)::int as slot, o.last / 1024 as generation,
+       coalesce(pg_sequence_last_value({strays_seq}),
+                case when has_sequence_privilege({strays_seq}, 'select, usage') then 0 else currval({strays_seq}) end) as strays,
        set_config('work_mem', '16MB', true) as work_mem,
        case when exists (select from {schema}.pauses p
                           where p.until > statement_timestamp()
@@ -26,4 +30,5 @@ select coalesce(pg_sequence_last_value({position_seq}), 0) as position,
               or {is_copy}
             then set_config('awa.lane', '', true) end is not null as paused,
        exists (select from {schema}.requests where {heap_scan}) as asked
-  from (select coalesce(pg_sequence_last_value({open_segment_seq}), 0) as last) as o
+  from (select coalesce(pg_sequence_last_value({open_segment_seq}),
+                case when has_sequence_privilege({open_segment_seq}, 'select, usage') then 0 else currval({open_segment_seq}) end) as last) as o

@@ -91,6 +91,9 @@ async fn an_unreadable_sequence_is_not_taken_for_an_unused_one() {
     assert_eq!(findings(&client, Problem::SequenceBehind).await, []);
     let unseen = findings(&client, Problem::NotSeen).await;
     reads(&unseen[0], Severity::Warning, "Role ", "sequences.");
-    let error = client.run(awa::engine::ask::ReadLastId).await.unwrap_err();
-    assert_eq!(error.sqlstate(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:#}");
+    let position = awa::engine::ask::ReadPosition { lane: bench.lane().await };
+    let last_id = client.run(awa::engine::ask::ReadLastId).await.unwrap_err();
+    for error in [last_id, client.run(position).await.unwrap_err()] {
+        assert_eq!(error.sqlstate(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:#}");
+    }
 }
