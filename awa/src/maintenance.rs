@@ -140,6 +140,7 @@ impl MaintenanceService {
             client: client.led_by(Some(candidate.leader())),
             maintenance,
             clock,
+            blockers: Mutex::default(),
             looked_at: Mutex::new(Some(keys::anywhere(seed))),
             requests: Mutex::new(requests::Progress::START),
             sequences: Mutex::default(),
@@ -213,6 +214,7 @@ struct Shared {
     client: Client,
     maintenance: Maintenance,
     policies: Mutex<BTreeMap<Ring, RingPolicy>>,
+    blockers: Mutex<pruning::Blockers>,
     stored: Mutex<StoredRetention>,
     clock: HostClock,
     /// The last unique key that was looked at; `None`: begin with the first.

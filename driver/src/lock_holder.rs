@@ -18,6 +18,8 @@ pub struct LockHolder {
     role: Option<String>,
     application: Option<String>,
     held_s: Option<String>,
+    /// The virtual id of its transaction, if it holds a table.
+    transaction: Option<String>,
     ended: bool,
 }
 
@@ -27,7 +29,7 @@ impl LockHolder {
         let text = |n| row.get(first + n).map(str::to_owned);
         let pid = row.get(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
         let (role, application, held_s) = (text(1), text(2), text(3));
-        Self { pid, role, application, held_s, ended: false }
+        Self { pid, role, application, held_s, transaction: None, ended: false }
     }
 
     pub(crate) fn pid(&self) -> i32 {
@@ -68,9 +70,32 @@ impl Session {
     /// # Errors
     /// PostgreSQL's.
     pub async fn table_holder(&self, slot: Option<Slot>) -> Result<Option<LockHolder>, Error> {
-        let answer = self.ask(&self.sql().table_holder(slot)).await;
+        self.ask_for_table_holder(&self.sql().table_holder(slot)).await
+    }
+
+    /// Finds `holder` again if the same transaction still holds tables of the slot.
+    ///
+    /// # Errors
+    /// PostgreSQL's.
+    pub async fn still_holding(
+        &self,
+        slot: Slot,
+        holder: &LockHolder,
+    ) -> Result<Option<LockHolder>, Error> {
+        let Some(transaction) = &holder.transaction else { return Ok(None) };
+        let question = self.sql().table_holder_preferring(Some(slot), transaction);
+        let found = self.ask_for_table_holder(&question).await?;
+        Ok(found
+            .filter(|found| (found.pid, &found.transaction) == (holder.pid, &holder.transaction)))
+    }
+
+    async fn ask_for_table_holder(&self, question: &str) -> Result<Option<LockHolder>, Error> {
+        let answer = self.ask(question).await;
         let answer = answer.map_err(|e| Error::postgres("ask who holds tables", e))?;
-        Ok(first_row(&answer).map(|row| LockHolder::read(row, 0)))
+        Ok(first_row(&answer).map(|row| LockHolder {
+            transaction: row.get(4).map(str::to_owned),
+            ..LockHolder::read(row, 0)
+        }))
     }
 
     /// Finds the other sessions that have held the fences of these claims for a while.
@@ -99,7 +124,7 @@ impl Session {
 impl fmt::Display for LockHolder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
-        let Self { pid, role, application, held_s, ended } = self;
+        let Self { pid, role, application, held_s, transaction: _, ended } = self;
         write!(f, "process {pid} (role {:?}, application {:?})", known(role), known(application))?;
         if let Some(held_s) = held_s {
             write!(f, ", for {held_s} s")?;

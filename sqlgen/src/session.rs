@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use awa_core::{BatchId, Instant, LaneId, NewJob, SchemaName, Slot, Step, WorkerId};
 
 use crate::render::{enqueue_mixed, fence_key};
-use crate::template::{Words, quoted, template};
+use crate::template::{Words, quoted, quoted_literal, template};
 use crate::{Sql, Statement};
 
 /// The channel that notifies workers of new jobs. Its name has a fixed length, because a schema's
@@ -212,6 +212,13 @@ impl Sql {
     /// any table against writers. One row if one does: process id, role, application, seconds.
     #[must_use]
     pub fn table_holder(&self, slot: Option<Slot>) -> String {
+        self.table_holder_preferring(slot, "")
+    }
+
+    /// As [`Sql::table_holder`], but finds this transaction if it still holds such a lock. The fifth
+    /// column identifies the transaction that was found.
+    #[must_use]
+    pub fn table_holder_preferring(&self, slot: Option<Slot>, transaction: &str) -> String {
         let (tables, modes) = match slot {
             Some(slot) => {
                 (format!("\\_{}", slot.0), "AccessShareLock,RowShareLock,RowExclusiveLock,")
@@ -220,7 +227,9 @@ impl Sql {
         };
         let modes =
             format!("{{{modes}ShareLock,ShareRowExclusiveLock,ExclusiveLock,AccessExclusiveLock}}");
-        let words: &Words<'_> = &[("tables", &tables), ("modes", &modes)];
+        let preferred = quoted_literal(transaction);
+        let words: &Words<'_> =
+            &[("tables", &tables), ("modes", &modes), ("preferred", &preferred)];
         question(&template!("session/TableHolder").spell_with(self.schema(), words))
     }
 

@@ -1,15 +1,19 @@
 //! Prunes the slots that a ring's policy chose, and finds out why others can't be pruned.
 
-use std::sync::PoisonError;
+use std::collections::BTreeMap;
+use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::core::ops::PruneOutcome;
 use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingReport};
-use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Yield};
-use awa_driver::{Error, Sql};
+use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
+use awa_driver::{Error, LockHolder, Sql};
 
 use super::Shared;
 use crate::catch_panic::operate;
 use crate::client::PruneReport;
+
+/// The transaction that blocked the last prune of each slot of the queue ring.
+pub(super) type Blockers = BTreeMap<Slot, LockHolder>;
 
 /// How to treat waiting jobs in a slot that is to be pruned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +64,11 @@ impl Shared {
         waiting: Waiting,
         now: Instant,
     ) -> Result<Tried, Error> {
+        // A prune waits for readers only after its carry, so each futile try would leave dead rows.
+        if let Some(holder) = self.still_blocked(ring, segment.slot).await? {
+            self.report(ring, segment, Some(BlockedReason::Contended(Some(holder))), now);
+            return Ok(Tried::Skipped);
+        }
         let own = self.maintenance.retention_of(ring);
         let prune =
             self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
@@ -79,7 +88,7 @@ impl Shared {
                 if let Err(error) = self.requeue_passed_over(&outcome).await {
                     self.client.log_failed("queuing jobs again that were passed over", &error);
                 }
-                self.blocked_by(&outcome, waiting).await?
+                self.blocked_by(ring, &outcome, waiting).await?
             }
             // A prune that loses its connection counts as failed, too: a pooler's time limit can end
             // every try, and each may leave dead rows (H74).
@@ -97,13 +106,35 @@ impl Shared {
                 Some(BlockedReason::Faulty)
             }
         };
+        self.report(ring, segment, blocked, now);
+        Ok(if is_pruned { Tried::Pruned } else { Tried::Skipped })
+    }
+
+    fn blockers(&self) -> MutexGuard<'_, Blockers> {
+        self.blockers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Describes the transaction that blocked the slot's last prune, if it still holds the slot.
+    async fn still_blocked(&self, ring: Ring, slot: Slot) -> Result<Option<String>, Error> {
+        let Some(blocker) = self.blockers().get(&slot).filter(|_| ring == Ring::Queue).cloned()
+        else {
+            return Ok(None);
+        };
+        let holder = self.client.session().await?.still_holding(slot, &blocker).await?;
+        if holder.is_none() {
+            self.blockers().remove(&slot);
+        }
+        Ok(holder.map(|holder| holder.to_string()))
+    }
+
+    /// Tells the ring's policy how a try ended.
+    fn report(&self, ring: Ring, segment: Segment, blocked: Option<BlockedReason>, now: Instant) {
         let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
         match (policies.get_mut(&ring), blocked) {
             (Some(policy), Some(reason)) => policy.handle_blocked(segment, reason, now),
             (Some(policy), None) => policy.handle_pruned(segment),
             (None, _) => {}
         }
-        Ok(if is_pruned { Tried::Pruned } else { Tried::Skipped })
     }
 
     /// Pauses the ring's prunes, and logs each new reason once.
@@ -118,6 +149,7 @@ impl Shared {
     /// The reason to skip a slot, if there is one. Counts what was done to a pruned slot.
     async fn blocked_by(
         &self,
+        ring: Ring,
         outcome: &PruneOutcome,
         waiting: Waiting,
     ) -> Result<Option<BlockedReason>, Error> {
@@ -135,6 +167,10 @@ impl Shared {
             PruneOutcome::Blocked { slot } => {
                 let session = self.client.session().await?;
                 let holder = session.table_holder(Some(*slot)).await?;
+                // Only this ring's prunes carry rows.
+                if let (Ring::Queue, Some(holder)) = (ring, &holder) {
+                    self.blockers().insert(*slot, holder.clone());
+                }
                 Some(BlockedReason::Contended(holder.map(|holder| holder.to_string())))
             }
             PruneOutcome::SkippedActive { reason: Gate::PendingReady(slot), .. }

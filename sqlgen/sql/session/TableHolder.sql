@@ -1,8 +1,10 @@
 -- Finds the session that has held tables of the installation for longest: tables whose names end
 -- with {tables}, in a mode of {modes}. Runs after a session has waited for such a table in vain.
+-- A holder with the virtual transaction id {preferred} comes first.
 --
--- Columns: process id; role; application; seconds since its transaction began. NULL where this role may not see it.
-select l.pid, a.usename, a.application_name, floor(extract(epoch from clock_timestamp() - a.xact_start))
+-- Columns: process id; role; application; seconds since its transaction began, NULL where this role may not see it;
+-- virtual transaction id.
+select l.pid, a.usename, a.application_name, floor(extract(epoch from clock_timestamp() - a.xact_start)), l.virtualtransaction
   from pg_locks l
   join pg_class c on c.oid = l.relation
   left join pg_stat_activity a on a.pid = l.pid
@@ -10,5 +12,5 @@ select l.pid, a.usename, a.application_name, floor(extract(epoch from clock_time
    and l.database = (select d.oid from pg_database d where d.datname = current_database())
    and c.relnamespace = to_regnamespace(quote_ident({schema_name})) and c.relname like '%{tables}'
    and l.mode = any ('{modes}')
- order by a.xact_start
+ order by l.virtualtransaction <> {preferred}, a.xact_start
  limit 1

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::runtime::policy::BlockedReason;
+use awa::engine::runtime::policy::{BlockedReason, RingReport};
 use awa::engine::{Fault, Ring, Slot};
 use awa::{Maintenance, MaintenanceService, TerminalFilter};
 
@@ -281,6 +281,30 @@ async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
     assert!(matches!(done, PruneOutcome::Pruned { carried_failed_rows: 300, .. }), "{done}");
     until(&service, |s| held(s).is_empty()).await;
     assert_eq!(bench.client.counts("q").await.unwrap().failed, 302);
+    service.shutdown().await;
+}
+
+/// H74: each prune that a reader blocks has carried the slot's failures in vain.
+#[tokio::test]
+async fn a_long_reader_costs_one_carry_however_long_it_stays() {
+    let bench = Bench::new().await;
+    bench.fail(1).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    a_day_later(&bench).await;
+    let count = "create sequence S.carries; grant all on S.carries to public;
+         create function S.count_carry() returns trigger language plpgsql
+            as $$ begin perform nextval('S.carries'); return new; end $$;
+         create trigger counted before insert on S.done_entries for each row execute function S.count_carry()";
+    bench.execute(count).await;
+    let reader = common::connect_to(&bench).await;
+    reader.batch_execute(&bench.spelled("begin; select from S.done_entries_0")).await.unwrap();
+
+    let service = service(&bench, HOUR).await;
+    let tried = |ring: &RingReport| ring.blocked.iter().any(|slot| slot.tries >= 3);
+    until(&service, |s| s.rings.get(&Ring::Queue).is_some_and(tried)).await;
+    assert_eq!(bench.number("select last_value from S.carries").await, 1);
+    reader.batch_execute("commit").await.unwrap();
+    until(&service, |s| s.carried_failed_rows == 1).await;
     service.shutdown().await;
 }
 
