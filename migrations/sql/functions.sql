@@ -819,7 +819,7 @@ begin
                 from {schema}.queue_terminal_live_counts c
                where c.ctid >= '(0,0)' and c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
     ),
-    claims (batch_id, receipts) as not materialized (
+    claims (batch_id, receipts) as materialized (
       select b.batch_id, int8range(b.batch_id, b.batch_id + b.n)
         from {schema}.lease_claim_batches b
        where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)

@@ -3,5 +3,6 @@
 mod changed_by_hand;
 mod counts;
 mod discards;
+mod lock_order;
 mod random_history;
 mod rollup;

@@ -23,6 +23,11 @@ begin
   if current_setting('server_encoding') <> 'UTF8' then
     raise exception 'Awa needs a database with the encoding UTF8, not %', current_setting('server_encoding') using errcode = '55000';
   end if;
+  -- An older snapshot would miss what committed while the script waited for its locks.
+  if expected is not null and current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    raise exception 'upgrading Awa needs the isolation level read committed, not %', current_setting('transaction_isolation')
+      using errcode = '25001';
+  end if;
   loop
     begin
 {short_waits}

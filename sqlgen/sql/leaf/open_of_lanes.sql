@@ -1,10 +1,9 @@
--- The open receipts of `lanes (lane_id)`, computed as in leaf/open_receipts.sql. The condition on closures
--- also keeps them behind the claims in the order of locks: members of a union without a
--- condition become part of the outer query, and are locked first.
+-- The open receipts of `lanes (lane_id)`, computed as in leaf/open_receipts.sql. Claims are materialized
+-- so that a cached plan locks them before the closures, as a prune does.
 --
 -- The joins are FULL because PostgreSQL can only hash those: it would choose nested loops for
 -- tables that were analysed while empty. COALESCE keeps it from reducing the second to an inner join.
-claims (batch_id, receipts) as not materialized (
+claims (batch_id, receipts) as materialized (
   select b.batch_id, int8range(b.batch_id, b.batch_id + b.n)
     from {schema}.lease_claim_batches b
    where b.{heap_scan} and b.lane_id in (select lane_id from lanes)

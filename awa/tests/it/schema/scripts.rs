@@ -68,6 +68,17 @@ async fn the_upgrade_from_v044_gives_the_same_schema_as_migrate() {
 }
 
 #[tokio::test]
+async fn an_upgrade_rejects_a_snapshot_that_may_be_stale() {
+    let bench = Bench::new().await;
+    let upgrade = script(&bench.schema, Some(LATEST)).without_transaction();
+    bench.sql.batch_execute("begin isolation level repeatable read").await.unwrap();
+    assert_eq!(
+        failure(&bench.sql, &upgrade.to_string()).await,
+        "25001: upgrading Awa needs the isolation level read committed, not repeatable read"
+    );
+}
+
+#[tokio::test]
 async fn a_script_for_another_version_changes_nothing() {
     let bench = Bench::new().await;
     let (schema, latest) = (bench.schema.as_str(), format!("is at v{LATEST:03}"));
