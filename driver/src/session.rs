@@ -18,6 +18,7 @@ use crate::executor::{Executor, Pipeline, Prepared};
 use crate::flush::{Broken, Flushed, Within, flush};
 use crate::pool::SessionOptions;
 use crate::reads::only_reads;
+use crate::stalled::Refused;
 use crate::watch::Watch;
 use interrupted::Exchanges;
 
@@ -177,11 +178,18 @@ impl Session {
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
         let at = String::from("begin");
         let refused_before = self.refused_at;
-        let mut running =
-            Running { session: self, state, is_long: false, may_write: false, at, broken: None };
+        let mut running = Running {
+            session: self,
+            state,
+            is_long: false,
+            may_write: false,
+            wanted: Refused::Lock,
+            at,
+            broken: None,
+        };
         // Boxed, since it would add several kilobytes to the future of every caller.
         let ended = Box::pin(operation.run(&mut running)).await;
-        let Running { state, may_write, at, broken, .. } = running;
+        let Running { state, may_write, wanted, at, broken, .. } = running;
         if let Some(broken) = broken {
             return Err(self.give_up(broken, may_write).await);
         }
@@ -191,17 +199,17 @@ impl Session {
             self.rollback(state).await?;
         }
         if may_write && self.refused_at != refused_before {
-            Box::pin(self.sweep()).await;
+            Box::pin(self.sweep(wanted)).await;
         }
         outcome(ended, &at)
     }
 
     /// Ends stalled clients after a lock was refused, unless it has just looked for them.
-    async fn sweep(&mut self) {
+    async fn sweep(&mut self, refused: Refused) {
         let Some(watch) = &self.watch else { return };
         if self.swept_at.is_none_or(|at| at.elapsed() >= watch.answer_within) {
             self.swept_at = Some(Instant::now());
-            self.end_stalled_clients().await;
+            self.end_stalled_after(refused).await;
         }
     }
 
@@ -272,6 +280,8 @@ struct Running<'a> {
     is_long: bool,
     /// Whether a step that is not a read was sent.
     may_write: bool,
+    /// What a refusal would be about.
+    wanted: Refused,
     /// The last step that was sent.
     at: String,
     /// Why there were no replies.
@@ -287,6 +297,9 @@ impl Transaction for Running<'_> {
         }
         tracing::trace!(begin, commit, steps = steps.len(), last = self.at, "flush");
         self.may_write |= !only_reads(&steps);
+        if steps.iter().any(Step::locks_tables) {
+            self.wanted = Refused::Table;
+        }
         self.is_long |= steps.iter().any(Step::begins_long_work);
         match self.session.flush(&steps, begin, commit, self.is_long).await {
             Ok((replies, state)) => {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::connect::{Backend, Closer, Connector, first_row};
 use crate::error::Error;
-use crate::stalled::Asker;
+use crate::stalled::{Asker, Refused};
 
 /// Watches the exchanges of one connection.
 pub(crate) struct Watch {
@@ -162,7 +162,7 @@ impl Watch {
         }
         if let Some(sql) = installation {
             let asker = Asker::Link(&other, self.answer_within);
-            Box::pin(asker.end_stalled(sql, self.frozen_after())).await;
+            Box::pin(asker.end_stalled(sql, self.frozen_after(), Refused::Nothing)).await;
         }
         if !self.backend.is_direct || !self.backend.is_on_the_server_of(other.backend()) {
             return Ok(Judged::Unseen);

@@ -184,14 +184,27 @@ impl Sql {
 
     /// Asks which sessions hold locks while their client has been stalled for `stalled_s` seconds. A row
     /// for each: process id, role, application, seconds since its statement began, and when it began.
+    /// Each blocks another session, or holds what the asker wants: a lane, fence or ring, or a table.
     #[must_use]
-    pub fn stalled_clients(&self, stalled_s: u64) -> String {
-        let words: &Words<'_> =
-            &[("stalled_s", &stalled_s), ("upload_bytes_per_s", &UPLOAD_BYTES_PER_S)];
+    pub fn stalled_clients(&self, stalled_s: u64, wants_locks: bool, wants_tables: bool) -> String {
+        let words: &Words<'_> = &[
+            ("stalled_s", &stalled_s),
+            ("upload_bytes_per_s", &UPLOAD_BYTES_PER_S),
+            ("wants_locks", &wants_locks),
+            ("wants_tables", &wants_tables),
+        ];
         question(&template!("session/StalledClients").spell_with(self.schema(), words))
     }
 
-    /// Asks what failed prunes have left. At most one row: the oldest sealed slot, its bytes, the bytes left.
+    /// Ends a session that [`Sql::stalled_clients`] found, unless its statement is over. One row if it was ended.
+    #[must_use]
+    pub fn end_stalled(pid: i32, started: &str) -> String {
+        let words: &Words<'_> = &[("pid", &pid), ("started", &quoted_literal(started))];
+        question(&template!("session/EndStalled").spell_alone(words))
+    }
+
+    /// Asks what failed prunes have left. At most one row: the oldest sealed slot, its bytes, the bytes left,
+    /// and the bytes of live history in newer slots.
     #[must_use]
     pub fn failed_prunes(&self) -> String {
         question(&template!("session/FailedPrunes").spell_with(self.schema(), &[]))

@@ -7,7 +7,7 @@ use crate::client::Client;
 
 impl Client {
     /// Returns the job ring's oldest sealed slot if rolled-back prunes have left twice its size in
-    /// dead rows, with their bytes. Each further failure would add to them, so check this before
+    /// dead rows, beyond what earlier slots' prunes can explain, with their bytes. Each further failure would add to them, so check this before
     /// pruning unattended, as `awa prune` does. It is an estimate from the server's statistics.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 mod backups;
 mod crash;
 mod dead_letters;
+mod failed_prunes;
 mod floor;
 mod full_ring;
 mod maintenance;

@@ -95,6 +95,37 @@ async fn a_prune_ends_a_stalled_reader_of_its_own_kind_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_slow_reader_that_blocks_nobody_is_left_alone() {
+    let faulty = Faulty::new().await;
+    let bench = &faulty.bench;
+    let id = seal_large_job(bench).await;
+    let client = patient(&faulty.url, false).await;
+    faulty.proxy.on(ToClient, |m| m.tag() == '2' && m.transaction_ran("ready_entries"), Stall);
+    let slow = tokio::spawn(async move { client.load(id).await.map(drop) });
+    let aged = |seconds: u32| {
+        format!(
+            "select count(*) from pg_stat_activity where datname = current_database()
+                and wait_event in ('ClientWrite', 'transactionid') and query_start < now() - interval '{seconds} s'"
+        )
+    };
+    stalled(bench, "ClientWrite", 1).await;
+
+    // A rotation waits for something else, and looks for stalled clients meanwhile.
+    let other = common::connect_to(bench).await;
+    other
+        .batch_execute(&bench.spelled("begin; select from S.queue_ring_state for update"))
+        .await
+        .unwrap();
+    let rotating = hasty(&bench.url).await;
+    let rotation = tokio::spawn(async move { rotating.rotate(Ring::Queue).await });
+    bench.until(&aged(6), |n| n > 0).await;
+    other.batch_execute("rollback").await.unwrap();
+    soon("the rotation", rotation).await.unwrap().unwrap();
+    stalled(bench, "ClientWrite", 1).await;
+    slow.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_prune_ends_a_stalled_copy() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
