@@ -11,7 +11,8 @@ const EXTENSIONS: [&str; 10] =
     [".rs", ".sql", ".tla", ".cfg", ".md", ".py", ".toml", ".txt", ".svg", ".png"];
 
 /// Files that the docs tell the reader to create.
-const READERS_FILES: [&str; 1] = ["tests/jobs.rs"];
+const READERS_FILES: [&str; 3] =
+    ["tests/jobs.rs", "migrations/0007_install_awa.sql", "migrations/0031_upgrade_awa.sql"];
 
 /// The lines outside fenced code blocks.
 fn prose(text: &str) -> impl Iterator<Item = &str> {

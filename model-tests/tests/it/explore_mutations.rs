@@ -7,7 +7,7 @@ mod dead_letters;
 mod history;
 mod keys;
 mod moves;
-mod pooled;
+pub(crate) mod pooled;
 mod schedules;
 
 use std::collections::BTreeSet;

@@ -17,6 +17,11 @@ fn scene(event: Task, next: Task, mutation: Mutation) -> Scene {
     }
 }
 
+/// The mutations of [`pooled`]. Only the explorer can undo commits, so they have no history on the World alone.
+pub(crate) fn mutations() -> impl Iterator<Item = Mutation> {
+    pooled().into_iter().map(|case| case.scene.mutation)
+}
+
 pub(super) fn pooled() -> Vec<Case> {
     let mutants = [
         ("B12, pooled", "a window survives a failover", Task::FailOver, Mutation::HistoryConstant),

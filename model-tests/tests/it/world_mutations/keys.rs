@@ -192,7 +192,8 @@ fn cancelled_beside_a_claim(w: &mut World) -> Verdict {
 #[test]
 fn no_mutation_is_left_out() {
     let all = super::CAUGHT.iter().chain(CAUGHT).chain(super::dead_letters::CAUGHT);
-    let caught: Vec<_> = all.map(|(mutation, ..)| *mutation).collect();
+    let explored = crate::explore_mutations::pooled::mutations();
+    let caught: Vec<_> = all.map(|(mutation, ..)| *mutation).chain(explored).collect();
     for mutation in Mutation::ALL {
         assert!(caught.contains(mutation), "{mutation:?} has no history");
     }
