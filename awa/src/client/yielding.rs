@@ -53,7 +53,8 @@ impl Client {
         let mut clearance = Clearance::default();
         for _ in 0..TRIES {
             let yielding = Yielding::new(operation.clone(), clearance);
-            let blocked = match self.run_settled(yielding).await? {
+            // Boxed, since it would add many kilobytes to the future of every caller.
+            let blocked = match Box::pin(self.run_settled(yielding)).await? {
                 Ok(outcome) => return Ok((outcome, None)),
                 Err(blocked) => blocked,
             };

@@ -67,8 +67,7 @@ async fn the_server_undoes_what_a_vanished_client_began() {
         soon("the same again", operate(&bench.client, operation, waiting)).await.unwrap();
         assert!(!soon("a claim", bench.claim(10)).await.is_empty(), "{operation}");
     });
-    let [a, b, c, d, e, f] = cases;
-    tokio::join!(a, b, c, d, e, f);
+    futures_util::future::join_all(cases).await;
 }
 
 /// H65: a migration holds locks, too.
