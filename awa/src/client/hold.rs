@@ -111,7 +111,8 @@ impl PruningHold {
     /// `hot_standby_feedback`.
     ///
     /// # Errors
-    /// Fails on a database error, or if the standby has not caught up `within` that time.
+    /// Fails on a database error, if the server is not a standby, or if it has not caught up
+    /// `within` that time.
     pub async fn wait_for_standby(
         &self,
         standby: impl TryInto<Connector, Error: Into<Error>>,

@@ -283,6 +283,8 @@ mod slow {
         shop.bench.run(&["prune"]).done();
         shop.bench.run(&["rotate"]).done();
         shop.run_on(&standby, "awa hold-pruning -- true").fails(1, &["primary"]);
+        let mistaken = r#"awa hold-pruning --standby "$DATABASE_URL" -- true"#;
+        shop.run_on(&shop.bench, mistaken).fails(1, &["not a standby"]);
 
         let dump = shop.shell(&documented("--standby")).env("STANDBY_URL", &standby.url).spawn();
         let waits = "select exists (select from pg_stat_activity where query like '%pg_snapshot_xmax%' and pid <> pg_backend_pid())";
