@@ -215,7 +215,7 @@ impl Examination<'_> {
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if !self.session.is_to_the_server() {
-            let sentence = "This connection goes through a transaction pooler. Workers behind it poll for new jobs every 2 s instead of being notified, and claims cost more. Connect workers directly to the server if you can.";
+            let sentence = "This connection goes through a transaction pooler. Workers behind it poll for new jobs every 2 s instead of being notified, and handlers can starve their heartbeats. Give workers a direct URL (`--direct-url`) if you can.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);
