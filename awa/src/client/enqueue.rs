@@ -68,8 +68,8 @@ impl Client {
         Enqueue::new(self, jobs, ids)
     }
 
-    pub(super) async fn enqueue_alone(&self, jobs: Vec<JobParts>) -> Result<Vec<JobId>, Error> {
-        if let Some(ids) = self.schedule_alone(&jobs).await? {
+    pub(super) async fn enqueue_alone(&self, mut jobs: Vec<JobParts>) -> Result<Vec<JobId>, Error> {
+        if let Some(ids) = self.schedule_alone(&mut jobs).await? {
             return Ok(ids);
         }
         let Split { now, later, order } = self.split::<OwnTransaction>(jobs, None).await?;
@@ -103,9 +103,9 @@ impl Client {
     pub(super) async fn enqueue_within(
         &self,
         transaction: &mut impl Executor,
-        jobs: Vec<JobParts>,
+        mut jobs: Vec<JobParts>,
     ) -> Result<Vec<JobId>, Error> {
-        if let Some(ids) = self.schedule_within(transaction, &jobs).await? {
+        if let Some(ids) = self.schedule_within(transaction, &mut jobs).await? {
             return Ok(ids);
         }
         let Split { now, later, order } = self.split(jobs, Some(&mut *transaction)).await?;

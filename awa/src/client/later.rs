@@ -1,9 +1,7 @@
 //! Schedules jobs in one round trip, by letting the insert compute their run times.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use awa_driver::core::ops::EnqueueLater;
-use awa_driver::core::{DueTime, Instant, JobId};
+use awa_driver::core::{DueTime, JobId};
 use awa_driver::{Error, Executor};
 
 use crate::client::Client;
@@ -14,12 +12,12 @@ impl Client {
     /// Schedules the jobs if all of them are due later. `None`: nothing was stored.
     pub(super) async fn schedule_alone(
         &self,
-        jobs: &[JobParts],
+        jobs: &mut [JobParts],
     ) -> Result<Option<Vec<JobId>>, Error> {
         let Some(later) = self.later::<OwnTransaction>(jobs, None).await? else { return Ok(None) };
         match self.settle(&later).await {
             Err(error) if has_lost_lanes(&error) => self.renew_lanes().await.map(|_| None),
-            scheduled => scheduled,
+            scheduled => Ok(note_if_due(jobs, scheduled?)),
         }
     }
 
@@ -27,10 +25,10 @@ impl Client {
     pub(super) async fn schedule_within(
         &self,
         transaction: &mut impl Executor,
-        jobs: &[JobParts],
+        jobs: &mut [JobParts],
     ) -> Result<Option<Vec<JobId>>, Error> {
         match self.later(jobs, Some(&mut *transaction)).await? {
-            Some(later) => self.drive_enqueue(transaction, later).await,
+            Some(later) => Ok(note_if_due(jobs, self.drive_enqueue(transaction, later).await?)),
             None => Ok(None),
         }
     }
@@ -40,7 +38,7 @@ impl Client {
         jobs: &[JobParts],
         mut within: Option<&mut E>,
     ) -> Result<Option<EnqueueLater>, Error> {
-        let times: Option<Vec<_>> = jobs.iter().map(|job| probably_later(job.due)).collect();
+        let times: Option<Vec<_>> = jobs.iter().map(|job| due_time(job.due)).collect();
         let Some(times) = times.filter(|times| !times.is_empty()) else { return Ok(None) };
         let mut placed = Vec::with_capacity(jobs.len());
         for (job, due) in jobs.iter().zip(times) {
@@ -51,14 +49,18 @@ impl Client {
     }
 }
 
-/// The host's clock only chooses the statement to try first. The database's decides whether a job is due.
-fn probably_later(due: Due) -> Option<DueTime> {
+fn due_time(due: Due) -> Option<DueTime> {
     match due {
         Due::Now => None,
         Due::After(delay) => (!delay.is_zero()).then(|| DueTime::after(delay)),
-        Due::At(at) => {
-            let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
-            (at > Instant::from_unix_us(0).after(since_epoch.into())).then(|| DueTime::at(at))
-        }
+        Due::At(at) => Some(DueTime::at(at)),
     }
+}
+
+/// A single job that was not scheduled is due, so its enqueue need not read the database's clock.
+fn note_if_due(jobs: &mut [JobParts], scheduled: Option<Vec<JobId>>) -> Option<Vec<JobId>> {
+    if let (None, [job]) = (&scheduled, jobs) {
+        job.due = Due::Now;
+    }
+    scheduled
 }

@@ -25,6 +25,7 @@ async fn assert_claims_are_locked_first(bench: &Bench, count: impl AsyncFn()) {
 #[tokio::test]
 async fn cached_counts_lock_claims_before_closures() {
     let bench = Bench::new().await;
+    bench.enqueue(1).await;
     bench.complete(1).await;
     let by_library = async || assert_eq!(bench.client.counts("q").await.unwrap().completed, 1);
     assert_claims_are_locked_first(&bench, by_library).await;

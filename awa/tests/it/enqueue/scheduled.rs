@@ -61,7 +61,19 @@ async fn run_times_are_exact_and_ids_are_in_order() {
     assert_eq!(times[0].since(times[2]), Span::from(longest - HOUR));
 }
 
-/// This happens when the host's clock is behind the database's.
+#[tokio::test]
+async fn jobs_whose_time_has_passed_are_available_at_once() {
+    let bench = Bench::new().await;
+    let past = job(1).run_at_instant(bench.now().await);
+    let mixed = [job(2).run_in(HOUR), past.clone()];
+    bench.client.enqueue(past.clone()).await.unwrap();
+    bench.client.enqueue(past).tx(&bench.sql).await.unwrap();
+    bench.client.enqueue_many(mixed.clone()).await.unwrap();
+    bench.client.enqueue_many(mixed).tx(&bench.sql).await.unwrap();
+    let counts = bench.client.counts("q").await.unwrap();
+    assert_eq!((counts.available, counts.scheduled), (4, 2));
+}
+
 #[tokio::test]
 async fn nothing_is_scheduled_if_a_job_is_already_due() {
     let bench = Bench::new().await;

@@ -246,7 +246,8 @@ async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
         blocks.push(cost_of_a_claim(&bench).await);
     }
     assert_eq!(dead[0], dead[1], "in tables and in the catalog");
-    assert!(dead[0].0 <= 24 * 9 && dead[0].1 <= 24 * 30, "{dead:?}");
+    // Nine updates of the rings' state per turn, and one of the truncation counter for each of its two prunes.
+    assert!(dead[0].0 <= 24 * (9 + 2) && dead[0].1 <= 24 * 30, "{dead:?}");
     assert!(blocks.iter().all(|read| (read - blocks[0]).abs() <= 5), "{blocks:?}");
 }
 
