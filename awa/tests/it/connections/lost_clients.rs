@@ -33,7 +33,7 @@ async fn operate(client: &Client, operation: &str, waiting: awa::JobId) -> Resul
 /// operation go on.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_server_undoes_what_a_vanished_client_began() {
-    let cases = OPERATIONS.map(|operation| async move {
+    let case = |operation: &'static str| async move {
         let faulty = Faulty::new().await;
         let bench = &faulty.bench;
         bench.fail(3).await;
@@ -66,8 +66,9 @@ async fn the_server_undoes_what_a_vanished_client_began() {
         assert_eq!(bench.client.counts("q").await.unwrap(), before, "{operation}");
         soon("the same again", operate(&bench.client, operation, waiting)).await.unwrap();
         assert!(!soon("a claim", bench.claim(10)).await.is_empty(), "{operation}");
-    });
-    futures_util::future::join_all(cases).await;
+    };
+    // Boxed, because six of these futures would overflow the stack of a debug build.
+    futures_util::future::join_all(OPERATIONS.map(|operation| Box::pin(case(operation)))).await;
 }
 
 /// H65: a migration holds locks, too.
