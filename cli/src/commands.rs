@@ -367,7 +367,7 @@ async fn prune(place: &Place, options: &Prune) -> Done {
         && let Some((slot, bytes)) = client.failed_prunes().await?
     {
         let text = format!(
-            "{slot} is not tried again: failed prunes have left {bytes} bytes of dead rows. Remove the \
+            "{slot} is not retried: failed prunes have left {bytes} bytes of dead rows. Remove the \
              cause, then run `awa prune --slot {}`",
             slot.0
         );
