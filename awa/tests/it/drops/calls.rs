@@ -169,7 +169,9 @@ async fn search(stage: &Stage) -> Result<(), awa::Error> {
 
 async fn hold(stage: &Stage) -> anyhow::Result<()> {
     let hold = stage.client.hold_pruning(HOUR).await?;
-    hold.wait_for_standby(&stage.url, HOUR).await?;
+    // A primary answers after the same steps as a standby that has caught up, but with an error.
+    let primary = hold.wait_for_standby(&stage.url, HOUR).await.unwrap_err();
+    assert_eq!(primary.sqlstate().map(|state| state.code()), Some("55000"), "{primary}");
     Ok(hold.release().await?)
 }
 
