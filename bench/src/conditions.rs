@@ -19,6 +19,8 @@ pub(crate) struct Conditions {
     pub(crate) memory_bytes: u64,
     /// Answer to `select version()`.
     pub(crate) server: String,
+    /// The version of PgBouncer. `None`: it is not installed.
+    pub(crate) pgbouncer: Option<String>,
     /// Settings that differ from PostgreSQL's own defaults.
     pub(crate) settings: Vec<(String, String)>,
 }
@@ -41,6 +43,7 @@ impl Conditions {
             cores: std::thread::available_parallelism().map_or(1, usize::from),
             memory_bytes: kib * 1024,
             server,
+            pgbouncer: awa_devpg::PgBouncer::installed_version(),
             settings: rows.iter().map(|row| (row.get(0), row.get(1))).collect(),
         })
     }
@@ -58,6 +61,9 @@ impl Conditions {
         for (name, value) in &self.settings {
             let _ = write!(text, " {name}={value}");
         }
+        if let Some(version) = &self.pgbouncer {
+            let _ = write!(text, "; PgBouncer {version}");
+        }
         text
     }
 }
@@ -68,6 +74,12 @@ fn commit() -> Option<String> {
     let git = Command::new("git").args(asked).current_dir(env!("CARGO_MANIFEST_DIR")).output();
     let said = String::from_utf8(git.ok().filter(|git| git.status.success())?.stdout).ok()?;
     Some(said.trim().to_owned())
+}
+
+/// The peak resident memory of a process, in MiB.
+pub(crate) fn peak_memory(pid: u32) -> Result<f64> {
+    let peak = said(&format!("/proc/{pid}/status"), "VmHWM")?.context("the process has ended")?;
+    Ok(peak.trim_end_matches(" kB").parse::<f64>().context("VmHWM, in kB")? / 1024.0)
 }
 
 /// The value of the first line with this name, in a file of `name: value` lines.

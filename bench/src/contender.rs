@@ -4,6 +4,7 @@ mod clocked;
 mod floor;
 mod ours;
 mod plain;
+mod single;
 
 use std::future::Future;
 
@@ -12,7 +13,8 @@ use anyhow::Result;
 pub(crate) use clocked::Clocked;
 pub(crate) use floor::Floor;
 pub(crate) use ours::{Ours, SCHEMA, failure, lane};
-pub(crate) use plain::{Notifying, Plain, PlainWorker};
+pub(crate) use plain::{NOTIFYING_ENQUEUE, Notifying, Plain, PlainWorker};
+pub(crate) use single::{Shape, SingleProducer, Via};
 
 use crate::lab::Place;
 

@@ -5,6 +5,7 @@ use awa::tokio_postgres::{self, Client, NoTls};
 use awa_devpg::{Options, Server};
 
 use crate::conditions::Conditions;
+use crate::route::{Link, Route, Routes};
 
 /// Server settings: commits flush to disk, since their cost is compared; caches hold the working
 /// set; no checkpoint starts in the middle of a measurement that did not ask for one.
@@ -24,6 +25,7 @@ const SETTINGS: [(&str, &str); 9] = [
 pub(crate) struct Lab {
     server: Server,
     has_walinspect: bool,
+    routes: Routes,
 }
 
 /// A database for one measurement, with a connection to observe it.
@@ -62,7 +64,7 @@ impl Lab {
         let sql = connect(server.url()).await?;
         let offered = "select count(*) from pg_available_extensions where name = 'pg_walinspect'";
         let has_walinspect = sql.query_one(offered, &[]).await?.get::<_, i64>(0) > 0;
-        Ok(Self { server, has_walinspect })
+        Ok(Self { server, has_walinspect, routes: Routes::default() })
     }
 
     /// The postmaster's process id.
@@ -85,14 +87,18 @@ impl Lab {
         let name = format!("bench_{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let admin = connect(self.server.url()).await?;
         admin.batch_execute(&format!("create database {name}")).await?;
-        let url = self.server.url().replace("dbname=postgres", &format!("dbname={name}"));
-        ensure!(url != self.server.url(), "the server's own database is not called postgres");
+        let url = with_database(self.server.url(), &name)?;
         if self.has_walinspect {
             // A connection that stays would report the catalog's dead rows while something is measured.
             connect(&url).await?.batch_execute("create extension pg_walinspect").await?;
         }
         let sql = connect(&url).await?;
         Ok(Place { url, name, sql })
+    }
+
+    /// Opens a route to a database.
+    pub(crate) async fn link(&self, place: &Place, route: Route) -> Result<Link> {
+        self.routes.open(&self.server, &place.name, route).await
     }
 
     /// Drops what [`Lab::place`] gave; no connection to it may be in use.
@@ -139,6 +145,12 @@ impl Place {
         reader.batch_execute(script).await?;
         Ok(reader)
     }
+}
+
+/// Points a connection string for the database `postgres` at another database.
+pub(crate) fn with_database(url: &str, name: &str) -> Result<String> {
+    ensure!(url.contains("dbname=postgres"), "the server's own database is not called postgres");
+    Ok(url.replace("dbname=postgres", &format!("dbname={name}")))
 }
 
 pub(crate) async fn connect(url: &str) -> Result<Client> {

@@ -12,8 +12,10 @@ mod lab;
 mod meter;
 mod processes;
 mod report;
+mod route;
 mod scenario;
 mod soak;
+mod target;
 mod timed;
 
 use std::path::{Path, PathBuf};
@@ -112,6 +114,8 @@ enum Scenario {
     Cancel,
     /// The operator's page beside a large history.
     Page,
+    /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
+    Production,
     /// Counts that don't depend on the machine, against the limits of bench/limits.json. Runs alone.
     Gate,
     /// What bench/limits.json would say of the same counts now, with some room. Runs alone.
@@ -119,7 +123,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 17] = [
+    const EACH: [Self; 18] = [
         Self::Enqueue,
         Self::Drain,
         Self::Worker,
@@ -137,6 +141,7 @@ impl Scenario {
         Self::Killed,
         Self::Cancel,
         Self::Page,
+        Self::Production,
     ];
 
     /// The scenarios that this one stands for.
@@ -163,6 +168,7 @@ impl Scenario {
             Self::Killed => scenario::killed::run(bench).await,
             Self::Cancel => scenario::cancel::run(bench).await,
             Self::Page => scenario::page::run(bench).await,
+            Self::Production => scenario::production::run(bench).await,
             Self::All | Self::Gate | Self::Limits => anyhow::bail!("gate and limits run alone"),
         }
     }
@@ -202,6 +208,7 @@ async fn measure(options: Options) -> Result<()> {
         ran?;
     }
     bench.progress.finish_and_clear();
+    anyhow::ensure!(!bench.report.samples.is_empty(), "no case was measured: check --only");
     println!("{}", bench.report.text());
     Ok(())
 }

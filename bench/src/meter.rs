@@ -208,7 +208,7 @@ async fn wal_between(lab: &Lab, place: &Place, from: &str, to: &str) -> Result<W
 }
 
 /// Processor time of the postmaster and its children, ended ones included.
-fn server_cpu(postmaster: u32) -> Result<Duration> {
+pub(crate) fn server_cpu(postmaster: u32) -> Result<Duration> {
     let mut before = children(postmaster)?;
     loop {
         let mut sum = on_cpu(postmaster).context("the postmaster is gone")? + ended(postmaster)?;

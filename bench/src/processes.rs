@@ -12,13 +12,11 @@ use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
 
 use crate::calls::Times;
+use crate::conditions::peak_memory;
 use crate::contender::{KIND, Plain, PlainWorker, SCHEMA, queue_name};
 
 /// Longest time that workers may take for anything: a bench that hangs says so.
 const WITHIN: Duration = Duration::from_secs(300);
-
-/// Time at the beginning of which no latency is recorded: connections and plans are made then.
-const WARM_UP: Duration = Duration::from_secs(3);
 
 /// How a worker process works.
 #[derive(Clone, clap::Args)]
@@ -32,9 +30,12 @@ pub(crate) struct Work {
     /// Works the plain table.
     #[arg(long)]
     pub(crate) plain: bool,
-    /// Reports when each job's handler began.
+    /// Reports when each job's handler began, except for jobs due in this many first milliseconds.
     #[arg(long)]
-    pub(crate) timed: bool,
+    pub(crate) timed: Option<u64>,
+    /// Bypasses a pooler for heartbeats and LISTEN.
+    #[arg(long)]
+    pub(crate) direct_url: Option<String>,
     /// Never ends a job.
     #[arg(long)]
     pub(crate) holds: bool,
@@ -66,12 +67,14 @@ pub(crate) fn now_us() -> u64 {
 #[derive(Clone)]
 struct PickUps {
     begun_us: u64,
+    /// No latency is recorded at first, while connections and plans are made.
+    warm_up: Duration,
     taken: Arc<Mutex<Vec<u64>>>,
 }
 
 impl PickUps {
     fn record(&self, due: Due) {
-        if Duration::from_micros(due.at) < WARM_UP {
+        if Duration::from_micros(due.at) < self.warm_up {
             return;
         }
         let took = now_us().saturating_sub(self.begun_us + due.at);
@@ -80,11 +83,18 @@ impl PickUps {
 }
 
 impl Work {
+    /// An Awa worker whose handlers do nothing.
+    pub(crate) fn new(url: &str, queues: usize, places: u32) -> Self {
+        let url = url.to_owned();
+        Self { url, queues, places, plain: false, timed: None, direct_url: None, holds: false }
+    }
+
     /// Works from when a line with the run's begin comes on standard input until it is closed.
     pub(crate) async fn run(self) -> Result<()> {
         let mut input = BufReader::new(tokio::io::stdin()).lines();
         let Some(begun) = input.next_line().await? else { return Ok(()) };
-        let pick_ups = PickUps { begun_us: begun.parse()?, taken: Arc::default() };
+        let warm_up = Duration::from_millis(self.timed.unwrap_or(0));
+        let pick_ups = PickUps { begun_us: begun.parse()?, warm_up, taken: Arc::default() };
         if self.plain {
             self.work_plain(&pick_ups, &mut input).await?;
         } else {
@@ -104,8 +114,11 @@ impl Work {
         for queue in 0..self.queues {
             worker = worker.queue(&queue_name(queue), self.places);
         }
+        if let Some(url) = &self.direct_url {
+            worker = worker.direct_url(url.as_str());
+        }
         let pick_ups = pick_ups.clone();
-        let worker = if self.timed {
+        let worker = if self.timed.is_some() {
             worker.handler_of(KIND, move |_attempt, due: Due| {
                 pick_ups.record(due);
                 async { Ok(()) }
@@ -142,7 +155,7 @@ impl Work {
     ) -> Result<()> {
         let worker = PlainWorker::of(&Plain::at(&self.url), self.queues).await?;
         let (completed, mut watch) = watch::channel(0);
-        let (pick_ups, timed) = (pick_ups.clone(), self.timed);
+        let (pick_ups, timed) = (pick_ups.clone(), self.timed.is_some());
         let handle = move |args: &str| {
             if timed {
                 pick_ups.record(serde_json::from_str(args)?);
@@ -192,7 +205,8 @@ impl Processes {
                 .arg("worker-process")
                 .args([&work.url, &work.queues.to_string(), &work.places.to_string()])
                 .args(work.plain.then_some("--plain"))
-                .args(work.timed.then_some("--timed"))
+                .args(work.timed.map(|warm_up| format!("--timed={warm_up}")))
+                .args(work.direct_url.as_ref().map(|url| format!("--direct-url={url}")))
                 .args(work.holds.then_some("--holds"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -240,6 +254,13 @@ impl Processes {
         let done = self.reach(jobs).await?;
         ensure!(done == jobs, "{done} jobs were completed, and {jobs} enqueued");
         Ok(())
+    }
+
+    /// The largest peak resident memory among them, in MiB.
+    pub(crate) fn peak_memory(&self) -> Result<f64> {
+        self.children.iter().try_fold(0.0, |largest, child| {
+            Ok(peak_memory(child.id().context("a worker process has ended")?)?.max(largest))
+        })
     }
 
     /// Kills them, as the system does when memory runs out.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::calls::{Call, Calls, Latency};
 use crate::conditions::Conditions;
 use crate::meter::Cost;
+use crate::target::{self, Target};
 
 /// One measurement.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,6 +26,8 @@ pub(crate) struct Sample {
     pub(crate) latency: Option<Latency>,
     /// Figures of this scenario's own, by name with unit.
     pub(crate) figures: BTreeMap<String, f64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) targets: Vec<Target>,
 }
 
 impl Sample {
@@ -41,6 +44,7 @@ impl Sample {
             cost,
             latency: None,
             figures: BTreeMap::new(),
+            targets: Vec::new(),
         }
     }
 
@@ -54,6 +58,11 @@ impl Sample {
     pub(crate) fn with_calls(mut self, of: Call, calls: &Calls) -> Self {
         self.latency = calls.latencies().get(&of).copied();
         self.figures.extend(calls.figures(of));
+        self
+    }
+
+    pub(crate) fn with_targets(mut self, targets: impl IntoIterator<Item = Target>) -> Self {
+        self.targets.extend(targets);
         self
     }
 
@@ -143,6 +152,9 @@ impl Report {
             let of_it: Vec<_> = groups.iter().filter(|g| g[0].scenario == scenario).collect();
             let note = crate::scenario::note(scenario);
             let _ = write!(text, "\n{scenario}: {note}\n{}\n", self.table(&of_it));
+            if let Some(targets) = target::table(&of_it) {
+                let _ = write!(text, "\n{scenario}: targets\n{targets}\n");
+            }
         }
         text
     }
@@ -284,6 +296,7 @@ mod tests {
             cores: 2,
             memory_bytes: 1 << 30,
             server: "a server".into(),
+            pgbouncer: None,
             settings: vec![],
         };
         Report { conditions, samples }.text()

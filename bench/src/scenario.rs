@@ -12,6 +12,7 @@ mod history;
 pub(crate) mod idle;
 pub(crate) mod killed;
 pub(crate) mod page;
+pub(crate) mod production;
 pub(crate) mod prune;
 pub(crate) mod rollup;
 pub(crate) mod single;
@@ -115,6 +116,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         killed::SCENARIO => killed::NOTE,
         cancel::SCENARIO => cancel::NOTE,
         page::SCENARIO => page::NOTE,
+        production::SCENARIO => production::NOTE,
         _ => "",
     }
 }
@@ -145,6 +147,14 @@ where
     let stopped = meter.stop(lab)?;
     done?;
     stopped.read(lab, place, jobs).await
+}
+
+/// Runs calls on the runtime's own threads. On the thread of `main`, another one must be woken for each answer, which
+/// takes more than the call.
+async fn as_in_a_service<T: Send + 'static>(
+    calls: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    tokio::spawn(calls).await?
 }
 
 /// Appends `jobs` jobs to each queue.

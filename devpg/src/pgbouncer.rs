@@ -17,6 +17,8 @@ use crate::{DevPgError, Server, random_name};
 
 const SCRIPT: &str = include_str!("pgbouncer.sh");
 const SHELL: &str = "/bin/sh";
+/// Searches the same directories as the script.
+const VERSION: &str = "PATH=$PATH:/usr/sbin:/usr/local/sbin:/sbin; pgbouncer --version";
 /// Lists state left on a server connection, as one text of lines. Leaves out settings that PgBouncer itself changes.
 const LEFTOVERS: &str = "
     select string_agg(l.what, chr(10)) from (
@@ -100,6 +102,15 @@ impl PgBouncer {
             thread::sleep(PAUSE);
         }
         Ok(pooler)
+    }
+
+    /// The version of the PgBouncer that [`PgBouncer::start`] would run, such as `1.18.0`, or `None`
+    /// if it is not installed.
+    #[must_use]
+    pub fn installed_version() -> Option<String> {
+        let output = Command::new(SHELL).args(["-c", VERSION]).output().ok()?;
+        let text = String::from_utf8(output.stdout).ok()?;
+        Some(text.lines().next()?.strip_prefix("PgBouncer ")?.to_owned())
     }
 
     fn socket(&self) -> PathBuf {

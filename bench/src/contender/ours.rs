@@ -7,7 +7,7 @@ use awa::engine::{ClaimedJob, LaneId, Window, limits};
 use awa::{Client, ClientOptions, Job, Prepared, QueueName, tokio_postgres};
 
 use crate::contender::{
-    Claimer, Completer, Contender, ERROR, Ender, KIND, Producer, apart, queue_name,
+    Claimer, Completer, Contender, ERROR, Ender, KIND, Producer, apart, args, queue_name,
 };
 use crate::lab::Place;
 
@@ -55,6 +55,23 @@ impl Ours {
     /// A client with connections of its own.
     pub(crate) async fn client(&self) -> Result<Client> {
         Ok(Client::connect(&self.url, SCHEMA).await?)
+    }
+
+    /// Appends `each` jobs to each queue, alternating between the queues.
+    pub(crate) async fn fill_interleaved(
+        &self,
+        queues: usize,
+        each: u64,
+        bytes: usize,
+    ) -> Result<()> {
+        const BATCH: u64 = 1_000;
+        let client = self.client().await?;
+        let total = each * queues as u64;
+        let job = |n| Job::from_json(KIND, args(bytes, n)).queue(&queue_name(n as usize % queues));
+        for first in (0..total).step_by(BATCH as usize) {
+            client.enqueue_many((first..total.min(first + BATCH)).map(job)).await?;
+        }
+        Ok(())
     }
 
     fn producer_with(&self, client: Client) -> OurProducer {

@@ -13,7 +13,7 @@ use crate::contender::{
 };
 use crate::lab::Place;
 
-pub(crate) use worker::{Notifying, PlainWorker};
+pub(crate) use worker::{NOTIFYING_ENQUEUE, Notifying, PlainWorker};
 
 const INSTALL: &str = include_str!("../../sql/plain/install.sql");
 const ENQUEUE: &str = include_str!("../../sql/plain/enqueue.sql");

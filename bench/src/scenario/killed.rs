@@ -43,14 +43,7 @@ async fn one(bench: &mut Bench, both: bool) -> Result<()> {
     let place = bench.lab.place().await?;
     let ours = Ours::install(&place, 2).await?;
     let places = JOBS as u32;
-    let work = |queues| Work {
-        url: place.url.clone(),
-        queues,
-        places,
-        plain: false,
-        timed: false,
-        holds: true,
-    };
+    let work = |queues| Work { holds: true, ..Work::new(&place.url, queues, places) };
     let client = ours.client().await?;
     let times = Times::new();
     let cost = measured(&bench.lab, &place, JOBS, || async {

@@ -89,8 +89,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     let place = bench.lab.place().await?;
     let ours = Ours::install(&place, QUEUES).await?;
     write_history(&ours, 50 * bench.jobs).await?;
-    let url = place.url.clone();
-    let work = Work { url, queues: QUEUES, places: 64, plain: false, timed: false, holds: false };
+    let work = Work::new(&place.url, QUEUES, 64);
     let mut worker = Processes::spawn(1, &work)?;
     worker.begin(now_us()).await?;
     let mut flow = Flow { client: ours.client().await?, worker, enqueued: 0 };

@@ -10,7 +10,7 @@ use crate::contender::{
     queue_name,
 };
 use crate::report::Sample;
-use crate::scenario::{Bench, SMALL, measured};
+use crate::scenario::{Bench, SMALL, as_in_a_service, measured};
 
 pub(crate) const SCENARIO: &str = "single";
 pub(crate) const NOTE: &str =
@@ -31,12 +31,6 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
         plain_worker(bench).await?;
     }
     Ok(())
-}
-
-/// Runs calls on the runtime's own threads. On the thread of `main`, another one must be woken for each answer, which
-/// takes more than the call.
-async fn as_in_a_service(calls: impl Future<Output = Result<()>> + Send + 'static) -> Result<()> {
-    tokio::spawn(calls).await?
 }
 
 async fn calls<C: Contender>(bench: &mut Bench) -> Result<()> {

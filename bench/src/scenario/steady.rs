@@ -16,7 +16,6 @@ use crate::calls::Times;
 use crate::contender::{
     Contender, ERROR, KIND, Notifying, Ours, Plain, PlainWorker, SCHEMA, queue_name,
 };
-use crate::lab::Place;
 use crate::meter::Cost;
 use crate::processes::Due;
 use crate::report::Sample;
@@ -106,9 +105,17 @@ pub(crate) struct Offer {
 
 impl Offer {
     pub(crate) fn of(case: Case) -> Self {
-        let ticks = (SPAN.as_micros() / case.tick.as_micros()) as u64;
+        Self::of_ticks(case, (SPAN.as_micros() / case.tick.as_micros()) as u64)
+    }
+
+    pub(crate) fn of_ticks(case: Case, ticks: u64) -> Self {
         let (picked_up, enqueued) = (Times::new(), Times::new());
         Self { case, ticks, picked_up, enqueued, begun: Arc::default() }
+    }
+
+    /// How long jobs are offered.
+    pub(crate) fn span(&self) -> Duration {
+        self.case.tick.mul_f64(self.ticks as f64)
     }
 
     pub(crate) fn jobs(&self) -> u64 {
@@ -172,12 +179,12 @@ pub(crate) enum Sending {
 
 impl Sending {
     /// Connects to one contender or the other.
-    pub(crate) async fn to(place: &Place, plain: bool) -> Result<Self> {
+    pub(crate) async fn to(url: &str, plain: bool) -> Result<Self> {
         Ok(if plain {
             let connections = ClientOptions::default().connections;
-            Self::Plain(Plain::at(&place.url).notifying(connections).await?)
+            Self::Plain(Plain::at(url).notifying(connections).await?)
         } else {
-            Self::Ours(Client::connect(&place.url, SCHEMA).await?)
+            Self::Ours(Client::connect(url, SCHEMA).await?)
         })
     }
 
@@ -223,7 +230,7 @@ async fn ours(bench: &mut Bench, case: Case) -> Result<()> {
     let jobs = offer.jobs();
     let mut drained = Duration::ZERO;
     let cost = measured(&bench.lab, &place, jobs, || async {
-        let (worker, sending) = (contender.client().await?, Sending::to(&place, false).await?);
+        let (worker, sending) = (contender.client().await?, Sending::to(&place.url, false).await?);
         let begun = Instant::now();
         let worker = work(worker, begun, offer.clone()).await?;
         let last = offer.make(begun, &sending).await?;
@@ -265,7 +272,7 @@ async fn plain(bench: &mut Bench, case: Case) -> Result<()> {
     let mut drained = Duration::ZERO;
     let cost = measured(&bench.lab, &place, jobs, || async {
         let worker = PlainWorker::of(&contender, 1).await?;
-        let sending = Sending::to(&place, true).await?;
+        let sending = Sending::to(&place.url, true).await?;
         let begun = Instant::now();
         let worked = offer.clone();
         let handle = move |args: &str| {

@@ -3,12 +3,15 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use tokio::time::Instant;
 
 use crate::contender::{Contender, Ours, Plain};
+use crate::lab::{Lab, Place};
+use crate::meter::server_cpu;
 use crate::processes::{Processes, Work, now_us};
 use crate::report::Sample;
+use crate::route::Route;
 use crate::scenario::steady::Offer;
 use crate::scenario::{Bench, SMALL, fill, measured, steady};
 
@@ -21,22 +24,37 @@ const PROCESSES: [usize; 3] = [1, 4, 8];
 const QUEUES: [usize; 2] = [1, 64];
 /// Jobs to drain, in multiples of the bench's: connecting and planning should take a small part of the time.
 const BACKLOG: u64 = 3;
-/// The share of them, one in so many, after which the rate is taken once more: workers have connected and planned by then.
-const WARM_UP: u64 = 3;
+/// The rate once the first third of the jobs is done: workers have connected and planned by then.
+const WARM_RATE: &str = "jobs/s once warm";
+/// Server time per job in the last third of a drain, divided by that in the first third. The first
+/// tenth is left out, because connecting and planning would hide a growth.
+pub(super) const COST_GROWTH: &str = "cost growth";
+pub(super) const PEAK_MEMORY: &str = "peak worker MiB";
+const CONTENDERS: [(&str, bool); 2] = [(Ours::NAME, false), (Plain::NAME, true)];
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     for queues in QUEUES {
+        let queue = if queues == 1 { "a queue".to_owned() } else { format!("{queues} queues") };
         for processes in PROCESSES {
-            for _ in 0..bench.runs {
-                drain::<Ours>(bench, processes, queues, false).await?;
-                drain::<Plain>(bench, processes, queues, true).await?;
+            let case = format!("{}, {queue} drained", count(processes));
+            for (contender, plain) in CONTENDERS.repeat(bench.runs) {
+                if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
+                    let drain =
+                        Drain { processes, queues, plain, ..Drain::of(BACKLOG * bench.jobs) };
+                    let sample = drain.measure(&bench.lab, SCENARIO, &case, contender).await?;
+                    bench.take(sample.with("workers", processes as f64));
+                }
             }
         }
     }
     for processes in PROCESSES {
-        for _ in 0..bench.runs {
-            offer::<Ours>(bench, processes, false).await?;
-            offer::<Plain>(bench, processes, true).await?;
+        let case = format!("{}, {}", count(processes), steady::SLOW.name);
+        for (contender, plain) in CONTENDERS.repeat(bench.runs) {
+            if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
+                let pickup = Pickup { processes, plain, ..Pickup::default() };
+                let sample = pickup.measure(&bench.lab, SCENARIO, &case, contender).await?;
+                bench.take(sample);
+            }
         }
     }
     Ok(())
@@ -47,74 +65,168 @@ fn count(processes: usize) -> String {
     format!("{processes} worker(s)")
 }
 
-async fn drain<C: Contender>(
-    bench: &mut Bench,
-    processes: usize,
-    queues: usize,
-    plain: bool,
-) -> Result<()> {
-    let queue = if queues == 1 { "a queue".to_owned() } else { format!("{queues} queues") };
-    let case = format!("{}, {queue} drained", count(processes));
-    if bench.skips(format!("{SCENARIO}: {case}: {}", C::NAME)) {
-        return Ok(());
-    }
-    let place = bench.lab.place().await?;
-    let contender = C::install(&place, queues).await?;
-    let each = (BACKLOG * bench.jobs / queues as u64).max(1);
-    let jobs = each * queues as u64;
-    fill(&contender, queues, each, SMALL).await?;
-    C::settle(&place).await?;
-    let work =
-        Work { url: place.url.clone(), queues, places: PLACES, plain, timed: false, holds: false };
-    let mut workers = Processes::spawn(processes, &work)?;
-    let (mut took, mut warm_rate) = (Duration::ZERO, 0.0);
-    let mut cost = measured(&bench.lab, &place, jobs, || async {
-        let begun = Instant::now();
-        workers.begin(now_us()).await?;
-        let before = workers.reach(jobs / WARM_UP).await?;
-        let warm = Instant::now();
-        workers.complete(jobs).await?;
-        warm_rate = (jobs - before) as f64 / warm.elapsed().as_secs_f64();
-        took = begun.elapsed();
-        workers.stop().await.map(drop)
-    })
-    .await?;
-    // Without the time in which processes end.
-    cost.seconds = took.as_secs_f64();
-    let sample = Sample::new(SCENARIO, case, C::NAME, cost).with("workers", processes as f64);
-    bench.take(sample.with("jobs/s once warm", warm_rate));
-    bench.lab.clear(place).await
+/// Worker processes drain a backlog.
+#[derive(Clone, Copy)]
+pub(super) struct Drain {
+    /// Jobs of all queues together.
+    pub(super) jobs: u64,
+    pub(super) bytes: usize,
+    pub(super) queues: usize,
+    /// Whether Awa's jobs alternate between the queues, instead of filling one queue after another.
+    pub(super) interleaved: bool,
+    pub(super) processes: usize,
+    pub(super) places: u32,
+    pub(super) plain: bool,
+    pub(super) route: Route,
 }
 
-async fn offer<C: Contender>(bench: &mut Bench, processes: usize, plain: bool) -> Result<()> {
-    let case = format!("{}, {}", count(processes), steady::SLOW.name);
-    if bench.skips(format!("{SCENARIO}: {case}: {}", C::NAME)) {
-        return Ok(());
+/// A point in a drain.
+struct Mark {
+    at: Instant,
+    completed: u64,
+    server_cpu: Duration,
+}
+
+impl Mark {
+    fn now(lab: &Lab, completed: u64) -> Result<Self> {
+        Ok(Self { at: Instant::now(), completed, server_cpu: server_cpu(lab.pid()?)? })
     }
-    let place = bench.lab.place().await?;
-    C::install(&place, 1).await?;
-    let offer = Offer::of(steady::SLOW);
-    let jobs = offer.jobs();
-    let work = Work {
-        url: place.url.clone(),
-        queues: 1,
-        places: PLACES,
-        plain,
-        timed: true,
-        holds: false,
-    };
-    let mut workers = Processes::spawn(processes, &work)?;
-    let mut picked_up = None;
-    let cost = measured(&bench.lab, &place, jobs, || async {
-        let sending = steady::Sending::to(&place, plain).await?;
-        let (begun, begun_us) = (Instant::now(), now_us());
-        workers.begin(begun_us).await?;
-        offer.make(begun, &sending).await?;
-        workers.complete(jobs).await?;
-        picked_up = workers.stop().await?.latency();
-        Ok(())
-    })
-    .await?;
-    bench.take(Sample::new(SCENARIO, case, C::NAME, cost).with_latency(picked_up));
-    bench.lab.clear(place).await
+
+    fn rate_since(&self, earlier: &Self) -> f64 {
+        (self.completed - earlier.completed) as f64 / (self.at - earlier.at).as_secs_f64()
+    }
+
+    fn cost_since(&self, earlier: &Self) -> f64 {
+        let time = self.server_cpu.saturating_sub(earlier.server_cpu);
+        time.as_secs_f64() / (self.completed - earlier.completed) as f64
+    }
+}
+
+impl Drain {
+    /// One Awa worker on a direct connection drains small jobs from one queue.
+    pub(super) fn of(jobs: u64) -> Self {
+        Self {
+            jobs,
+            bytes: SMALL,
+            queues: 1,
+            interleaved: false,
+            processes: 1,
+            places: PLACES,
+            plain: false,
+            route: Route::Direct,
+        }
+    }
+
+    /// Installs the contender and enqueues the backlog. Returns its size.
+    async fn load(&self, place: &Place) -> Result<u64> {
+        let each = (self.jobs / self.queues as u64).max(1);
+        if self.plain {
+            fill(&Plain::install(place, self.queues).await?, self.queues, each, self.bytes).await?;
+            Plain::settle(place).await?;
+        } else if self.interleaved {
+            let ours = Ours::install(place, self.queues).await?;
+            ours.fill_interleaved(self.queues, each, self.bytes).await?;
+        } else {
+            fill(&Ours::install(place, self.queues).await?, self.queues, each, self.bytes).await?;
+        }
+        Ok(each * self.queues as u64)
+    }
+
+    pub(super) async fn measure(
+        &self,
+        lab: &Lab,
+        scenario: &str,
+        case: &str,
+        contender: &str,
+    ) -> Result<Sample> {
+        let place = lab.place().await?;
+        let jobs = self.load(&place).await?;
+        let link = lab.link(&place, self.route).await?;
+        let work = Work { plain: self.plain, ..Work::new(&link.url, self.queues, self.places) };
+        let mut workers = Processes::spawn(self.processes, &work)?;
+        let (mut marks, mut memory) = (Vec::new(), 0.0);
+        let mut cost = measured(lab, &place, jobs, || async {
+            marks.push(Mark::now(lab, 0)?);
+            workers.begin(now_us()).await?;
+            for completed in [jobs / 10, jobs / 3, 2 * jobs / 3, jobs] {
+                marks.push(Mark::now(lab, workers.reach(completed).await?)?);
+            }
+            workers.complete(jobs).await?;
+            memory = workers.peak_memory()?;
+            workers.stop().await?;
+            drop(link);
+            Ok(())
+        })
+        .await?;
+        lab.clear(place).await?;
+        let [start, tenth, third, two_thirds, end] = &marks[..] else {
+            bail!("the drain did not finish");
+        };
+        // Without the time in which processes end.
+        cost.seconds = (end.at - start.at).as_secs_f64();
+        Ok(Sample::new(scenario, case, contender, cost)
+            .with(WARM_RATE, end.rate_since(third))
+            .with(COST_GROWTH, end.cost_since(two_thirds) / third.cost_since(tenth))
+            .with(PEAK_MEMORY, memory))
+    }
+}
+
+/// Worker processes pick up single jobs, offered at 500 per second.
+#[derive(Clone, Copy)]
+pub(super) struct Pickup {
+    pub(super) jobs: u64,
+    pub(super) processes: usize,
+    pub(super) plain: bool,
+    /// The route of the producer and the workers.
+    pub(super) route: Route,
+    /// Whether the workers also get a direct URL.
+    pub(super) direct_url: bool,
+}
+
+impl Default for Pickup {
+    fn default() -> Self {
+        let jobs = Offer::of(steady::SLOW).jobs();
+        Self { jobs, processes: 1, plain: false, route: Route::Direct, direct_url: false }
+    }
+}
+
+impl Pickup {
+    pub(super) async fn measure(
+        &self,
+        lab: &Lab,
+        scenario: &str,
+        case: &str,
+        contender: &str,
+    ) -> Result<Sample> {
+        let place = lab.place().await?;
+        if self.plain {
+            Plain::install(&place, 1).await?;
+        } else {
+            Ours::install(&place, 1).await?;
+        }
+        let link = lab.link(&place, self.route).await?;
+        let offer = Offer::of_ticks(steady::SLOW, self.jobs);
+        let warm_up = (offer.span() * 3 / 10).max(Duration::from_secs(1));
+        let work = Work {
+            plain: self.plain,
+            timed: Some(warm_up.as_millis() as u64),
+            direct_url: self.direct_url.then(|| place.url.clone()),
+            ..Work::new(&link.url, 1, PLACES)
+        };
+        let mut workers = Processes::spawn(self.processes, &work)?;
+        let mut picked_up = None;
+        let cost = measured(lab, &place, self.jobs, || async {
+            let sending = steady::Sending::to(&link.url, self.plain).await?;
+            let (begun, begun_us) = (Instant::now(), now_us());
+            workers.begin(begun_us).await?;
+            offer.make(begun, &sending).await?;
+            workers.complete(self.jobs).await?;
+            picked_up = workers.stop().await?.latency();
+            drop((sending, link));
+            Ok(())
+        })
+        .await?;
+        lab.clear(place).await?;
+        Ok(Sample::new(scenario, case, contender, cost).with_latency(picked_up))
+    }
 }

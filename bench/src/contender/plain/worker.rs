@@ -13,7 +13,8 @@ use super::{Plain, PlainClaimer, PlainCompleter};
 use crate::contender::{Completer, Contender, KIND, queue_name};
 
 const LISTEN: &str = include_str!("../../../sql/plain/listen.sql");
-const ENQUEUE: &str = include_str!("../../../sql/plain/enqueue_notify.sql");
+/// Takes arrays of queues, kinds and args.
+pub(crate) const NOTIFYING_ENQUEUE: &str = include_str!("../../../sql/plain/enqueue_notify.sql");
 /// Most jobs of a claim.
 const BATCH: usize = 512;
 /// Interval of polling: the most that a lost notification delays a job.
@@ -40,7 +41,7 @@ impl Plain {
         let mut producers = Vec::new();
         for _ in 0..count {
             let sql = crate::lab::connect(&self.url).await?;
-            let enqueue = sql.prepare(ENQUEUE).await?;
+            let enqueue = sql.prepare(NOTIFYING_ENQUEUE).await?;
             producers.push(Arc::new(Notifying { sql, enqueue }));
         }
         Ok(producers)

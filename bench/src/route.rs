@@ -1,0 +1,123 @@
+//! Routes from a contender to the server: direct, through PgBouncer, or through a delaying proxy.
+
+mod delay;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use awa::tokio_postgres::{Config, config::Host};
+use awa_devpg::{PgBouncer, Server};
+use tokio::sync::Mutex;
+
+use crate::lab::{connect, with_database};
+use crate::report::Sample;
+use crate::timed::ms;
+use delay::DelayProxy;
+
+/// PgBouncer's default number of server connections per database.
+const POOL_SIZE: u32 = 20;
+/// Queries whose median gives a round-trip time.
+const PINGS: usize = 41;
+/// The delay at which a proxy's own overhead is measured.
+const CALIBRATION: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// The server's Unix socket.
+    Direct,
+    /// PgBouncer in transaction mode.
+    Pooled,
+    /// A TCP proxy that adds this round-trip time.
+    Delayed(Duration),
+}
+
+/// An open route to one database. Dropping it closes the pooler's server connections.
+pub(crate) struct Link {
+    pub(crate) url: String,
+    /// The round-trip time that the proxy added when the link was opened.
+    pub(crate) added: Option<Duration>,
+    _pooler: Option<PgBouncer>,
+}
+
+/// Opens links. Each delay has one proxy, so that all contenders share its calibration.
+#[derive(Default)]
+pub(crate) struct Routes {
+    proxies: Mutex<BTreeMap<Duration, DelayProxy>>,
+}
+
+impl Routes {
+    pub(crate) async fn open(&self, server: &Server, database: &str, route: Route) -> Result<Link> {
+        let (url, added, pooler) = match route {
+            Route::Direct => (server.url().to_owned(), None, None),
+            Route::Pooled => {
+                let pooler = PgBouncer::start(server, POOL_SIZE)?;
+                (pooler.url(), None, Some(pooler))
+            }
+            Route::Delayed(delay) => {
+                let url = match self.proxies.lock().await.entry(delay) {
+                    Entry::Occupied(proxy) => url_of(proxy.get()),
+                    Entry::Vacant(entry) => url_of(entry.insert(calibrated(server, delay).await?)),
+                };
+                let added = added(server, &url).await?;
+                (url, Some(added), None)
+            }
+        };
+        Ok(Link { url: with_database(&url, database)?, added, _pooler: pooler })
+    }
+}
+
+impl Sample {
+    /// Records [`Link::added`], if the route was delayed.
+    pub(crate) fn with_delay(self, added: Option<Duration>) -> Self {
+        match added {
+            Some(added) => self.with("added round trip ms", ms(added)),
+            None => self,
+        }
+    }
+}
+
+/// Starts a proxy that adds `delay` in total, including its forwarding and its timer's lateness.
+async fn calibrated(server: &Server, delay: Duration) -> Result<DelayProxy> {
+    let socket = socket(server)?;
+    let trial = DelayProxy::start(socket.clone(), CALIBRATION).await?;
+    let overhead = added(server, &url_of(&trial)).await?.saturating_sub(CALIBRATION);
+    // Scheduling noise on a busy machine must not cancel the delay. Samples record the real one.
+    DelayProxy::start(socket, delay - overhead.min(delay / 4)).await
+}
+
+fn url_of(proxy: &DelayProxy) -> String {
+    let address = proxy.address();
+    format!("host={} port={} user=postgres dbname=postgres", address.ip(), address.port())
+}
+
+fn socket(server: &Server) -> Result<PathBuf> {
+    let config: Config = server.url().parse()?;
+    let ([Host::Unix(directory)], [port]) = (config.get_hosts(), config.get_ports()) else {
+        bail!("the server is not on a Unix socket");
+    };
+    Ok(directory.join(format!(".s.PGSQL.{port}")))
+}
+
+/// How much longer a round trip to `url` takes than a direct one.
+async fn added(server: &Server, url: &str) -> Result<Duration> {
+    Ok(round_trip(url).await?.saturating_sub(round_trip(server.url()).await?))
+}
+
+/// The median time of an empty query.
+async fn round_trip(url: &str) -> Result<Duration> {
+    let sql = connect(url).await?;
+    let pinging = tokio::spawn(async move {
+        let mut times = Vec::new();
+        for _ in 0..PINGS {
+            let sent = Instant::now();
+            sql.batch_execute("").await?;
+            times.push(sent.elapsed());
+        }
+        times.sort();
+        Ok(times[PINGS / 2])
+    });
+    pinging.await?
+}

@@ -1,0 +1,119 @@
+//! One producer enqueues single jobs: keyed, scheduled, or in its own transaction.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+
+use super::{SCENARIO, skips};
+use crate::calls::Times;
+use crate::contender::{Shape, SingleProducer, Via, args};
+use crate::report::Sample;
+use crate::route::Route;
+use crate::scenario::{Bench, SMALL, as_in_a_service, measured};
+use crate::target::{Metric, Target};
+use crate::timed::ms;
+
+/// Untimed calls, after which connections are open and the server has chosen its plans.
+const WARM_UP: u64 = 10;
+const NETWORK: Route = Route::Delayed(Duration::from_millis(1));
+/// A delay that dwarfs the work of a call, so that its latency gives its number of round trips.
+const DISTANT: Route = Route::Delayed(Duration::from_millis(25));
+const ROUND_TRIPS: &str = "round trips";
+
+#[derive(Clone, Copy)]
+struct Case {
+    shape: Shape,
+    /// Whether the caller begins and commits a transaction around each job.
+    within: bool,
+    route: Route,
+    jobs: u64,
+}
+
+pub(super) async fn keyed(bench: &mut Bench) -> Result<()> {
+    for (how, within) in [("alone", false), ("in a transaction", true)] {
+        let case =
+            Case { shape: Shape::Keyed, within, route: Route::Direct, jobs: bench.jobs / 20 };
+        let name = format!("row 3, unique key, {how}");
+        compare(bench, &format!("{name}, rate"), case, &[rate()]).await?;
+        count_round_trips(bench, &name, case).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn unprepared(bench: &mut Bench) -> Result<()> {
+    let case =
+        Case { shape: Shape::Immediate, within: true, route: NETWORK, jobs: bench.jobs / 100 };
+    compare(bench, "row 5, in a transaction, 1 ms away", case, &[rate().at_least(0.85)]).await
+}
+
+pub(super) async fn scheduled(bench: &mut Bench) -> Result<()> {
+    let case = Case {
+        shape: Shape::Scheduled,
+        within: false,
+        route: Route::Direct,
+        jobs: bench.jobs / 20,
+    };
+    compare(bench, "row 6, scheduled, rate", case, &[rate()]).await?;
+    count_round_trips(bench, "row 6, scheduled", case).await
+}
+
+fn rate() -> Target {
+    Target::on(Metric::Rate).relative_to(Via::Plain.name())
+}
+
+async fn count_round_trips(bench: &mut Bench, name: &str, case: Case) -> Result<()> {
+    let case = Case { route: DISTANT, jobs: 9, ..case };
+    let target = Target::on_figure(ROUND_TRIPS).at_most(1.0);
+    compare(bench, &format!("{name}, round trips"), case, &[target]).await
+}
+
+async fn compare(bench: &mut Bench, name: &str, case: Case, targets: &[Target]) -> Result<()> {
+    // A count of round trips does not vary between runs.
+    let runs = if case.route == DISTANT { 1 } else { bench.runs };
+    for _ in 0..runs {
+        for via in [Via::Awa, Via::AwaPrepared, Via::Plain] {
+            let applies = via != Via::AwaPrepared || case.within;
+            if applies && !skips(bench, name, via.name(), case.route) {
+                let targets = if via == Via::Plain { &[] } else { targets };
+                let sample = measure(bench, name, case, via).await?;
+                bench.take(sample.with_targets(targets.to_vec()));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn measure(bench: &Bench, name: &str, case: Case, via: Via) -> Result<Sample> {
+    let place = bench.lab.place().await?;
+    via.install(&place, case.shape).await?;
+    let link = bench.lab.link(&place, case.route).await?;
+    let (jobs, times) = (case.jobs.max(1), Times::new());
+    let mut took = Duration::ZERO;
+    let mut cost = measured(&bench.lab, &place, WARM_UP + jobs, || async {
+        let mut producer = SingleProducer::connect(&link.url, via, case.shape).await?;
+        let times = times.clone();
+        took = as_in_a_service(async move {
+            for n in 0..WARM_UP {
+                producer.enqueue(n, args(SMALL, n), case.within).await?;
+            }
+            let begun = Instant::now();
+            for n in WARM_UP..WARM_UP + jobs {
+                times.time(producer.enqueue(n, args(SMALL, n), case.within)).await?;
+            }
+            Ok(begun.elapsed())
+        })
+        .await?;
+        Ok(())
+    })
+    .await?;
+    // Costs include the warm-up; the rate is that of the timed calls.
+    cost.seconds = took.as_secs_f64() * cost.jobs as f64 / jobs as f64;
+    let latency = times.latency().context("no call was timed")?;
+    let mut sample = Sample::new(SCENARIO, name, via.name(), cost).with_latency(Some(latency));
+    if let Some(added) = link.added.filter(|_| case.route == DISTANT) {
+        let callers = if case.within { 2.0 } else { 0.0 };
+        sample = sample.with(ROUND_TRIPS, (latency.p50 / ms(added)).round() - callers);
+    }
+    bench.lab.clear(place).await?;
+    Ok(sample.with_delay(link.added))
+}
