@@ -161,8 +161,8 @@ steps! {
     /// Store jobs until their `run_at`. Ids in the order of `jobs`.
     EnqueueDeferred { jobs: Vec<(NewJob, Instant)> } -> Enqueued [any_snapshot]:
         "defer {} jobs", jobs.len();
-    /// Move up to `limit` due jobs to new positions in their lanes, oldest `run_at` first, skipping
-    /// rows that another promotion holds.
+    /// Move up to `limit` due jobs to new positions in their lanes, skipping rows that another promotion
+    /// holds. Lanes share the limit equally; within a lane, the oldest `run_at` comes first.
     PromoteDue { limit: i64 } -> Promoted: "promote up to {limit} due jobs";
     /// When the next deferred job is due, and whether requests of callers wait.
     ReadNextDue -> NextDue: "read when the next job is due";

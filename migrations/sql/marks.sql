@@ -17,11 +17,14 @@ select m.version
                (44, 'schema_home', null),
                (45, 'retentions', null),
                (46, 'prune_yields', null),
-               (47, 'history_marker', null)) as m (version, relation, part)
+               (47, 'history_marker', null),
+               -- The index alone proves nothing: an operator may build it before the upgrade.
+               (48, 'history_marker', 'deferred_jobs_by_lane')) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null
     or exists (select from pg_catalog.pg_attribute a where a.attrelid = c.oid and a.attname = m.part)
     or exists (select from pg_catalog.pg_constraint k where k.conrelid = c.oid and k.conname = m.part)
     or exists (select from pg_catalog.pg_proc f where f.pronamespace = c.relnamespace and f.proname = m.part)
+    or exists (select from pg_catalog.pg_class i where i.relnamespace = c.relnamespace and i.relname = m.part)
  order by m.version

@@ -129,6 +129,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v047.sql"),
     },
+    Migration {
+        version: 48,
+        name: "deferred jobs by lane",
+        oldest: 35,
+        template: include_str!("../sql/v048.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -358,7 +364,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 47);
+        assert_eq!(LATEST, 48);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

@@ -249,6 +249,7 @@ impl Client {
 /// Maintenance by hand, for tools and tests. A [`Worker`](crate::Worker) does all of it by itself.
 impl Client {
     /// Makes up to `limit` due `scheduled` or `retryable` jobs `available`, and returns how many.
+    /// If more are due, lanes share the limit equally, and each lane's oldest jobs come first.
     ///
     /// # Errors
     /// Fails if `limit` is out of range.

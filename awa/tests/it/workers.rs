@@ -12,6 +12,7 @@ mod overlooked;
 mod panics;
 mod places;
 mod progress;
+mod promotion;
 mod schedules;
 mod several;
 mod stopping;

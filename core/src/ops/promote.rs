@@ -41,7 +41,8 @@ impl Promoted {
 }
 
 impl Promote {
-    /// Promotes up to `limit` jobs, oldest `run_at` first.
+    /// Promotes up to `limit` jobs. If more are due, lanes share the limit equally; within a lane,
+    /// the oldest `run_at` comes first.
     ///
     /// # Errors
     /// `limit` lies outside 1 to [`MOVE_ROWS_MAX`].

@@ -7,7 +7,11 @@ use crate::on_postgres::suite::{named_scenarios, scenarios};
 
 #[test]
 fn a_few_scenarios_say_on_postgresql_what_their_files_say() {
-    named_scenarios::<Session>(&["r026_19_operators.txt", "r026_23_two_queues.txt"]);
+    named_scenarios::<Session>(&[
+        "r026_19_operators.txt",
+        "h51_lanes_share_a_promotion.txt",
+        "r026_23_two_queues.txt",
+    ]);
 }
 
 mod slow {

@@ -223,8 +223,8 @@ impl World {
         let view = self.view(s);
         let at = self.open(&self.view(s), Ring::Queue);
         let due = self.tables.deferred.seen(&view).filter(|d| d.run_at <= self.now);
-        let free = due.filter(|d| !self.locks.held_by_other(s, &Key::Deferred(d.job)));
-        let rows: Vec<Deferred> = free.take(limit.max(0) as usize).cloned().collect();
+        let is_free = |d: &Deferred| !self.locks.held_by_other(s, &Key::Deferred(d.job));
+        let rows = share_between_lanes(due.collect(), limit.max(0) as usize, is_free);
         let mut promoted = Vec::new();
         if !rows.is_empty() {
             self.write(s, &[Rel::Ready], at.slot)?;
@@ -433,4 +433,28 @@ fn claimed_job(r: &Ready, receipt: Receipt) -> ClaimedJob {
         traits: traits(r.body.payload.as_deref()),
         payload: r.body.payload.clone(),
     }
+}
+
+/// Chooses up to `limit` free jobs of `due`, which is in order of run time: an equal share of each
+/// lane, then the oldest other jobs. A locked job uses up a place in its lane's share.
+fn share_between_lanes(
+    due: Vec<&Deferred>,
+    limit: usize,
+    is_free: impl Fn(&Deferred) -> bool,
+) -> Vec<Deferred> {
+    let mut lanes: Vec<LaneId> = Vec::new();
+    for job in &due {
+        if lanes.len() < limit && !lanes.contains(&job.lane) {
+            lanes.push(job.lane);
+        }
+    }
+    let of_lane = |lane| due.iter().filter(move |job| job.lane == lane).take(limit / lanes.len());
+    let shares = lanes.iter().copied().flat_map(of_lane);
+    let mut chosen = BTreeSet::new();
+    for job in shares.chain(&due).filter(|job| is_free(job)) {
+        if chosen.len() < limit {
+            chosen.insert(job.job);
+        }
+    }
+    due.into_iter().filter(|job| chosen.contains(&job.job)).cloned().collect()
 }

@@ -68,6 +68,33 @@ async fn the_upgrade_from_v044_gives_the_same_schema_as_migrate() {
 }
 
 #[tokio::test]
+async fn an_index_built_before_the_upgrade_is_kept_if_it_is_valid() {
+    let build = "create index concurrently deferred_jobs_by_lane
+                     on awa.deferred_jobs (lane_id, run_at, job_id) where lane_id > 0";
+    let valid = "select indexrelid::text from pg_index
+                  where indexrelid = 'awa.deferred_jobs_by_lane'::regclass and indisvalid";
+    let (url, client) = database(Some(44)).await;
+    client.batch_execute(build).await.unwrap();
+    let built = lines(&client, valid).await;
+    awa::migrate(&url, "awa").await.unwrap();
+    assert_eq!(lines(&client, valid).await, built);
+
+    // A concurrent build that times out leaves an invalid index.
+    let (url, client) = database(Some(44)).await;
+    let (writer, connection) =
+        awa::tokio_postgres::connect(&url, awa::tokio_postgres::NoTls).await.unwrap();
+    tokio::spawn(connection);
+    writer.batch_execute("begin; delete from awa.deferred_jobs").await.unwrap();
+    client.batch_execute("set lock_timeout = '10ms'").await.unwrap();
+    client.batch_execute(build).await.unwrap_err();
+    writer.batch_execute("rollback").await.unwrap();
+    client.batch_execute("reset lock_timeout").await.unwrap();
+    assert!(lines(&client, valid).await.is_empty());
+    awa::migrate(&url, "awa").await.unwrap();
+    assert_eq!(lines(&client, valid).await.len(), 1);
+}
+
+#[tokio::test]
 async fn an_upgrade_rejects_a_snapshot_that_may_be_stale() {
     let bench = Bench::new().await;
     let upgrade = script(&bench.schema, Some(LATEST)).without_transaction();
