@@ -19,7 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ops::{PruneOutcome, RotateOutcome};
-use awa::engine::{BelowZero, Fault, Miscount, Ring, Slot, WrongCounts};
+use awa::engine::{BelowZero, Miscount, Ring, Slot, WrongCounts};
 use awa::{Client, ClientOptions, JobId, ListFilter, QueueCounts, RescheduleOutcome};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -200,16 +200,13 @@ async fn counts(place: &Place, queues: &[String]) -> Done {
     let pauses = client.pauses().await?;
     let mut all = serde_json::Map::new();
     let (mut table, mut code) = (Vec::new(), ExitCode::SUCCESS);
-    for queue in queues {
+    for (queue, counts) in queues.iter().zip(client.counts_many(queues).await?) {
         table.push(shown(queue));
-        let (lines, mut fields) = match client.counts(queue).await {
+        let (lines, mut fields) = match counts {
             Ok(counts) => counts_told(&counts),
-            Err(error) => {
-                let Some(Fault::CountsBelowZero(wrong)) = error.as_fault() else {
-                    return Err(error.into());
-                };
+            Err(wrong) => {
                 code = ExitCode::from(1);
-                wrong_counts_told(wrong)
+                wrong_counts_told(&wrong)
             }
         };
         table.extend(lines);

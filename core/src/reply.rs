@@ -13,6 +13,7 @@ use crate::job::{
     TerminalRef, TerminalSurvey, WaitingJobs,
 };
 use crate::key::{JobKey, JobsDigest, RetakenKey, UniqueEnqueue};
+use crate::names::QueueName;
 use crate::pause::Pause;
 use crate::queue::ListedQueue;
 use crate::request::Request;
@@ -226,6 +227,8 @@ replies! {
     YieldsRead { now: Instant, xmin: Xid, bytes: i64, state: YieldState };
     /// The identity of the server's history; `None` if it has none, as on a standby.
     HistoryRead(history: Option<HistoryId>);
+    /// Exact counts, by queue name.
+    ManyCounted(counts: Vec<(QueueName, QueueCounts)>);
 }
 
 /// The result of a poll.

@@ -467,4 +467,8 @@ steps! {
     /// has removed it; otherwise it writes nothing.
     ReadHistory { creates: bool } -> HistoryRead:
         "{} the identity of the server's history", if *creates { "read or create" } else { "read" };
+
+    // --- Overviews ---
+    /// Read what `ReadCounts` does for each of these queues, from one snapshot. Omits queues that were never declared.
+    ReadManyCounts { queues: Vec<QueueName> } -> ManyCounted: "count {} queues", queues.len();
 }

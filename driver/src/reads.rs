@@ -35,6 +35,7 @@ pub(crate) fn only_reads(steps: &[Step]) -> bool {
                 | Step::ReadCounts { .. }
                 | Step::ReadCursor
                 | Step::ReadLastId
+                | Step::ReadManyCounts { .. }
                 | Step::ReadNextDue
                 | Step::ReadPauses
                 | Step::ReadPrunedFailed { .. }

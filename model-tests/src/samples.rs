@@ -111,6 +111,7 @@ fn counters() -> Result<Vec<Step>, UserError> {
         Step::RebuildCounters,
         Step::SetTrust { trusted: true },
         Step::ReadCounts { queue: queue.clone() },
+        Step::ReadManyCounts { queues: vec![queue.clone()] },
         Step::ReadPrunedFailed { queue },
     ])
 }

@@ -223,6 +223,7 @@ impl World {
             Step::RebuildCounters => self.rebuild_counters(s),
             Step::SetTrust { trusted } => self.set_trust(s, *trusted),
             Step::ReadCounts { queue } => self.read_counts(s, queue),
+            Step::ReadManyCounts { queues } => self.read_many_counts(s, queues),
             Step::ReadPrunedFailed { queue } => Ok(self.read_pruned_failed(s, queue)),
             Step::DeclareQueue { queue, shards } => self.declare_queue(s, queue, *shards),
             Step::FindLanes { queue } => Ok(Reply::LanesFound(self.lanes_of(&self.view(s), queue))),

@@ -24,8 +24,14 @@ pub(crate) async fn now(State(app): State<Arc<App>>, viewer: Viewer) -> Response
     answer(app, viewer, Section::Now, Updates::EachSecond, render).await
 }
 
-pub(crate) async fn queues(State(app): State<Arc<App>>, viewer: Viewer) -> Response {
-    let render = |app: Arc<App>, viewer| async move { queues::page(&app, &viewer).await };
+pub(crate) async fn queues(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let number = queues::page_number(&asked);
+    let render =
+        move |app: Arc<App>, viewer| async move { queues::page(&app, &viewer, number).await };
     answer(app, viewer, Section::Queues, Updates::EachSecond, render).await
 }
 

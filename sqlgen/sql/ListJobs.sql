@@ -20,24 +20,23 @@ with lanes as materialized (
     from {schema}.queue_lanes l
    where ($1::text is null or l.queue = $1) and l.lane_id >= 0 and l.lane_id < 9223372036854775807
 ),
-{unclaimed},
+{unclaimed_of_many},
 found as (
   select r.*
     from stretches s
-    join spent p on p.ready_slot = s.ready_slot and p.lane_id = s.lane_id
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
             r.payload #>> '{errors,-1,error}' as last_error
        from {schema}.ready_entries r
       where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id
         and r.lane_seq >= greatest(s.lo, $6::bigint + 1) and r.lane_seq < least(s.hi, $7::bigint)
-        and not p.positions @> r.lane_seq
+        and not s.positions @> r.lane_seq
         and r.moved_job_id is null and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
       order by r.lane_seq {order}
       limit $8) as r
    union all
   select r.*
-    from filled f
+    from (select distinct o.slot from occupied o) as f
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
             r.payload #>> '{errors,-1,error}' as last_error
@@ -141,6 +140,7 @@ select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attemp
 with lanes as materialized (
   select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
 ),
+{lane_set},
 hidden as materialized (
   select count(*) as n from {schema}.receipt_completion_tombstones
 ),
@@ -150,7 +150,7 @@ bound as materialized (
             -- Each batch has a job at least, so no more than these need be sorted.
             from (select {farthest} as farthest, b.completed_count
                     from {schema}.receipt_completion_batches b
-                   where b.lane_id in (select lane_id from lanes) and b.job_ids is null
+                   where b.{in_lanes} and b.job_ids is null
                      and b.first_seq > $6 and b.last_seq < $7 and (b.finalized_at < $4 or b.finalized_at > $5) is not true
                      and $2::text is null and $3::text is null and $9::bytea is null
                    order by 1 desc
@@ -163,7 +163,7 @@ compact as (
     from {schema}.receipt_completion_batches b
    cross join lateral unnest(b.lane_seqs, b.job_ids, b.run_leases, b.attempts, b.attempted_at)
       as u (lane_seq, job_id, run_lease, attempt, attempted_at)
-   where b.lane_id in (select lane_id from lanes) and {nearest} >= (select farthest from bound)
+   where b.{in_lanes} and {nearest} >= (select farthest from bound)
      and b.last_seq > $6 and (b.first_seq < $7 or $7 > any (b.job_ids))
      and b.completed_count >= 1 and b.completed_count <= 2147483647
      and coalesce(u.job_id, u.lane_seq) > $6 and coalesce(u.job_id, u.lane_seq) < $7
@@ -188,7 +188,7 @@ general as (
                    or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $3) = 0 then false
               when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
                      and d.job_id is distinct from {last_of_key} then false
-              else d.lane_id = any (array(select lane_id from lanes)) end
+              else d.{in_lanes} end
    order by d.job_id {order}
    limit $8
 ),

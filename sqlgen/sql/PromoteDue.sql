@@ -11,32 +11,20 @@
 -- the planner, so that whatever the statistics say, it expects few rows and reads an index in order instead of sorting
 -- the backlog. The statement is planned each time: a plan made while nothing is deferred would later read a hundred
 -- thousand rows for each promoted one.
---
--- `heads` is the first deferred job of each lane, at one index probe per lane. It is empty unless there is a backlog.
-with recursive heads as (
-  (select d.lane_id, d.run_at, d.job_id
-     from {schema}.deferred_jobs d
-    where d.lane_id > 0
-      and (select true
-             from {schema}.deferred_jobs c
-            where c.run_at between (select '-infinity'::timestamptz) and (select now())
-            order by c.run_at, c.job_id
-           offset (select $1::bigint)
-            limit 1)
-    order by d.lane_id, d.run_at, d.job_id
-    limit 1)
-  union all
-  select n.*
-    from heads h
-   cross join lateral (
-     select d.lane_id, d.run_at, d.job_id
-       from {schema}.deferred_jobs d
-      where d.lane_id > 0 and d.lane_id > h.lane_id
-      order by d.lane_id, d.run_at, d.job_id
-      limit 1) as n
-),
+with recursive {first_deferred},
+-- Empty, and `heads` is not read, unless there is a backlog.
 lanes as materialized (
-  select h.lane_id from heads h where h.run_at <= now() order by h.run_at, h.job_id limit $1
+  select h.lane_id
+    from heads h
+   where h.run_at <= now()
+     and (select true
+            from {schema}.deferred_jobs c
+           where c.run_at between (select '-infinity'::timestamptz) and (select now())
+           order by c.run_at, c.job_id
+          offset (select $1::bigint)
+           limit 1)
+   order by h.run_at, h.job_id
+   limit $1
 ),
 -- A share is read without a condition on run_at, which the other index could serve by reading the whole backlog.
 shares as materialized (

@@ -64,6 +64,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             Reply::Rebuilt { rows: row.get("rows")?, sum: row.get("sum")?, miscounts }
         }
         Kind::Counted => Reply::Counted(optional(rows, queue_counts)?),
+        Kind::ManyCounted => {
+            Reply::ManyCounted(each(rows, |row| Ok((queue_name(row)?, queue_counts(row)?)))?)
+        }
         Kind::PrunedFailed => Reply::PrunedFailed(optional(rows, |row| row.get("pruned_failed"))?),
         Kind::LanesFound => Reply::LanesFound(each(rows, lane)?),
         Kind::Enqueued => {
@@ -351,12 +354,15 @@ fn pause<R: Row>(row: &R) -> Result<Pause, Misshapen> {
     })
 }
 
+fn queue_name<R: Row>(row: &R) -> Result<QueueName, Misshapen> {
+    QueueName::existing(row.get("queue")?).map_err(|error| Misshapen::new(error.to_string()))
+}
+
 fn listed_queue<R: Row>(row: &R) -> Result<ListedQueue, Misshapen> {
-    let queue = QueueName::existing(row.get("queue")?);
     let (job, now): (Option<i64>, Timestamptz) = (row.get("oldest_job")?, row.get("now")?);
     let due = job.zip(instant(row, "due_since")?);
     Ok(ListedQueue {
-        queue: queue.map_err(|error| Misshapen::new(error.to_string()))?,
+        queue: queue_name(row)?,
         workers: row.get("workers")?,
         oldest: due.map(|(job, since)| OldestJob { job: JobId(job), waits: now.0.since(since) }),
     })

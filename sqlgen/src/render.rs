@@ -187,6 +187,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::RebuildCounters => sql.plan_and_bind(sql!("RebuildCounters"), values![]),
         Step::SetTrust { trusted } => sql.bind(sql!("SetTrust"), values![*trusted]),
         Step::ReadCounts { queue } => sql.bind(sql!("ReadCounts"), values![queue.as_str()]),
+        Step::ReadManyCounts { queues } => {
+            sql.bind(sql!("ReadManyCounts"), values![].many(queues.iter().map(QueueName::as_str)))
+        }
         Step::ReadPrunedFailed { queue } => {
             sql.plan_and_bind(sql!("ReadPrunedFailed"), values![queue.as_str()])
         }

@@ -31,6 +31,9 @@ pub(crate) type Words<'a> = [(&'a str, &'a dyn Display)];
 const LEAVES: &[(&str, &str)] = &[
     ("job_place", include_str!("../sql/leaf/job_place.sql")),
     ("unclaimed", include_str!("../sql/leaf/unclaimed.sql")),
+    ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
+    ("lane_set", include_str!("../sql/leaf/lane_set.sql")),
+    ("in_lanes", include_str!("../sql/leaf/in_lanes.sql")),
     ("pending", include_str!("../sql/leaf/pending.sql")),
     ("wanted_rows", include_str!("../sql/leaf/wanted_rows.sql")),
     ("body", include_str!("../sql/leaf/body.sql")),
@@ -41,12 +44,14 @@ const LEAVES: &[(&str, &str)] = &[
     ("is_retained", include_str!("../sql/leaf/is_retained.sql")),
     ("counter_bucket", include_str!("../sql/leaf/counter_bucket.sql")),
     ("open_of_lanes", include_str!("../sql/leaf/open_of_lanes.sql")),
+    ("closures", include_str!("../sql/leaf/closures.sql")),
     ("open_receipts", include_str!("../sql/leaf/open_receipts.sql")),
     ("open_attempts", include_str!("../sql/leaf/open_attempts.sql")),
     ("unproved", include_str!("../sql/leaf/unproved.sql")),
     ("batch_of_receipt", include_str!("../sql/leaf/batch_of_receipt.sql")),
     ("spent_above", include_str!("../sql/leaf/spent_above.sql")),
     ("stretches", include_str!("../sql/leaf/stretches.sql")),
+    ("gaps", include_str!("../sql/leaf/gaps.sql")),
     ("claim_bounds", include_str!("../sql/leaf/claim_bounds.sql")),
     ("stays", include_str!("../sql/leaf/stays.sql")),
     ("waiting_job", include_str!("../sql/leaf/waiting_job.sql")),
@@ -86,6 +91,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("last_of_key", include_str!("../sql/leaf/last_of_key.sql")),
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
     ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),
+    ("first_deferred", include_str!("../sql/leaf/first_deferred.sql")),
     ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
 ];
 

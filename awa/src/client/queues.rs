@@ -5,9 +5,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use awa_driver::Error;
-use awa_driver::core::ask::ReadCounts;
+use awa_driver::core::ask::ReadManyCounts;
 use awa_driver::core::ops::SurveyQueues;
-use awa_driver::core::{JobId, JobTimes, Pause, QueueCounts, QueueName, WrongCounts};
+use awa_driver::core::{JobId, JobTimes, Pause, QueueCounts, QueueName, UserError, WrongCounts};
 
 use crate::client::Client;
 
@@ -85,8 +85,9 @@ impl Client {
     /// Lists all queues by name, with their counts, oldest available job, pauses, workers, and
     /// recent run and wait times.
     ///
-    /// It is cheap enough to call every second. Counts are exact, but for a queue with a million
-    /// available jobs they may be 10 s old ([`QueueStatus::counts_age`]). Different queues are
+    /// It takes at most five queries, however many queues there are, and with hundreds of queues
+    /// it is cheap enough to call every second. Counts are exact, but for a queue with a million
+    /// available jobs they may be 10 s old ([`QueueStatus::counts_age`]). Different queues may be
     /// counted at slightly different times.
     ///
     /// In each lane, the next job to be claimed is treated as the oldest. A scheduled or retried
@@ -99,37 +100,64 @@ impl Client {
         let mut counted = large.known();
         let known = counted.keys().cloned().collect();
         let survey = SurveyQueues { silent_after: self.heartbeats().silent_after, known };
-        let (listed, pauses, mut reported, mut counts) = self.run_settled(survey).await?;
+        let (listed, pauses, reported, counts) = self.run_settled(survey).await?;
+        let mut counts: Vec<_> =
+            counts.into_iter().filter_map(|(queue, counts)| Some((queue, counts?))).collect();
         let others = listed.iter().map(|listed| &listed.queue);
-        let others: Vec<_> = others.filter(|queue| !counted.contains_key(*queue)).collect();
-        for some in others.chunks(SurveyQueues::COUNTED).skip(1) {
-            let count = |queue: &&QueueName| ReadCounts { queue: (*queue).clone() };
-            let more = self.run_settled(some.iter().map(count).collect::<Vec<_>>()).await?;
-            counts.extend(some.iter().map(|queue| (*queue).clone()).zip(more));
+        let others = others.filter(|queue| !counted.contains_key(*queue));
+        let queues: Vec<_> = others.skip(SurveyQueues::COUNTED).cloned().collect();
+        if !queues.is_empty() {
+            counts.extend(self.run_settled(ReadManyCounts { queues }).await?);
         }
         for (queue, counts) in counts {
-            if let Some(counts) = counts {
-                large.keep(&queue, counts);
-                counted.insert(queue, (Duration::ZERO, counts));
-            }
+            large.keep(&queue, counts);
+            counted.insert(queue, (Duration::ZERO, counts));
+        }
+        let mut times: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for of in reported {
+            times.entry(of.queue).or_default().insert(of.kind, of.times);
+        }
+        let mut pauses_of: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for pause in &pauses {
+            pauses_of.entry(pause.queue.as_ref()).or_default().push(pause);
         }
         let status = listed.into_iter().filter_map(|listed| {
             // A queue that was removed meanwhile has no counts.
             let (counts_age, counts) = counted.remove(&listed.queue)?;
-            let covers = |pause: &&Pause| pause.covers(listed.queue.as_str());
-            let times = reported.extract_if(.., |of| of.queue == listed.queue.as_str());
+            let pauses = [None, Some(&listed.queue)].map(|queue| pauses_of.get(&queue));
             Some(QueueStatus {
                 counts: WrongCounts::find(counts).map_or(Ok(counts), Err),
                 counts_age,
                 oldest_waiting: listed.oldest.map(|oldest| oldest.waits.into()),
                 oldest_job: listed.oldest.map(|oldest| oldest.job),
-                pauses: pauses.iter().filter(covers).cloned().collect(),
+                pauses: pauses.into_iter().flatten().flatten().copied().cloned().collect(),
                 workers: listed.workers.unsigned_abs(),
-                times: times.map(|of| (of.kind, of.times)).collect(),
+                times: times.remove(listed.queue.as_str()).unwrap_or_default(),
                 queue: listed.queue,
             })
         });
         Ok(status.collect())
+    }
+
+    /// Returns the exact job counts of several queues, in the order given, from a single query and
+    /// snapshot. A queue's entry is an error if its counters were edited manually and some are
+    /// negative.
+    ///
+    /// # Errors
+    /// Fails if a queue is not declared.
+    pub async fn counts_many(
+        &self,
+        queues: impl IntoIterator<Item: AsRef<str>>,
+    ) -> Result<Vec<Result<QueueCounts, WrongCounts>>, Error> {
+        let names = queues.into_iter().map(|queue| QueueName::existing(queue.as_ref()));
+        let queues: Vec<_> = names.collect::<Result<_, _>>()?;
+        let counted = self.run_settled(ReadManyCounts { queues: queues.clone() }).await?;
+        let counted: BTreeMap<_, _> = counted.into_iter().collect();
+        let of = |queue: &QueueName| match counted.get(queue) {
+            Some(&counts) => Ok(WrongCounts::find(counts).map_or(Ok(counts), Err)),
+            None => Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into()),
+        };
+        queues.iter().map(of).collect()
     }
 }
 

@@ -4,5 +4,6 @@ mod changed_by_hand;
 mod counts;
 mod discards;
 mod lock_order;
+mod many_queues;
 mod random_history;
 mod rollup;

@@ -182,19 +182,21 @@ fn direct_url(options: &Work) -> Result<Option<String>, Failed> {
 async fn left(client: &Client, queues: &BTreeSet<String>) -> Result<u64, awa::Error> {
     let mut left = 0;
     let pauses = client.pauses().await?;
-    for queue in queues {
-        let [available, running] = match client.counts(queue).await {
+    for (queue, counts) in queues.iter().zip(client.counts_many(queues).await?) {
+        let [available, running] = match counts {
             Ok(counts) => [counts.available, counts.running],
-            Err(error) => match error.as_fault() {
-                Some(Fault::CountsBelowZero(wrong)) => {
-                    let of = |name| wrong.named().into_iter().find(|(n, _)| *n == name);
-                    match [of("available"), of("running")] {
-                        [Some((_, Ok(available))), Some((_, Ok(running)))] => [available, running],
-                        _ => return Err(error),
+            Err(wrong) => {
+                let of = |name| wrong.named().into_iter().find(|(n, _)| *n == name);
+                match [of("available"), of("running")] {
+                    [Some((_, Ok(available))), Some((_, Ok(running)))] => [available, running],
+                    _ => {
+                        return Err(awa::Error::fault(
+                            format!("count queue {queue}"),
+                            Fault::CountsBelowZero(wrong),
+                        ));
                     }
                 }
-                Some(_) | None => return Err(error),
-            },
+            }
         };
         let is_paused = pauses.iter().any(|pause| pause.covers(queue));
         left += (if is_paused { running } else { available + running }).unsigned_abs();

@@ -1,5 +1,6 @@
 //! Reads of counts and loads, whose answers are checked.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::gates::WholeRing;
@@ -12,7 +13,9 @@ use crate::pause::Pause;
 use crate::queue::ListedQueue;
 use crate::ring::{Ring, RingView};
 use crate::rules::Floor;
-use crate::step::ask::{ListQueues, ObserveLoads, ReadCounts, ReadPauses, ReadTimes};
+use crate::step::ask::{
+    ListQueues, ObserveLoads, ReadCounts, ReadManyCounts, ReadPauses, ReadTimes,
+};
 use crate::time::Span;
 use crate::times::KindTimes;
 
@@ -47,7 +50,8 @@ pub struct SurveyQueues {
 }
 
 impl SurveyQueues {
-    /// Queues that are counted in one transaction. It locks tables that a prune needs.
+    /// Queues that are counted in the survey's transaction. It locks tables that a prune needs, so
+    /// a caller counts any others afterwards, with `ReadManyCounts`.
     pub const COUNTED: usize = 8;
     /// How far back times of jobs are read.
     pub const TIMES_WITHIN: Span = Span::from_secs(300);
@@ -68,9 +72,13 @@ impl Operation for SurveyQueues {
         if names.is_empty() {
             return Ok((queues, pauses, times, Vec::new()));
         }
-        let count = |queue: &QueueName| ReadCounts { queue: queue.clone() };
-        let counts = tx.last(names.iter().map(count).collect::<Vec<_>>()).await?;
-        Ok((queues, pauses, times, names.into_iter().zip(counts).collect()))
+        let counts = tx.last(ReadManyCounts { queues: names.clone() }).await?;
+        let counts: BTreeMap<_, _> = counts.into_iter().collect();
+        let with_counts = |queue| {
+            let found = counts.get(&queue).copied();
+            (queue, found)
+        };
+        Ok((queues, pauses, times, names.into_iter().map(with_counts).collect()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::ask::{ListJobs, ListQueues, LoadJob};
+use awa_core::ask::{ListJobs, ListQueues, LoadJob, ReadManyCounts};
 use awa_core::ops::CountQueue;
 use awa_core::{JobId, JobRow, JobState, ListFilter, ListedQueue, QueueCounts, Span};
 
@@ -126,8 +126,16 @@ impl<S: Storage> Player<S> {
         }
         self.storage.check().map_err(Wrong)?;
         let queues = self.queues()?;
+        let both = ReadManyCounts {
+            queues: ['a', 'b'].into_iter().map(queue_name).collect::<Result<_, _>>()?,
+        };
+        let both = self.ask(both, &mut Acts::all());
+        let both = both.map_err(|trouble| Wrong(format!("count all queues: {trouble}")))?;
         for queue in ['a', 'b'] {
             let counts = self.count(queue)?;
+            if !both.contains(&(queue_name(queue)?, counts)) {
+                return Err(Wrong(format!("{queue} has {counts:?}, but all queues have {both:?}")));
+            }
             self.ledger.observe_counts(numbered(queue), &reported(&counts))?;
             let oldest = queues.iter().find(|listed| listed.queue.as_str() == queue.to_string());
             let oldest = oldest.and_then(|listed| listed.oldest).map(|oldest| oldest.job);

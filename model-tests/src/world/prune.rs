@@ -340,12 +340,26 @@ impl World {
         Ok(Reply::Marked)
     }
 
-    pub(crate) fn read_counts(&mut self, s: SessionId, queue: &QueueName) -> Done<Reply> {
+    /// Takes the locks that a count needs, and then its snapshot.
+    fn view_for_counts(&mut self, s: SessionId) -> Done<View> {
         self.read(s, super::job::PLACES)?;
         self.read(s, &[Rel::Deltas])?;
         self.locks.take(s, Key::LiveCounts, Mode::AccessShare).map_err(Stop::Waits)?;
-        let view = self.view(s);
+        Ok(self.view(s))
+    }
+
+    pub(crate) fn read_counts(&mut self, s: SessionId, queue: &QueueName) -> Done<Reply> {
+        let view = self.view_for_counts(s)?;
         Ok(Reply::Counted(self.counts(&view, queue, self.trusts(&view))))
+    }
+
+    pub(crate) fn read_many_counts(&mut self, s: SessionId, queues: &[QueueName]) -> Done<Reply> {
+        let view = self.view_for_counts(s)?;
+        let count = |queue: &QueueName| {
+            Some((queue.clone(), self.counts(&view, queue, self.trusts(&view))?))
+        };
+        let counts: BTreeMap<_, _> = queues.iter().filter_map(count).collect();
+        Ok(Reply::ManyCounted(counts.into_iter().collect()))
     }
 
     pub(crate) fn trusts(&self, view: &View) -> bool {

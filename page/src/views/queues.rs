@@ -1,15 +1,21 @@
 //! All queues: counts, how long jobs wait and run.
 
+use std::num::NonZeroUsize;
+
 use awa::{DiagnoseOptions, Histogram, Pause, QueueStatus};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::query;
 use crate::App;
+use crate::conditions::{Fields, text};
 use crate::feed::Queues;
 use crate::flow::Rates;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, rate, shown, span, stamped, thousands};
+
+/// Queues on one page. An open page is rendered again each second.
+const PER_PAGE: usize = 200;
 
 /// How a queue does, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,17 +54,42 @@ impl Health {
     }
 }
 
-pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
+/// The requested page, or `None` if the parameter is invalid.
+pub(super) fn page_number(asked: &Fields) -> Option<NonZeroUsize> {
+    match text(asked, "page") {
+        "" => Some(NonZeroUsize::MIN),
+        number => number.parse().ok(),
+    }
+}
+
+pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize>) -> Page {
     let section = Section::Queues;
+    let Some(number) = number.map(NonZeroUsize::get) else {
+        let why = "The page must be a positive number.";
+        return layout::failed(section, StatusCode::BAD_REQUEST, "Invalid page", why);
+    };
     let read = match app.feed.queues(&app.client).await {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
+    let pages = read.all.len().div_ceil(PER_PAGE).max(1);
+    if number > pages {
+        let why = format!("The list of queues has {}.", counted(pages as i64, "page"));
+        return layout::failed(section, StatusCode::NOT_FOUND, "No such page", &why);
+    }
     let title = finding(&read.all);
+    let link = |number: usize| format!("{}queues?page={number}", viewer.root);
     let main = html! {
         h1 { (title) }
         @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { "awa declare-queue NAME" } "." } }
-        @else { (table(viewer, &read)) }
+        @else { (table(viewer, &read, (number - 1) * PER_PAGE)) }
+        @if pages > 1 {
+            p.below {
+                @if number > 1 { a href=(link(number - 1)) { "Previous" } " " }
+                "Page " (number) " of " (pages)
+                @if number < pages { " " a href=(link(number + 1)) { "Next" } }
+            }
+        }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
 }
@@ -120,7 +151,8 @@ fn count(queue: &QueueStatus, name: &str) -> Option<i64> {
     }
 }
 
-fn table(viewer: &Viewer, read: &Queues) -> Markup {
+/// One page of queues, after the first `skipped`, with the totals of all queues.
+fn table(viewer: &Viewer, read: &Queues, skipped: usize) -> Markup {
     let sum = |name| read.all.iter().filter_map(|queue| count(queue, name)).sum::<i64>();
     let total = |of: fn(&Rates) -> f64| match read
         .flows
@@ -137,7 +169,7 @@ fn table(viewer: &Viewer, read: &Queues) -> Markup {
                 th { "Queue" } th.n { "Oldest" } th.n { "Available" } th.n { "Scheduled" } th.n { "Retryable" } th.n { "Running" } th.n { "Failed" }
                 th.n { "Workers" } th.n { span.enter { "In/s" } } th.n { span.leave { "Out/s" } } th {} th.n { "Wait p50" } th.n { "p99" } th.n { "Run p50" } th.n { "p99" }
             } }
-            tbody { @for queue in urgent_first(&read.all) { (row(viewer, queue, read)) } }
+            tbody { @for queue in urgent_first(&read.all).into_iter().skip(skipped).take(PER_PAGE) { (row(viewer, queue, read)) } }
             @if read.all.len() > 1 {
                 tfoot { tr {
                     td { "All" } td.n {}

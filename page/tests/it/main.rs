@@ -4,5 +4,6 @@
 mod access;
 mod browser;
 mod common;
+mod many_queues;
 mod retention;
 mod views;

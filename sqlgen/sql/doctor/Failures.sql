@@ -25,13 +25,14 @@ counted as materialized (
           select l.lane_id, l.count from {schema}.queue_terminal_live_counts l where l.ready_slot < 100 and l.state = 'failed') as c
    group by c.lane_id
 )
-select l.queue, coalesce(sum(e.n), 0)::bigint as expiring, (extract(epoch from min(e.first)) * 1000000)::bigint as first_us,
-       (extract(epoch from max(e.last)) * 1000000)::bigint as last_us,
-       coalesce(bool_or(e.is_dead_letter), false) as is_dead_letter,
-       coalesce((select sum(c.n) from counted c join {schema}.queue_lanes o on o.lane_id = c.lane_id where o.queue = l.queue), 0)::bigint as in_ring,
+select l.queue, coalesce(sum(f.expiring), 0)::bigint as expiring, (extract(epoch from min(f.first)) * 1000000)::bigint as first_us,
+       (extract(epoch from max(f.last)) * 1000000)::bigint as last_us,
+       coalesce(bool_or(f.is_dead_letter), false) as is_dead_letter,
+       coalesce(sum(f.in_ring), 0)::bigint as in_ring,
        exists (select from {schema}.dead_letter_queues k where k.queue = l.queue) as keeps_dead_letters
-  from {schema}.queue_lanes l
-  left join expiring e on e.lane_id = l.lane_id
- where l.lane_id in (select c.lane_id from counted c) or e.lane_id is not null
+  from (select e.lane_id, e.n as expiring, e.first, e.last, e.is_dead_letter, null as in_ring from expiring e
+         union all
+        select c.lane_id, null, null, null, null, c.n from counted c) as f
+  join {schema}.queue_lanes l on l.lane_id = f.lane_id
  group by l.queue
  order by l.queue

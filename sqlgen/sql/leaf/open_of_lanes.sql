@@ -12,15 +12,7 @@ claims (batch_id, receipts) as materialized (
     from {schema}.lease_claims c
    where c.{heap_scan} and c.lane_id in (select lane_id from lanes)
 ),
-closures (batch_id, receipts) as not materialized (
-  select x.batch_id, x.receipts
-    from {schema}.lease_claim_closure_batches x
-   where x.{heap_scan}
-   union all
-  select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
-    from {schema}.lease_claim_closures x
-   where x.{heap_scan}
-),
+{closures},
 partly as materialized (
   select c.batch_id, c.receipts
     from claims c

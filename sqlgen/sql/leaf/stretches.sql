@@ -5,8 +5,5 @@
 stretches as (
   select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
     from spent s
-   cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
-                             - (select coalesce(range_agg(r), '{}')
-                                  from unnest(s.positions) as r
-                                 where upper(r) - lower(r) > 32)) as g
+   cross join lateral {gaps} as g
 )

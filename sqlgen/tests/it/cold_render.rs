@@ -63,6 +63,7 @@ fn prune_steps() -> Vec<Step> {
         Step::RebuildCounters,
         Step::SetTrust { trusted: true },
         Step::ReadCounts { queue: queue() },
+        Step::ReadManyCounts { queues: vec![queue()] },
         Step::ReadPrunedFailed { queue: queue() },
     ]);
     steps

@@ -29,6 +29,8 @@ async fn cached_counts_lock_claims_before_closures() {
     bench.complete(1).await;
     let by_library = async || assert_eq!(bench.client.counts("q").await.unwrap().completed, 1);
     assert_claims_are_locked_first(&bench, by_library).await;
+    let grouped = async || drop(bench.client.counts_many(["q"]).await.unwrap());
+    assert_claims_are_locked_first(&bench, grouped).await;
 
     let (reader, query) = (connect_to(&bench).await, bench.spelled("select * from S.counts('q')"));
     let by_sql = async || reader.batch_execute(&query).await.unwrap();

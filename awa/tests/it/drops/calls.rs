@@ -63,6 +63,7 @@ const READS: &[Case] = cases! { |s|
     "Client::list", Waiting, Nothing => s.client.list(available());
     "Client::search Search::advance", Waiting, Nothing => search(s);
     "Client::retention", Any, Nothing => s.client.retention();
+    "Client::counts_many", Any, Nothing => s.client.counts_many(["q"]);
     "Client::queues", Any, Nothing => s.client.queues();
     "Client::workers", Any, Nothing => s.client.workers();
     "Client::schedules", Any, Nothing => s.client.schedules();

@@ -47,8 +47,15 @@ const SCANS: &[(&str, &[&str])] = &[
 
 /// Steps that take long to plan and leave the choice of a generic plan to the server. The penalty for a
 /// disabled scan would decide that choice.
-const WITHOUT_PENALTY: &[&str] =
-    &["PollLanes", "ReadCounts", "ListQueues", "LocateJob", "LoadJob", "FindAttempt"];
+const WITHOUT_PENALTY: &[&str] = &[
+    "PollLanes",
+    "ReadCounts",
+    "ReadManyCounts",
+    "ListQueues",
+    "LocateJob",
+    "LoadJob",
+    "FindAttempt",
+];
 
 struct Installation {
     client: Client,
