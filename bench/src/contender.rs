@@ -3,6 +3,7 @@
 mod clocked;
 mod floor;
 mod ours;
+mod peer;
 mod plain;
 mod single;
 
@@ -13,6 +14,7 @@ use anyhow::Result;
 pub(crate) use clocked::Clocked;
 pub(crate) use floor::Floor;
 pub(crate) use ours::{Ours, SCHEMA, failure, lane};
+pub(crate) use peer::{Peer, PeerProducer, RIVER};
 pub(crate) use plain::{NOTIFYING_ENQUEUE, Notifying, Plain, PlainWorker};
 pub(crate) use single::{Shape, SingleProducer, Via};
 
@@ -41,6 +43,14 @@ pub(crate) fn args(bytes: usize, number: u64) -> String {
     }
     text.push_str("\"}");
     text
+}
+
+/// The queue that worker processes run.
+#[derive(Clone, Copy)]
+pub(crate) enum System<'a> {
+    Awa,
+    Plain,
+    Peer(&'a Peer),
 }
 
 /// One way to keep a queue in PostgreSQL.

@@ -1,7 +1,7 @@
 //! The private server that everything is measured on, and a fresh database for each measurement.
 
-use anyhow::{Context, Result, ensure};
-use awa::tokio_postgres::{self, Client, NoTls};
+use anyhow::{Context, Result, bail, ensure};
+use awa::tokio_postgres::{self, Client, Config, NoTls, config::Host};
 use awa_devpg::{Options, Server};
 
 use crate::conditions::Conditions;
@@ -151,6 +151,22 @@ impl Place {
 pub(crate) fn with_database(url: &str, name: &str) -> Result<String> {
     ensure!(url.contains("dbname=postgres"), "the server's own database is not called postgres");
     Ok(url.replace("dbname=postgres", &format!("dbname={name}")))
+}
+
+/// Converts a connection string to a URI, for libraries that accept nothing else.
+pub(crate) fn uri(url: &str) -> Result<String> {
+    let config: Config = url.parse()?;
+    let ([host], [port], Some(user), Some(database)) =
+        (config.get_hosts(), config.get_ports(), config.get_user(), config.get_dbname())
+    else {
+        bail!("{url} does not name one host, port, user and database");
+    };
+    let host = match host {
+        Host::Tcp(name) => name.as_bytes(),
+        Host::Unix(directory) => directory.as_os_str().as_encoded_bytes(),
+    };
+    let host: Vec<_> = host.iter().map(|byte| format!("%{byte:02X}")).collect();
+    Ok(format!("postgresql:///{database}?host={}&port={port}&user={user}", host.concat()))
 }
 
 pub(crate) async fn connect(url: &str) -> Result<Client> {

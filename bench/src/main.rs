@@ -24,6 +24,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
 
+use contender::Peer;
 use lab::Lab;
 use report::Report;
 use scenario::Bench;
@@ -53,6 +54,9 @@ struct Options {
     /// Measure only cases whose name contains this text, as in `workers --only "8 worker(s), 500/s"`. Names are as printed.
     #[arg(long)]
     only: Option<String>,
+    /// The program built from bench/peers: adds River and Graphile Worker to `production`.
+    #[arg(long, value_name = "PROGRAM")]
+    peers: Option<PathBuf>,
     /// Where report.json and the charts go.
     #[arg(long, default_value = "target/bench")]
     out: PathBuf,
@@ -194,13 +198,14 @@ async fn measure(options: Options) -> Result<()> {
         [Scenario::Limits] => return gate::print(&Lab::quiet(options.postgres).await?).await,
         _ => {}
     }
+    let peers = options.peers.as_deref().map(Peer::all).transpose()?.unwrap_or_default();
     let progress = indicatif::ProgressBar::new_spinner();
     let lab = Lab::start(options.postgres).await?;
     let conditions = lab.conditions().await?;
     let (jobs, runs) = (options.jobs.max(1), options.runs.max(1));
     let report = Report { conditions, samples: Vec::new() };
     let only = options.only.clone();
-    let mut bench = Bench { lab, jobs, runs, only, report, progress };
+    let mut bench = Bench { lab, jobs, runs, only, peers, report, progress };
     for scenario in options.scenarios.into_iter().flat_map(Scenario::each) {
         let ran = scenario.run(&mut bench).await;
         // Samples are written even if a scenario fails.

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::calls::Times;
 use crate::conditions::peak_memory;
-use crate::contender::{KIND, Plain, PlainWorker, SCHEMA, queue_name};
+use crate::contender::{KIND, Plain, PlainWorker, SCHEMA, System, queue_name};
 
 /// Longest time that workers may take for anything: a bench that hangs says so.
 const WITHIN: Duration = Duration::from_secs(300);
@@ -87,6 +87,18 @@ impl Work {
     pub(crate) fn new(url: &str, queues: usize, places: u32) -> Self {
         let url = url.to_owned();
         Self { url, queues, places, plain: false, timed: None, direct_url: None, holds: false }
+    }
+
+    fn command(&self) -> Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .arg("worker-process")
+            .args([&self.url, &self.queues.to_string(), &self.places.to_string()])
+            .args(self.plain.then_some("--plain"))
+            .args(self.timed.map(|warm_up| format!("--timed={warm_up}")))
+            .args(self.direct_url.as_ref().map(|url| format!("--direct-url={url}")))
+            .args(self.holds.then_some("--holds"));
+        Ok(command)
     }
 
     /// Works from when a line with the run's begin comes on standard input until it is closed.
@@ -198,16 +210,23 @@ pub(crate) struct Processes {
 impl Processes {
     /// Starts processes. They connect when [`Processes::begin`] tells them to.
     pub(crate) fn spawn(count: usize, work: &Work) -> Result<Self> {
+        Self::spawn_with(count, || work.command())
+    }
+
+    /// Like [`Processes::spawn`], for any system.
+    pub(crate) fn spawn_of(system: System<'_>, count: usize, work: Work) -> Result<Self> {
+        match system {
+            System::Awa => Self::spawn(count, &work),
+            System::Plain => Self::spawn(count, &Work { plain: true, ..work }),
+            System::Peer(peer) => Self::spawn_with(count, || peer.worker(&work)),
+        }
+    }
+
+    fn spawn_with(count: usize, command: impl Fn() -> Result<Command>) -> Result<Self> {
         let (sender, messages) = mpsc::unbounded_channel();
         let mut children = Vec::new();
         for which in 0..count {
-            let mut child = Command::new(std::env::current_exe()?)
-                .arg("worker-process")
-                .args([&work.url, &work.queues.to_string(), &work.places.to_string()])
-                .args(work.plain.then_some("--plain"))
-                .args(work.timed.map(|warm_up| format!("--timed={warm_up}")))
-                .args(work.direct_url.as_ref().map(|url| format!("--direct-url={url}")))
-                .args(work.holds.then_some("--holds"))
+            let mut child = command()?
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .kill_on_drop(true)

@@ -30,7 +30,7 @@ use indicatif::ProgressBar;
 use tokio::sync::Mutex;
 
 use crate::calls::Calls;
-use crate::contender::{Claimer, Clocked, Completer, Contender, Ender, Producer, args};
+use crate::contender::{Claimer, Clocked, Completer, Contender, Ender, Peer, Producer, args};
 use crate::lab::{Lab, Place};
 use crate::meter::{Cost, Meter, Sessions};
 use crate::report::{Report, Sample, short};
@@ -50,6 +50,8 @@ pub(crate) struct Bench {
     pub(crate) runs: usize,
     /// Only cases whose name contains this are measured.
     pub(crate) only: Option<String>,
+    /// Other libraries to compare with, if requested.
+    pub(crate) peers: Vec<Peer>,
     /// Results so far.
     pub(crate) report: Report,
     pub(crate) progress: ProgressBar,

@@ -8,8 +8,10 @@ mod pickups;
 
 use anyhow::Result;
 
+use crate::contender::{Peer, RIVER};
 use crate::route::Route;
 use crate::scenario::Bench;
+use crate::target::{Metric, Target};
 
 pub(crate) const SCENARIO: &str = "production";
 pub(crate) const NOTE: &str = "in pickups a call runs from a job's enqueue time to the start of its handler; elsewhere it is one \
@@ -33,6 +35,33 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     drains::sizes(bench).await
 }
 
+/// A comparison with River, which is reported as not measured without `--peers`.
+fn beside_river(metric: Metric) -> Target {
+    Target::on(metric).relative_to(RIVER)
+}
+
+/// Whether the installed PgBouncer supports named statements by default.
+fn has_named_statements(bench: &Bench) -> bool {
+    bench.report.conditions.pgbouncer.as_deref().is_some_and(is_at_least_1_24)
+}
+
+fn is_at_least_1_24(version: &str) -> bool {
+    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.ge([1, 24])
+}
+
+/// Each peer's name and route: direct, and behind PgBouncer if that supports their named statements.
+fn peer_routes(bench: &Bench) -> Vec<(String, Peer, Route)> {
+    let mut routes = Vec::new();
+    for peer in &bench.peers {
+        routes.push((peer.name.to_owned(), peer.clone(), Route::Direct));
+        if has_named_statements(bench) {
+            routes.push((format!("{}, PgBouncer", peer.name), peer.clone(), Route::Pooled));
+        }
+    }
+    routes
+}
+
 /// Whether to leave out a measurement, because of `--only` or because PgBouncer is not installed.
 fn skips(bench: &Bench, case: &str, contender: &str, route: Route) -> bool {
     let name = format!("{SCENARIO}: {case}: {contender}");
@@ -44,4 +73,13 @@ fn skips(bench: &Bench, case: &str, contender: &str, route: Route) -> bool {
         eprintln!("{name}: skipped, because `pgbouncer` is not on PATH");
     }
     lacks_pooler
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn versions_compare_by_number() {
+        let newer = ["1.9.0", "1.18.0", "1.24.0", "1.100.1", "2.0"].map(super::is_at_least_1_24);
+        assert_eq!(newer, [false, false, true, true, true]);
+    }
 }

@@ -1,12 +1,11 @@
 //! Latency at offered rates: jobs come on a fixed schedule, whatever happens to those before them,
 //! and a job's time runs from when it was due. This avoids coordinated omission.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use awa::{Client, ClientOptions, Failure, Job, Worker, WorkerStats};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -14,7 +13,8 @@ use tokio::time::Instant;
 
 use crate::calls::Times;
 use crate::contender::{
-    Contender, ERROR, KIND, Notifying, Ours, Plain, PlainWorker, SCHEMA, queue_name,
+    Contender, ERROR, KIND, Notifying, Ours, PeerProducer, Plain, PlainWorker, SCHEMA, System,
+    queue_name,
 };
 use crate::meter::Cost;
 use crate::processes::Due;
@@ -139,7 +139,7 @@ impl Offer {
             due += self.case.tick;
             tokio::time::sleep_until(due).await;
             let due_at = Due { at: (due - begun).as_micros() as u64 };
-            let sent = sending.send(tick, due_at, self.case.batch);
+            let sent = sending.clone().send(tick, due_at, self.case.batch);
             let enqueued = self.enqueued.clone();
             under_way.spawn(async move {
                 sent.await?;
@@ -171,48 +171,50 @@ impl Offer {
 }
 
 /// The side that enqueues.
+#[derive(Clone)]
 pub(crate) enum Sending {
     Ours(Client),
     /// As many connections as Awa's client has.
-    Plain(Vec<Arc<Notifying>>),
+    Plain(Arc<[Arc<Notifying>]>),
+    Peer(Arc<PeerProducer>),
 }
 
 impl Sending {
-    /// Connects to one contender or the other.
-    pub(crate) async fn to(url: &str, plain: bool) -> Result<Self> {
-        Ok(if plain {
-            let connections = ClientOptions::default().connections;
-            Self::Plain(Plain::at(url).notifying(connections).await?)
-        } else {
-            Self::Ours(Client::connect(url, SCHEMA).await?)
+    pub(crate) async fn to(url: &str, system: System<'_>) -> Result<Self> {
+        Ok(match system {
+            System::Awa => Self::Ours(Client::connect(url, SCHEMA).await?),
+            System::Plain => {
+                let connections = ClientOptions::default().connections;
+                Self::Plain(Plain::at(url).notifying(connections).await?.into())
+            }
+            System::Peer(peer) => Self::Peer(Arc::new(peer.producer(url)?)),
         })
     }
 
     /// Enqueues `jobs` jobs in one transaction, the `tick`th.
-    fn send(
-        &self,
-        tick: u64,
-        due: Due,
-        jobs: u64,
-    ) -> impl Future<Output = Result<()>> + Send + use<> {
-        let sender = match self {
-            Self::Ours(client) => Ok(client.clone()),
-            Self::Plain(producers) => Err(Arc::clone(&producers[tick as usize % producers.len()])),
-        };
-        async move {
-            match sender {
-                Ok(client) => {
-                    let job = || Ok(Job::new(KIND, &due).queue(&queue_name(0)));
-                    let jobs = (0..jobs).map(|_| job()).collect::<Result<Vec<_>>>()?;
-                    client.enqueue_many(jobs).await?;
-                }
-                Err(producer) => {
-                    let args = serde_json::to_string(&due)?;
-                    producer.enqueue(vec![args; jobs as usize]).await?;
-                }
+    async fn send(self, tick: u64, due: Due, jobs: u64) -> Result<()> {
+        match self {
+            Self::Ours(client) => {
+                let job = || Ok(Job::new(KIND, &due).queue(&queue_name(0)));
+                let jobs = (0..jobs).map(|_| job()).collect::<Result<Vec<_>>>()?;
+                client.enqueue_many(jobs).await?;
             }
-            Ok(())
+            Self::Plain(producers) => {
+                let args = serde_json::to_string(&due)?;
+                let producer = &producers[tick as usize % producers.len()];
+                producer.enqueue(vec![args; jobs as usize]).await?;
+            }
+            Self::Peer(producer) => {
+                ensure!(jobs == 1, "a peer's producer enqueues single jobs");
+                producer.enqueue(&serde_json::to_string(&due)?).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// Disconnects, and reports a producer process that failed.
+    pub(crate) async fn finish(self) -> Result<()> {
+        if let Self::Peer(producer) = self { producer.finish().await } else { Ok(()) }
     }
 }
 
@@ -230,7 +232,8 @@ async fn ours(bench: &mut Bench, case: Case) -> Result<()> {
     let jobs = offer.jobs();
     let mut drained = Duration::ZERO;
     let cost = measured(&bench.lab, &place, jobs, || async {
-        let (worker, sending) = (contender.client().await?, Sending::to(&place.url, false).await?);
+        let (worker, sending) =
+            (contender.client().await?, Sending::to(&place.url, System::Awa).await?);
         let begun = Instant::now();
         let worker = work(worker, begun, offer.clone()).await?;
         let last = offer.make(begun, &sending).await?;
@@ -272,7 +275,7 @@ async fn plain(bench: &mut Bench, case: Case) -> Result<()> {
     let mut drained = Duration::ZERO;
     let cost = measured(&bench.lab, &place, jobs, || async {
         let worker = PlainWorker::of(&contender, 1).await?;
-        let sending = Sending::to(&place.url, true).await?;
+        let sending = Sending::to(&place.url, System::Plain).await?;
         let begun = Instant::now();
         let worked = offer.clone();
         let handle = move |args: &str| {

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use tokio::time::Instant;
 
-use crate::contender::{Contender, Ours, Plain};
+use crate::contender::{Contender, Ours, Plain, System};
 use crate::lab::{Lab, Place};
 use crate::meter::server_cpu;
 use crate::processes::{Processes, Work, now_us};
@@ -30,17 +30,17 @@ const WARM_RATE: &str = "jobs/s once warm";
 /// tenth is left out, because connecting and planning would hide a growth.
 pub(super) const COST_GROWTH: &str = "cost growth";
 pub(super) const PEAK_MEMORY: &str = "peak worker MiB";
-const CONTENDERS: [(&str, bool); 2] = [(Ours::NAME, false), (Plain::NAME, true)];
+const CONTENDERS: [(&str, System); 2] = [(Ours::NAME, System::Awa), (Plain::NAME, System::Plain)];
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     for queues in QUEUES {
         let queue = if queues == 1 { "a queue".to_owned() } else { format!("{queues} queues") };
         for processes in PROCESSES {
             let case = format!("{}, {queue} drained", count(processes));
-            for (contender, plain) in CONTENDERS.repeat(bench.runs) {
+            for (contender, system) in CONTENDERS.repeat(bench.runs) {
                 if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
                     let drain =
-                        Drain { processes, queues, plain, ..Drain::of(BACKLOG * bench.jobs) };
+                        Drain { processes, queues, system, ..Drain::of(BACKLOG * bench.jobs) };
                     let sample = drain.measure(&bench.lab, SCENARIO, &case, contender).await?;
                     bench.take(sample.with("workers", processes as f64));
                 }
@@ -49,9 +49,9 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     }
     for processes in PROCESSES {
         let case = format!("{}, {}", count(processes), steady::SLOW.name);
-        for (contender, plain) in CONTENDERS.repeat(bench.runs) {
+        for (contender, system) in CONTENDERS.repeat(bench.runs) {
             if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
-                let pickup = Pickup { processes, plain, ..Pickup::default() };
+                let pickup = Pickup { processes, system, ..Pickup::default() };
                 let sample = pickup.measure(&bench.lab, SCENARIO, &case, contender).await?;
                 bench.take(sample);
             }
@@ -67,7 +67,7 @@ fn count(processes: usize) -> String {
 
 /// Worker processes drain a backlog.
 #[derive(Clone, Copy)]
-pub(super) struct Drain {
+pub(super) struct Drain<'a> {
     /// Jobs of all queues together.
     pub(super) jobs: u64,
     pub(super) bytes: usize,
@@ -76,7 +76,7 @@ pub(super) struct Drain {
     pub(super) interleaved: bool,
     pub(super) processes: usize,
     pub(super) places: u32,
-    pub(super) plain: bool,
+    pub(super) system: System<'a>,
     pub(super) route: Route,
 }
 
@@ -102,7 +102,7 @@ impl Mark {
     }
 }
 
-impl Drain {
+impl Drain<'_> {
     /// One Awa worker on a direct connection drains small jobs from one queue.
     pub(super) fn of(jobs: u64) -> Self {
         Self {
@@ -112,7 +112,7 @@ impl Drain {
             interleaved: false,
             processes: 1,
             places: PLACES,
-            plain: false,
+            system: System::Awa,
             route: Route::Direct,
         }
     }
@@ -120,14 +120,27 @@ impl Drain {
     /// Installs the contender and enqueues the backlog. Returns its size.
     async fn load(&self, place: &Place) -> Result<u64> {
         let each = (self.jobs / self.queues as u64).max(1);
-        if self.plain {
-            fill(&Plain::install(place, self.queues).await?, self.queues, each, self.bytes).await?;
-            Plain::settle(place).await?;
-        } else if self.interleaved {
-            let ours = Ours::install(place, self.queues).await?;
-            ours.fill_interleaved(self.queues, each, self.bytes).await?;
-        } else {
-            fill(&Ours::install(place, self.queues).await?, self.queues, each, self.bytes).await?;
+        match self.system {
+            System::Awa if self.interleaved => {
+                let ours = Ours::install(place, self.queues).await?;
+                ours.fill_interleaved(self.queues, each, self.bytes).await?;
+            }
+            System::Awa => {
+                let ours = Ours::install(place, self.queues).await?;
+                fill(&ours, self.queues, each, self.bytes).await?;
+            }
+            System::Plain => {
+                let plain = Plain::install(place, self.queues).await?;
+                fill(&plain, self.queues, each, self.bytes).await?;
+                Plain::settle(place).await?;
+            }
+            System::Peer(peer) => {
+                ensure!(
+                    (self.queues, self.bytes) == (1, SMALL),
+                    "peers have one queue of small jobs"
+                );
+                peer.install(place, each).await?;
+            }
         }
         Ok(each * self.queues as u64)
     }
@@ -142,8 +155,8 @@ impl Drain {
         let place = lab.place().await?;
         let jobs = self.load(&place).await?;
         let link = lab.link(&place, self.route).await?;
-        let work = Work { plain: self.plain, ..Work::new(&link.url, self.queues, self.places) };
-        let mut workers = Processes::spawn(self.processes, &work)?;
+        let work = Work::new(&link.url, self.queues, self.places);
+        let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let (mut marks, mut memory) = (Vec::new(), 0.0);
         let mut cost = measured(lab, &place, jobs, || async {
             marks.push(Mark::now(lab, 0)?);
@@ -173,24 +186,24 @@ impl Drain {
 
 /// Worker processes pick up single jobs, offered at 500 per second.
 #[derive(Clone, Copy)]
-pub(super) struct Pickup {
+pub(super) struct Pickup<'a> {
     pub(super) jobs: u64,
     pub(super) processes: usize,
-    pub(super) plain: bool,
+    pub(super) system: System<'a>,
     /// The route of the producer and the workers.
     pub(super) route: Route,
     /// Whether the workers also get a direct URL.
     pub(super) direct_url: bool,
 }
 
-impl Default for Pickup {
+impl Default for Pickup<'_> {
     fn default() -> Self {
         let jobs = Offer::of(steady::SLOW).jobs();
-        Self { jobs, processes: 1, plain: false, route: Route::Direct, direct_url: false }
+        Self { jobs, processes: 1, system: System::Awa, route: Route::Direct, direct_url: false }
     }
 }
 
-impl Pickup {
+impl Pickup<'_> {
     pub(super) async fn measure(
         &self,
         lab: &Lab,
@@ -199,30 +212,30 @@ impl Pickup {
         contender: &str,
     ) -> Result<Sample> {
         let place = lab.place().await?;
-        if self.plain {
-            Plain::install(&place, 1).await?;
-        } else {
-            Ours::install(&place, 1).await?;
+        match self.system {
+            System::Awa => drop(Ours::install(&place, 1).await?),
+            System::Plain => drop(Plain::install(&place, 1).await?),
+            System::Peer(peer) => peer.install(&place, 0).await?,
         }
         let link = lab.link(&place, self.route).await?;
         let offer = Offer::of_ticks(steady::SLOW, self.jobs);
         let warm_up = (offer.span() * 3 / 10).max(Duration::from_secs(1));
         let work = Work {
-            plain: self.plain,
             timed: Some(warm_up.as_millis() as u64),
             direct_url: self.direct_url.then(|| place.url.clone()),
             ..Work::new(&link.url, 1, PLACES)
         };
-        let mut workers = Processes::spawn(self.processes, &work)?;
+        let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let mut picked_up = None;
         let cost = measured(lab, &place, self.jobs, || async {
-            let sending = steady::Sending::to(&link.url, self.plain).await?;
+            let sending = steady::Sending::to(&link.url, self.system).await?;
             let (begun, begun_us) = (Instant::now(), now_us());
             workers.begin(begun_us).await?;
             offer.make(begun, &sending).await?;
             workers.complete(self.jobs).await?;
             picked_up = workers.stop().await?.latency();
-            drop((sending, link));
+            sending.finish().await?;
+            drop(link);
             Ok(())
         })
         .await?;

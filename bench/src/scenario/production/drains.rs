@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 
-use super::{POOLED, SCENARIO, skips};
-use crate::contender::{Contender, Ours, Plain};
+use super::{POOLED, SCENARIO, has_named_statements, peer_routes, skips};
+use crate::contender::{Contender, Ours, Plain, System};
 use crate::report::short;
 use crate::route::Route;
 use crate::scenario::Bench;
@@ -14,7 +14,7 @@ use crate::target::{Metric, Target};
 const SAME: f64 = 1.2;
 
 /// A contender's name, its drain and its targets.
-type Entry<'a> = (&'a str, Drain, Vec<Target>);
+type Entry<'a> = (&'a str, Drain<'a>, Vec<Target>);
 
 async fn compare(bench: &mut Bench, case: &str, runs: usize, entries: &[Entry<'_>]) -> Result<()> {
     for _ in 0..runs {
@@ -33,7 +33,7 @@ fn rate(reference: &str) -> Target {
 }
 
 /// Two queues whose jobs alternate, so that claims can't merge their evidence into ranges.
-fn interleaved(jobs: u64, route: Route) -> Drain {
+fn interleaved(jobs: u64, route: Route) -> Drain<'static> {
     Drain { queues: 2, places: 128, interleaved: true, route, ..Drain::of(jobs) }
 }
 
@@ -49,32 +49,30 @@ pub(super) async fn history(bench: &mut Bench) -> Result<()> {
 
 pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
     // Without support for named statements in the pooler, Awa has a lower target.
-    let version = bench.report.conditions.pgbouncer.as_deref();
-    let target = if version.is_some_and(keeps_statements) { 0.8 } else { 0.7 };
+    let target = if has_named_statements(bench) { 0.8 } else { 0.7 };
+    let peers = peer_routes(bench);
     for places in [64, 1_024] {
         let direct = Drain { places, ..Drain::of(bench.jobs) };
         let pooled = Drain { route: Route::Pooled, ..direct };
-        let entries = [
+        let mut entries = vec![
             (POOLED, pooled, vec![rate(Ours::NAME).at_least(target)]),
             (Ours::NAME, direct, vec![]),
         ];
+        entries.extend(peers.iter().map(|(name, peer, route)| {
+            let drain = Drain { system: System::Peer(peer), route: *route, ..direct };
+            (name.as_str(), drain, vec![rate(Ours::NAME)])
+        }));
         let case = format!("row 2, drain, concurrency {}", short(places.into()));
         compare(bench, &case, bench.runs, &entries).await?;
     }
     Ok(())
 }
 
-/// Whether this version of PgBouncer supports named statements by default, as 1.24 and later do.
-fn keeps_statements(version: &str) -> bool {
-    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    numbers.ge([1, 24])
-}
-
 pub(super) async fn large_args(bench: &mut Bench) -> Result<()> {
     let ours = Drain { bytes: 10_000, ..Drain::of(bench.jobs / 5) };
     let entries = [
         (Ours::NAME, ours, vec![rate(Plain::NAME).at_least(0.9)]),
-        (Plain::NAME, Drain { plain: true, ..ours }, vec![]),
+        (Plain::NAME, Drain { system: System::Plain, ..ours }, vec![]),
     ];
     compare(bench, "row 8, args of 10 kB", bench.runs, &entries).await
 }
@@ -102,13 +100,4 @@ pub(super) async fn sizes(bench: &mut Bench) -> Result<()> {
         compare(bench, case, bench.runs_of_long_cases(), &entries).await?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn versions_compare_by_number() {
-        let kept = ["1.9.0", "1.18.0", "1.24.0", "1.100.1", "2.0"].map(super::keeps_statements);
-        assert_eq!(kept, [false, false, true, true, true]);
-    }
 }

@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
-use super::{SCENARIO, skips};
+use super::{SCENARIO, beside_river, skips};
 use crate::calls::Times;
-use crate::contender::{Shape, SingleProducer, Via, args};
+use crate::contender::{Peer, Shape, SingleProducer, Via, args};
+use crate::lab::Place;
 use crate::report::Sample;
 use crate::route::Route;
 use crate::scenario::{Bench, SMALL, as_in_a_service, measured};
@@ -14,7 +15,7 @@ use crate::target::{Metric, Target};
 use crate::timed::ms;
 
 /// Untimed calls, after which connections are open and the server has chosen its plans.
-const WARM_UP: u64 = 10;
+const WARM_UP: usize = 10;
 const NETWORK: Route = Route::Delayed(Duration::from_millis(1));
 /// A delay that dwarfs the work of a call, so that its latency gives its number of round trips.
 const DISTANT: Route = Route::Delayed(Duration::from_millis(25));
@@ -30,11 +31,12 @@ struct Case {
 }
 
 pub(super) async fn keyed(bench: &mut Bench) -> Result<()> {
-    for (how, within) in [("alone", false), ("in a transaction", true)] {
+    for (how, within, of_river) in [("alone", false, 1.0), ("in a transaction", true, 0.75)] {
         let case =
             Case { shape: Shape::Keyed, within, route: Route::Direct, jobs: bench.jobs / 20 };
         let name = format!("row 3, unique key, {how}");
-        compare(bench, &format!("{name}, rate"), case, &[rate()]).await?;
+        let targets = [rate(), beside_river(Metric::Rate).at_least(of_river)];
+        compare(bench, &format!("{name}, rate"), case, &targets).await?;
         count_round_trips(bench, &name, case).await?;
     }
     Ok(())
@@ -79,6 +81,12 @@ async fn compare(bench: &mut Bench, name: &str, case: Case, targets: &[Target]) 
                 bench.take(sample.with_targets(targets.to_vec()));
             }
         }
+        for peer in bench.peers.clone() {
+            if case.shape == Shape::Keyed && !skips(bench, name, peer.name, case.route) {
+                let sample = measure_peer(bench, name, case, &peer).await?;
+                bench.take(sample);
+            }
+        }
     }
     Ok(())
 }
@@ -86,34 +94,56 @@ async fn compare(bench: &mut Bench, name: &str, case: Case, targets: &[Target]) 
 async fn measure(bench: &Bench, name: &str, case: Case, via: Via) -> Result<Sample> {
     let place = bench.lab.place().await?;
     via.install(&place, case.shape).await?;
-    let link = bench.lab.link(&place, case.route).await?;
-    let (jobs, times) = (case.jobs.max(1), Times::new());
-    let mut took = Duration::ZERO;
-    let mut cost = measured(&bench.lab, &place, WARM_UP + jobs, || async {
-        let mut producer = SingleProducer::connect(&link.url, via, case.shape).await?;
-        let times = times.clone();
-        took = as_in_a_service(async move {
-            for n in 0..WARM_UP {
+    timed(bench, place, case, (name, via.name()), async |url, jobs| {
+        let mut producer = SingleProducer::connect(url, via, case.shape).await?;
+        as_in_a_service(async move {
+            let mut calls = Vec::new();
+            for n in 0..jobs {
+                let called = Instant::now();
                 producer.enqueue(n, args(SMALL, n), case.within).await?;
+                calls.push(called.elapsed());
             }
-            let begun = Instant::now();
-            for n in WARM_UP..WARM_UP + jobs {
-                times.time(producer.enqueue(n, args(SMALL, n), case.within)).await?;
-            }
-            Ok(begun.elapsed())
+            Ok(calls)
         })
-        .await?;
+        .await
+    })
+    .await
+}
+
+async fn measure_peer(bench: &Bench, name: &str, case: Case, peer: &Peer) -> Result<Sample> {
+    let place = bench.lab.place().await?;
+    peer.install(&place, 0).await?;
+    let enqueue = async |url: &str, jobs| peer.keyed(url, jobs, case.within).await;
+    timed(bench, place, case, (name, peer.name), enqueue).await
+}
+
+/// Measures `enqueue`, which takes a URL and a number of jobs, and returns the duration of each call.
+async fn timed(
+    bench: &Bench,
+    place: Place,
+    case: Case,
+    (name, contender): (&str, &str),
+    enqueue: impl AsyncFnOnce(&str, u64) -> Result<Vec<Duration>>,
+) -> Result<Sample> {
+    let link = bench.lab.link(&place, case.route).await?;
+    let jobs = WARM_UP as u64 + case.jobs.max(1);
+    let mut calls = Vec::new();
+    let mut cost = measured(&bench.lab, &place, jobs, || async {
+        calls = enqueue(&link.url, jobs).await?;
         Ok(())
     })
     .await?;
-    // Costs include the warm-up; the rate is that of the timed calls.
-    cost.seconds = took.as_secs_f64() * cost.jobs as f64 / jobs as f64;
+    bench.lab.clear(place).await?;
+    ensure!(calls.len() as u64 == jobs, "{} of {jobs} calls were timed", calls.len());
+    let (calls, times) = (&calls[WARM_UP..], Times::new());
+    calls.iter().for_each(|call| times.record(*call));
+    // Costs include the warm-up; the rate is that of the later calls.
+    cost.seconds = calls.iter().sum::<Duration>().as_secs_f64() * jobs as f64 / calls.len() as f64;
     let latency = times.latency().context("no call was timed")?;
-    let mut sample = Sample::new(SCENARIO, name, via.name(), cost).with_latency(Some(latency));
+    let mut sample = Sample::new(SCENARIO, name, contender, cost).with_latency(Some(latency));
     if let Some(added) = link.added.filter(|_| case.route == DISTANT) {
         let callers = if case.within { 2.0 } else { 0.0 };
         sample = sample.with(ROUND_TRIPS, (latency.p50 / ms(added)).round() - callers);
     }
-    bench.lab.clear(place).await?;
     Ok(sample.with_delay(link.added))
 }

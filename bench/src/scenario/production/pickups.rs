@@ -9,10 +9,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, interval, sleep, timeout};
 
-use super::{POOLED, SCENARIO, skips};
+use super::{POOLED, SCENARIO, beside_river, skips};
 use crate::calls::Times;
 use crate::contender::{
-    Contender, KIND, NOTIFYING_ENQUEUE, Ours, Plain, PlainWorker, SCHEMA, queue_name,
+    Contender, KIND, NOTIFYING_ENQUEUE, Ours, Plain, PlainWorker, SCHEMA, System, queue_name,
 };
 use crate::lab::connect;
 use crate::report::Sample;
@@ -40,12 +40,20 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
     let direct = Pickup { jobs: (bench.jobs / 20).max(1_000), ..Pickup::default() };
     let pooled = Pickup { route: Route::Pooled, ..direct };
     let listening = Pickup { direct_url: true, ..pooled };
-    let entries = [
+    let like_river = beside_river(Metric::MedianLatency).at_most(1.0);
+    let peers = bench.peers.clone();
+    let mut entries = vec![
         (POOLED, pooled, vec![median(Ours::NAME)]),
-        ("awa, PgBouncer and direct URL", listening, vec![median(Ours::NAME)]),
+        ("awa, PgBouncer and direct URL", listening, vec![median(Ours::NAME), like_river]),
         (Ours::NAME, direct, vec![]),
-        (Plain::NAME, Pickup { plain: true, ..direct }, vec![]),
+        (Plain::NAME, Pickup { system: System::Plain, ..direct }, vec![]),
     ];
+    // Peers connect directly, because they rely on LISTEN.
+    entries.extend(
+        peers
+            .iter()
+            .map(|peer| (peer.name, Pickup { system: System::Peer(peer), ..direct }, vec![])),
+    );
     for _ in 0..bench.runs {
         for (contender, pickup, targets) in &entries {
             if !skips(bench, CASE, contender, pickup.route) {

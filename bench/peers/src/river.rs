@@ -1,0 +1,90 @@
+//! River for Rust.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use riverqueue::migrate::PostgresMigrator;
+use riverqueue::sqlx::PgPool;
+use riverqueue::{
+    BoxError, Client, EventKind, EventRecvError, InsertOpts, Job, QueueConfig, UniqueOpts,
+    WorkContext, WorkOutcome, Workers,
+};
+use tokio::sync::watch;
+
+use crate::{Library, Noop, started};
+
+/// The default of 100 ms would limit both throughput and pickup latency.
+const FETCH_COOLDOWN: Duration = Duration::from_millis(1);
+
+pub(crate) struct River {
+    client: Client,
+    pool: PgPool,
+}
+
+async fn handle(_context: WorkContext, job: Job<Noop>) -> Result<WorkOutcome, BoxError> {
+    started(&job.args);
+    Ok(WorkOutcome::Complete)
+}
+
+impl Library for River {
+    async fn migrate(pool: PgPool) -> Result<()> {
+        PostgresMigrator::new(pool).migrate_up().await?;
+        Ok(())
+    }
+
+    async fn producer(pool: PgPool) -> Result<Self> {
+        let client = Client::builder(pool.clone()).fetch_cooldown(FETCH_COOLDOWN).build()?;
+        Ok(Self { client, pool })
+    }
+
+    async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
+        self.client.insert_many(jobs).await?;
+        Ok(())
+    }
+
+    async fn enqueue(&self, job: Noop) -> Result<()> {
+        self.client.insert(job).await?;
+        Ok(())
+    }
+
+    async fn enqueue_keyed(&self, job: Noop, within: bool) -> Result<()> {
+        let unique = InsertOpts::default().with_unique(UniqueOpts::default().with_by_args(true));
+        let insert = self.client.insert(job).opts(unique);
+        if within {
+            let mut transaction = self.pool.begin().await?;
+            insert.tx(&mut transaction).await?;
+            transaction.commit().await?;
+        } else {
+            insert.await?;
+        }
+        Ok(())
+    }
+
+    async fn work(
+        pool: PgPool,
+        concurrency: usize,
+        completed: watch::Sender<u64>,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<()> {
+        let mut workers = Workers::new();
+        workers.add_fn(handle)?;
+        let client = Client::builder(pool)
+            .workers(workers)
+            .fetch_cooldown(FETCH_COOLDOWN)
+            .queue("default", QueueConfig::new(concurrency))
+            .build()?;
+        let mut events = client.subscribe(&[EventKind::JobCompleted])?;
+        tokio::spawn(async move {
+            loop {
+                let jobs = match events.recv().await {
+                    Ok(_) => 1,
+                    Err(EventRecvError::Lagged(dropped)) => dropped,
+                    Err(_) => break,
+                };
+                completed.send_modify(|completed| *completed += jobs);
+            }
+        });
+        client.start_with_graceful_stop(stop)?.wait().await?;
+        Ok(())
+    }
+}
