@@ -85,7 +85,7 @@ impl Client {
     /// Lists all queues by name, with their counts, oldest available job, pauses, workers, and
     /// recent run and wait times.
     ///
-    /// It takes at most five queries, however many queues there are, and with hundreds of queues
+    /// It counts up to 1,024 short queues per query, and with hundreds of queues
     /// it is cheap enough to call every second. Counts are exact, but for a queue with a million
     /// available jobs they may be 10 s old ([`QueueStatus::counts_age`]). Different queues may be
     /// counted at slightly different times.
@@ -105,9 +105,14 @@ impl Client {
             counts.into_iter().filter_map(|(queue, counts)| Some((queue, counts?))).collect();
         let others = listed.iter().map(|listed| &listed.queue);
         let others = others.filter(|queue| !counted.contains_key(*queue));
-        let queues: Vec<_> = others.skip(SurveyQueues::COUNTED).cloned().collect();
-        if !queues.is_empty() {
-            counts.extend(self.run_settled(ReadManyCounts { queues }).await?);
+        let mut others =
+            others.skip(SurveyQueues::COUNTED).cloned().collect::<Vec<_>>().into_iter();
+        let mut batch = SurveyQueues::next_batch(&counts);
+        while others.len() > 0 {
+            let queues = others.by_ref().take(batch).collect();
+            let more = self.run_settled(ReadManyCounts { queues }).await?;
+            batch = SurveyQueues::next_batch(&more);
+            counts.extend(more);
         }
         for (queue, counts) in counts {
             large.keep(&queue, counts);
@@ -164,6 +169,16 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn batches_grow_only_while_queues_are_short() {
+        let next = |queues, available| {
+            let counts = QueueCounts { available, ..QueueCounts::default() };
+            SurveyQueues::next_batch(&vec![(QueueName::new("q").unwrap(), counts); queues])
+        };
+        assert_eq!([next(0, 0), next(8, 0), next(64, 10), next(512, 10)], [8, 64, 512, 1_024]);
+        assert_eq!([next(8, 15_000), next(512, 1_000), next(512, 1_000_000)], [8, 100, 8]);
+    }
 
     /// Counts that took long are used again, and no others. Once the backlog is gone, they are forgotten.
     #[test]

@@ -55,6 +55,18 @@ impl SurveyQueues {
     pub const COUNTED: usize = 8;
     /// How far back times of jobs are read.
     pub const TIMES_WITHIN: Span = Span::from_secs(300);
+
+    /// How many queues to count in the next transaction, given the counts of the last. Batches grow
+    /// while queues are short, so that none holds its locks for long.
+    #[must_use]
+    pub fn next_batch(last: &[(QueueName, QueueCounts)]) -> usize {
+        const JOBS: u64 = 100_000;
+        const QUEUES: u64 = 1_024;
+        let waiting =
+            last.iter().map(|(_, c)| c.available + c.scheduled + c.retryable).sum::<i64>();
+        let fitting = last.len() as u64 * JOBS / waiting.unsigned_abs().max(1);
+        (fitting.min(QUEUES) as usize).min(8 * last.len()).max(Self::COUNTED)
+    }
 }
 
 impl Operation for SurveyQueues {
