@@ -8,7 +8,7 @@ use std::sync::Arc;
 use awa_core::ask::{DeclareQueue, FindLanes};
 use awa_core::ops::{CountQueue, Rotate, RotateOutcome};
 use awa_core::{LaneId, QueueName, Ring, SchemaName};
-use awa_devpg::Server;
+use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::Client;
 use awa_driver::{Connector, Session, Sql, Statements, migrate};
 use awa_sqlgen::TABLES;
@@ -35,10 +35,12 @@ pub(crate) struct Ground {
 
 impl Ground {
     pub(crate) async fn new() -> Self {
-        let url = Server::exclusive().unwrap().url();
+        // An automatic ANALYZE has a transaction id, which would keep positions from settling.
+        let settings = vec![("autovacuum".to_owned(), "off".to_owned())];
+        let options = Options { settings, ignore_database_url: true, ..Options::default() };
+        let url = Box::leak(Box::new(Server::acquire(&options).unwrap())).url();
         let connector = Connector::from_text(url).unwrap();
         let mut plain = connector.connect().await.unwrap().into_client();
-        plain.batch_execute("drop schema if exists plans, plans_scratch cascade").await.unwrap();
         let schema = SchemaName::new("plans").unwrap();
         migrate(&mut plain, &schema).await.unwrap();
         let sql = Sql::new(schema);
@@ -54,10 +56,6 @@ impl Ground {
         let (busy, plain) = (idle.remove(2), Arc::new(plain));
         let ground = Self { url, sql, queue, busy, idle, quiet, plain, engine };
         ground.execute(SCRATCH).await;
-        for table in TABLES.iter().filter(|table| table.ring.is_none()) {
-            let off = "set (autovacuum_enabled = off)";
-            ground.execute(&format!("alter table plans.{} {off}", table.name)).await;
-        }
         ground
     }
 
