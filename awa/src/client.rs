@@ -223,6 +223,11 @@ impl Client {
         self.shared.sessions.take(self.patience).await
     }
 
+    /// A session for a claim or a poll.
+    pub(crate) async fn claims_session(&self) -> Result<Taken<'_>, Error> {
+        self.shared.sessions.take_for_claims(self.patience).await
+    }
+
     /// Returns a client whose workers send a heartbeat every `interval`, with all dependent
     /// timeouts scaled to match. Intended for tests that wait for a worker to be declared dead.
     /// Every process in the installation must use the same interval.
@@ -369,7 +374,7 @@ impl Client {
         lanes
     }
 
-    fn known_lanes(&self, queue: &QueueName) -> Option<Arc<[Lane]>> {
+    pub(crate) fn known_lanes(&self, queue: &QueueName) -> Option<Arc<[Lane]>> {
         let known = self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(queue).cloned()
     }

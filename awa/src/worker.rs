@@ -232,6 +232,7 @@ impl Worker {
         helpers.spawn(copies.clone().watch(client.clone()));
         helpers.spawn(listen::listen(
             client.clone(),
+            queues.clone(),
             dedicated,
             wake,
             heartbeats.cancels().clone(),

@@ -19,10 +19,11 @@ const SCRIPT: &str = include_str!("pgbouncer.sh");
 const SHELL: &str = "/bin/sh";
 /// Searches the same directories as the script.
 const VERSION: &str = "PATH=$PATH:/usr/sbin:/usr/local/sbin:/sbin; pgbouncer --version";
-/// Lists state left on a server connection, as one text of lines. Leaves out settings that PgBouncer itself changes.
+/// Lists state left on a server connection, as one text of lines. Leaves out what PgBouncer itself manages.
 const LEFTOVERS: &str = "
     select string_agg(l.what, chr(10)) from (
         select 'statement ' || name || ': ' || statement from pg_prepared_statements
+         where not starts_with(name, 'PGBOUNCER_')
         union all
         select 'setting ' || name || ' = ' || setting from pg_settings
          where source = 'session' and lower(name) not in ('client_encoding', 'datestyle', 'intervalstyle',

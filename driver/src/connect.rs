@@ -57,6 +57,7 @@ pub struct Connector {
     source: Source,
     password: Option<Arc<dyn Fn() -> Asking + Send + Sync>>,
     behind_pooler: bool,
+    prepared_statements: bool,
     history: History,
     reach: Reach,
     /// Notified when the server refuses a required connection for a connection limit.
@@ -87,7 +88,8 @@ impl Connector {
 
     fn of(source: Source, behind_pooler: bool) -> Self {
         let (history, reach) = (History::default(), Reach::default());
-        Self { source, password: None, behind_pooler, history, reach, room: Arc::default() }
+        let (prepared_statements, room) = (false, Arc::default());
+        Self { source, password: None, behind_pooler, prepared_statements, history, reach, room }
     }
 
     /// Connects like `psql`, given a URL (`postgresql://..`), `key=value` pairs, or a database
@@ -104,6 +106,7 @@ impl Connector {
     ///   otherwise.
     /// - Parameters meant for other clients are ignored with a warning.
     /// - `pgbouncer=true` declares a transaction pooler.
+    /// - `prepared_statements=true` is [`Connector::with_prepared_statements`].
     /// - TLS requires the `tls` Cargo feature.
     ///
     /// # Errors
@@ -115,9 +118,21 @@ impl Connector {
             let names = settings.ignored.join(", ");
             tracing::warn!(%names, "connection parameters that mean nothing to Awa are ignored");
         }
-        let behind_pooler = settings.behind_pooler;
+        let Settings { behind_pooler, prepared_statements, .. } = settings;
         Plan::of_settings(settings, &Process).map_err(Error::settings)?;
-        Ok(Self::of(Source::Text(text.into()), behind_pooler))
+        Ok(Self { prepared_statements, ..Self::of(Source::Text(text.into()), behind_pooler) })
+    }
+
+    /// Uses prepared statements behind PgBouncer too, which is somewhat faster. It must be version
+    /// 1.22.1 or later, with `max_prepared_statements` above 0, and so must every other pooler
+    /// between it and the server.
+    #[must_use]
+    pub fn with_prepared_statements(self) -> Self {
+        Self { prepared_statements: true, ..self }
+    }
+
+    pub(crate) fn prepared_statements(&self) -> bool {
+        self.prepared_statements
     }
 
     /// Calls `password` for each new connection, to support expiring credentials such as cloud IAM

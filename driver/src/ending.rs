@@ -4,10 +4,11 @@ use awa_core::ops::Lost;
 use awa_core::{Operation, Refusal, Reply, Step, Transaction, UserError};
 use tokio_postgres::error::SqlState;
 
+use crate::embedded::Embedded;
 use crate::error::Error;
 use crate::executor::Executor;
 use crate::flush::{Broken, Within, flush};
-use crate::session::{Embedded, outcome};
+use crate::session::outcome;
 
 impl Embedded {
     /// Runs the last operation of a caller's transaction, after its deferred constraints are checked. Then the caller

@@ -37,6 +37,12 @@ pub trait Executor: Send {
         &mut self,
         statements: Vec<Statement>,
     ) -> impl Future<Output = Answers<Self::Row>> + Send;
+
+    /// Whether [`Mode::Bind`] statements are prepared once per connection. If not, an enqueue calls
+    /// a function, whose plan the server caches.
+    fn prepares(&self) -> bool {
+        true
+    }
 }
 
 impl<E: Executor> Executor for &mut E {
@@ -47,6 +53,10 @@ impl<E: Executor> Executor for &mut E {
         statements: Vec<Statement>,
     ) -> impl Future<Output = Answers<Self::Row>> + Send {
         (**self).execute(statements)
+    }
+
+    fn prepares(&self) -> bool {
+        (**self).prepares()
     }
 }
 
@@ -79,6 +89,10 @@ impl<C: GenericClient + Sync> Executor for &C {
 
     async fn execute(&mut self, statements: Vec<Statement>) -> Answers<PostgresRow> {
         Pipeline { client: *self, named: None }.execute(statements).await
+    }
+
+    fn prepares(&self) -> bool {
+        false
     }
 }
 

@@ -12,6 +12,8 @@ use crate::executor::{Answers, Executor};
 pub(crate) enum Within {
     /// One of the engine's own. The flush sends BEGIN and COMMIT if asked to.
     Own { begin: bool, commit: bool },
+    /// None: a self-contained step is a transaction by itself, at the session's default isolation level.
+    Alone,
     /// One of the caller's, whose search path is emptied for the flush if asked to.
     Callers { clears_path: bool },
     /// One of the caller's that nothing of the caller's follows in. Its first flush ends the caller's part.
@@ -74,13 +76,13 @@ pub(crate) async fn flush<E: Executor>(
             (begin.then(|| Sql::begin_for(steps)), commit.then_some("commit"))
         }
         Within::Ending { first } => (first.then(|| Sql::end_own().into()), None),
-        Within::Callers { clears_path: false } => (None, None),
+        Within::Alone | Within::Callers { clears_path: false } => (None, None),
         Within::Callers { clears_path: true } => {
             (Some(Sql::clear_search_path().into()), Some(Sql::restore_search_path()))
         }
     };
     let begins = opening.is_some();
-    let commits = matches!(within, Within::Own { commit: true, .. });
+    let commits = matches!(within, Within::Own { commit: true, .. } | Within::Alone);
     if let Some(text) = opening {
         statements.insert(0, Statement::script(&*text));
     }

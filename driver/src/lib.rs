@@ -6,6 +6,7 @@ mod compat;
 mod connect;
 pub mod copies;
 mod doctor;
+mod embedded;
 mod ending;
 mod error;
 mod executor;
@@ -29,6 +30,7 @@ pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Sta
 pub use begin::{Begin, Begun, PostgresTransaction};
 pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
+pub use embedded::Embedded;
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};
 pub use lock_holder::LockHolder;
@@ -37,7 +39,7 @@ pub use migrate::{
 };
 pub use pool::{Era, SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
-pub use session::{Embedded, Session, Statements};
+pub use session::{Session, Statements};
 pub use tokio_postgres;
 
 pub use awa_migrations::Access;

@@ -31,6 +31,16 @@ pub enum Notified {
     Cancel(WorkerId),
 }
 
+/// A notification, with how it was sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Notification {
+    /// Its contents.
+    pub notified: Notified,
+    /// Whether jobs that follow within 50 ms may get no notification of their own.
+    pub is_throttled: bool,
+}
+
 impl Listener {
     /// Connects and listens. An idle connection is tested every `check_every`, and must answer within the same time.
     ///
@@ -84,12 +94,21 @@ impl Listener {
     /// # Errors
     /// The connection is lost.
     pub async fn next(&mut self) -> Result<Notified, Error> {
+        Ok(self.receive().await?.notified)
+    }
+
+    /// As [`Listener::next`], and tells whether the notification was throttled.
+    ///
+    /// # Errors
+    /// The connection is lost.
+    pub async fn receive(&mut self) -> Result<Notification, Error> {
         loop {
             let notified = tokio::time::timeout(self.check_every, self.link.notification()).await;
             if let Ok(Some(notification)) = notified {
                 let payload = notification.payload();
                 let lanes = || Notified::Lanes(Sql::woken_lanes(payload));
-                return Ok(Sql::asked_worker(payload).map_or_else(lanes, Notified::Cancel));
+                let notified = Sql::asked_worker(payload).map_or_else(lanes, Notified::Cancel);
+                return Ok(Notification { notified, is_throttled: Sql::is_throttled(payload) });
             }
             // No notification, or the connection has ended: the check finds out which, and why.
             let checked = self.link.answered_within(self.check_every, self.link.check_connection());

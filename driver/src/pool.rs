@@ -49,10 +49,17 @@ pub struct Sessions {
     starvation: Starvation,
 }
 
+/// What a session is taken for. One that has served claims keeps that purpose.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Purpose {
+    Other,
+    Claims,
+}
+
 /// State that connection attempts need after their callers have gone.
 #[derive(Default)]
 struct Shared {
-    idle: Mutex<Vec<Session>>,
+    idle: Mutex<Vec<(Session, Purpose)>>,
     /// A session came back.
     returned: Notify,
     /// Connections made so far.
@@ -60,12 +67,12 @@ struct Shared {
 }
 
 impl Shared {
-    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<(Session, Purpose)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn put(&self, session: Session) {
-        self.idle().push(session);
+    fn put(&self, session: Session, purpose: Purpose) {
+        self.idle().push((session, purpose));
         self.returned.notify_one();
     }
 }
@@ -92,7 +99,7 @@ impl Drop for Attempt<'_> {
         let shared = Arc::clone(self.shared);
         in_background(self.permit.take(), async move {
             match connecting.await {
-                Ok(session) => shared.put(session),
+                Ok(session) => shared.put(session, Purpose::Other),
                 Err(error) => tracing::debug!(%error, "an abandoned connection attempt failed"),
             }
         });
@@ -145,23 +152,36 @@ impl Sessions {
     /// # Errors
     /// No session became free in time, or a new connection was needed and failed.
     pub async fn take(&self, patience: Duration) -> Result<Taken<'_>, Error> {
+        self.take_for(Purpose::Other, patience).await
+    }
+
+    /// As [`Sessions::take`], for claims and polls. It prefers a session that has run them before,
+    /// because each connection must plan their statements. Other callers prefer other sessions.
+    ///
+    /// # Errors
+    /// As for [`Sessions::take`].
+    pub async fn take_for_claims(&self, patience: Duration) -> Result<Taken<'_>, Error> {
+        self.take_for(Purpose::Claims, patience).await
+    }
+
+    async fn take_for(&self, purpose: Purpose, patience: Duration) -> Result<Taken<'_>, Error> {
         let deadline = Instant::now() + FREE_WITHIN;
-        let (session, permit) = loop {
+        let ((session, served), permit) = loop {
             let permit = timeout_at(deadline, Arc::clone(&self.permits).acquire_owned()).await;
             let mut permit =
                 permit.map_err(|_| Error::overdue("wait for a free connection", FREE_WITHIN))?.ok();
-            if let Some(session) = self.idle_within(patience).await {
-                break (session, permit);
+            if let Some(idle) = self.idle_within(purpose, patience).await {
+                break (idle, permit);
             }
             match self.connect(&mut permit).await {
-                Ok(session) => break (session, permit),
+                Ok(session) => break ((session, purpose), permit),
                 Err(error) if error.is_connection_limit() => self.shrink(permit, error)?,
                 Err(error) => return Err(error),
             }
         };
         self.starvation.set(false);
         let era = session.is_direct().then(|| Era(self.shared.made.load(Ordering::Acquire)));
-        Ok(Taken { home: self, session: Some(session), era, permit })
+        Ok(Taken { home: self, session: Some(session), purpose: purpose.max(served), era, permit })
     }
 
     /// Opens a session. If the future is dropped, the attempt takes the permit with it.
@@ -172,7 +192,7 @@ impl Sessions {
         let connecting = attempt.connecting.insert(Box::pin(async move {
             let link = connector.connect().await?;
             shared.made.fetch_add(1, Ordering::AcqRel);
-            Ok(Session::watched(link, connector, sql, options))
+            Session::watched(link, connector, sql, options).await
         }));
         let connected = connecting.await;
         attempt.connecting = None;
@@ -180,13 +200,17 @@ impl Sessions {
     }
 
     /// An idle session, or one that comes back within `patience`.
-    async fn idle_within(&self, patience: Duration) -> Option<Session> {
+    async fn idle_within(
+        &self,
+        purpose: Purpose,
+        patience: Duration,
+    ) -> Option<(Session, Purpose)> {
         let deadline = Instant::now() + patience;
         loop {
             // Before the look, so that no session comes back unnoticed after it.
             let mut returned = pin!(self.shared.returned.notified());
             returned.as_mut().enable();
-            let idle = self.idle();
+            let idle = self.idle(purpose);
             let others = self.options.connections - self.permits.available_permits() - 1;
             if idle.is_some() || others == 0 || Instant::now() >= deadline {
                 return idle;
@@ -196,15 +220,17 @@ impl Sessions {
         }
     }
 
-    /// The idle session that was used last. After a failover, sessions to the old server are dropped.
-    fn idle(&self) -> Option<Session> {
+    /// The idle session that was last used for `purpose`, or else any. After a failover, sessions to the old server are dropped.
+    fn idle(&self, purpose: Purpose) -> Option<(Session, Purpose)> {
         let mut idle = self.shared.idle();
-        while let Some(session) = idle.pop() {
+        loop {
+            let last = idle.len().checked_sub(1)?;
+            let preferred = idle.iter().rposition(|(_, served)| *served == purpose);
+            let (session, served) = idle.remove(preferred.unwrap_or(last));
             if session.is_reusable() {
-                return Some(session);
+                return Some((session, served));
             }
         }
-        None
     }
 }
 
@@ -224,6 +250,7 @@ pub struct Era(u64);
 pub struct Taken<'a> {
     home: &'a Sessions,
     session: Option<Session>,
+    purpose: Purpose,
     era: Option<Era>,
     permit: Permit,
 }
@@ -260,7 +287,7 @@ impl Drop for Taken<'_> {
             self.home.shared.idle().clear();
         }
         if session.is_reusable() {
-            self.home.shared.put(session);
+            self.home.shared.put(session, self.purpose);
         } else if session.is_interrupted() {
             in_background(self.permit.take(), session.close());
         }

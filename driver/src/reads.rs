@@ -34,6 +34,7 @@ pub(crate) fn only_reads(steps: &[Step]) -> bool {
                 | Step::Probe { .. }
                 | Step::ReadCounts { .. }
                 | Step::ReadCursor
+                | Step::ReadHistory { creates: false }
                 | Step::ReadLastId
                 | Step::ReadManyCounts { .. }
                 | Step::ReadNextDue

@@ -3,18 +3,19 @@
 mod finish;
 mod guarded;
 mod interrupted;
+mod pooled;
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
 use awa_core::ops::{End, Ended, Lost, Stop};
-use awa_core::{Fault, Operation, Refusal, Reply, Step, Transaction};
-use awa_sqlgen::{Answer, Misshapen, Row, Sql, Statement, Timestamptz};
+use awa_core::{Fault, Operation, Refusal, Reply, Step, Transaction, UniqueEnqueue};
+use awa_sqlgen::Sql;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::connect::{Connector, Link};
 use crate::error::{Damage, Error, Mismatch};
-use crate::executor::{Executor, Pipeline, Prepared};
+use crate::executor::{Pipeline, Prepared};
 use crate::flush::{Broken, Flushed, Within, flush};
 use crate::pool::SessionOptions;
 use crate::reads::only_reads;
@@ -38,7 +39,12 @@ pub enum Statements {
 pub struct Session {
     client: Client,
     sql: Sql,
+    /// The statements to send instead of `sql`, if the session calls functions.
+    calls: Option<Sql>,
     statements: Statements,
+    is_direct: bool,
+    /// The default isolation level is known to be stricter than READ COMMITTED.
+    is_strict: bool,
     named: Prepared,
     /// `None`: the caller watches the connection.
     watch: Option<Watch>,
@@ -62,7 +68,10 @@ impl Session {
         Self {
             client,
             sql,
+            calls: None,
             statements,
+            is_direct: statements == Statements::Named,
+            is_strict: false,
             named,
             watch,
             is_read_only,
@@ -73,17 +82,30 @@ impl Session {
         }
     }
 
-    /// Creates a session that detects and closes a lost connection. Statements are named if no pooler is in between.
-    pub(crate) fn watched(
+    /// Creates a session that detects and closes a lost connection. It caches plans in the best way that the connection allows.
+    pub(crate) async fn watched(
         link: Link,
         connector: Connector,
         sql: Sql,
         options: SessionOptions,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         let is_direct = link.backend().is_direct && !options.behind_pooler;
         let statements = if is_direct { Statements::Named } else { Statements::Unnamed };
+        let may_name = connector.prepared_statements();
         let watch = link.watch(connector, options.answer_within);
-        Self { watch: Some(watch), ..Self::new(link, sql, statements) }
+        let session = Self { watch: Some(watch), ..Self::new(link, sql, statements) };
+        if is_direct {
+            return Ok(session);
+        }
+        let adapted = Box::pin(session.adapt_to_pooler(may_name)).await;
+        adapted.map_err(|error| Error::postgres("check what the pooler supports", error))
+    }
+
+    /// Makes the session call functions for the most frequent steps, so that the server caches
+    /// their plans even with [`Statements::Unnamed`]. The role must be allowed to execute them.
+    #[must_use]
+    pub fn through_functions(self) -> Self {
+        Self { calls: Some(self.sql.through_functions()), ..self }
     }
 
     /// The client. Statements sent on it run between operations.
@@ -101,7 +123,7 @@ impl Session {
     /// Whether each transaction is known to run on the same server connection.
     #[must_use]
     pub fn is_direct(&self) -> bool {
-        self.statements == Statements::Named
+        self.is_direct
     }
 
     /// Whether a write was refused because the server is a standby.
@@ -143,7 +165,10 @@ impl Session {
 
     fn end_run<O>(&mut self, ran: Result<O, Error>) -> Result<O, Error> {
         self.under_way = false;
-        self.is_read_only |= ran.as_ref().is_err_and(Error::is_read_only);
+        if let Err(error) = &ran {
+            self.is_read_only |= error.is_read_only();
+            self.stop_caching_after(error);
+        }
         ran
     }
 
@@ -257,12 +282,34 @@ impl Session {
         commit: bool,
         is_long: bool,
     ) -> Result<Flushed, Broken> {
+        if begin && commit && !self.is_strict && matches!(steps, [step] if step.is_self_contained())
+        {
+            // At a stricter isolation level, the step does nothing and says so.
+            let flushed = self.send(steps, Within::Alone, is_long).await?;
+            self.is_strict = matches!(
+                flushed.replies[..],
+                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))]
+            );
+            if !self.is_strict {
+                return Ok(flushed);
+            }
+        }
+        self.send(steps, Within::Own { begin, commit }, is_long).await
+    }
+
+    async fn send(
+        &mut self,
+        steps: &[Step],
+        within: Within,
+        is_long: bool,
+    ) -> Result<Flushed, Broken> {
         let named = match self.statements {
             Statements::Named => Some(&mut self.named),
             Statements::Unnamed => None,
         };
         let mut pipeline = Pipeline { client: &self.client, named };
-        let exchange = flush(&mut pipeline, &self.sql, steps, Within::Own { begin, commit });
+        let sql = self.calls.as_ref().unwrap_or(&self.sql);
+        let exchange = flush(&mut pipeline, sql, steps, within);
         match &self.watch {
             Some(watch) => {
                 let installation = (!only_reads(steps)).then_some(&self.sql);
@@ -350,151 +397,5 @@ impl Broken {
                 Error::fault(step.clone(), Fault::UnexpectedReply { step, reply: what })
             }
         }
-    }
-}
-
-/// Runs steps inside transactions that the caller owns: an enqueue is part of the caller's business
-/// transaction and commits or rolls back with it. The transaction may be of any client that is an
-/// [`Executor`].
-#[derive(Debug)]
-pub struct Embedded {
-    pub(crate) sql: Sql,
-    clears_path: bool,
-}
-
-impl Embedded {
-    /// Creates one for the installation of `sql`.
-    #[must_use]
-    pub fn new(sql: Sql) -> Self {
-        Self { sql, clears_path: true }
-    }
-
-    /// Returns a copy that runs every step under the caller's search path, so that a dropped call
-    /// cannot leave the path changed. Functions in that path may shadow PostgreSQL's own (H85).
-    #[must_use]
-    pub fn keeping_search_path(&self) -> Self {
-        Self { sql: self.sql.clone(), clears_path: false }
-    }
-
-    /// Reads the server's clock on the caller's transaction.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
-    pub async fn clock(&self, transaction: impl Executor) -> Result<awa_core::Instant, Error> {
-        let doing = "ask for the clock";
-        let row = ask(transaction, Sql::clock(), doing).await?;
-        row.at::<Timestamptz>(0).map(|now| now.0).map_err(|e| misshapen(doing, e))
-    }
-
-    /// Runs an operation on the caller's transaction, without BEGIN or COMMIT: one that needs a single flush, or that
-    /// only enqueues.
-    ///
-    /// # Errors
-    /// As for [`Embedded::run`]; [`Error::as_fault`] if it would keep locks that others need.
-    pub async fn drive<O: Operation>(
-        &self,
-        transaction: impl Executor,
-        operation: O,
-    ) -> Result<O::Outcome, Error> {
-        let mut running = Embedding { embedded: self, transaction, error: None };
-        let ended = operation.run(&mut running).await;
-        if let Some(error) = running.error {
-            return Err(error);
-        }
-        outcome(ended, "embed")?.map_err(|refusal| Error::refused("embed", refusal))
-    }
-
-    /// Runs `steps` in one flush on the caller's transaction, without BEGIN or COMMIT.
-    ///
-    /// Enqueuing is correct at every isolation level. Any other step needs READ COMMITTED, where each
-    /// statement has its own snapshot; the level is checked before such a step is sent (law 16).
-    ///
-    /// Steps that `Client` doesn't offer in a caller's transaction run with an empty search path and
-    /// the engine's planner settings, which are restored afterwards. Roll back if you drop such a call.
-    ///
-    /// # Errors
-    /// [`Error::as_isolation`] for a step that needs a newer snapshot than the transaction may have.
-    /// PostgreSQL's error, or a refusal: the caller's transaction can then only be rolled back.
-    pub async fn run(
-        &self,
-        mut transaction: impl Executor,
-        steps: &[Step],
-    ) -> Result<Vec<Reply>, Error> {
-        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !step.is_self_contained();
-        if let Some(step) = steps.iter().find(needs_check) {
-            fresh_snapshots(&mut transaction, step).await?;
-        }
-        let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
-        let within = Within::Callers { clears_path };
-        let flushed = flush(&mut transaction, &self.sql, steps, within).await;
-        let replies = flushed.map_err(|broken| broken.into_error(&self.sql))?.replies;
-        if let Some(Reply::Refused(refusal)) = replies.last() {
-            let at = steps.get(replies.len() - 1).map_or_else(String::new, Step::to_string);
-            return Err(Error::refused(at, *refusal));
-        }
-        for (step, reply) in steps.iter().zip(&replies) {
-            if let Reply::UniqueEnqueued(awa_core::UniqueEnqueue::WrongIsolation(level)) = reply {
-                return Err(Error::isolation(step.to_string(), level.clone()));
-            }
-        }
-        Ok(replies)
-    }
-}
-
-/// An operation inside a caller's transaction.
-struct Embedding<'a, E> {
-    embedded: &'a Embedded,
-    transaction: E,
-    /// Why there were no replies.
-    error: Option<Error>,
-}
-
-impl<E: Executor> Transaction for Embedding<'_, E> {
-    async fn flush(&mut self, steps: Vec<Step>, commits: bool) -> Result<Vec<Reply>, Lost> {
-        // Others would wait for a lane or a slot that is locked for as long as the caller's transaction is open.
-        let keeps_locks = |step: &&Step| {
-            !step.fits_any_snapshot()
-                && !matches!(step, Step::TakeKeys { .. } | Step::ReadToken { .. })
-        };
-        let replies = match steps.iter().find(keeps_locks).filter(|_| !commits) {
-            None => self.embedded.run(&mut self.transaction, &steps).await,
-            Some(step) => {
-                let reply = "a caller's transaction takes one flush".to_owned();
-                let step = step.to_string();
-                Err(Error::fault("embed", Fault::UnexpectedReply { step, reply }))
-            }
-        };
-        replies.map_err(|error| {
-            self.error = Some(error);
-            Lost
-        })
-    }
-}
-
-/// Asks a question without parameters that has one row.
-async fn ask<E: Executor>(mut executor: E, text: &str, doing: &str) -> Result<E::Row, Error> {
-    let mut answers = executor.execute(vec![Statement::question(text)]).await;
-    if let Some((_, error)) = answers.failed {
-        return Err(Error::postgres(doing, error));
-    }
-    let row = match answers.given.pop() {
-        Some(Answer::Rows(mut rows)) => rows.pop(),
-        Some(Answer::Done | Answer::Copied(_)) | None => None,
-    };
-    row.ok_or_else(|| misshapen(doing, Misshapen { what: "no row came back".to_owned() }))
-}
-
-fn misshapen(doing: &str, Misshapen { what }: Misshapen) -> Error {
-    Error::fault(doing, Fault::UnexpectedReply { step: doing.to_owned(), reply: what })
-}
-
-/// Refuses `step` unless each statement of the transaction has a fresh snapshot (READ COMMITTED).
-async fn fresh_snapshots(executor: impl Executor, step: &Step) -> Result<(), Error> {
-    let doing = "ask for the isolation level";
-    let row = ask(executor, Sql::isolation(), doing).await?;
-    // PostgreSQL treats READ UNCOMMITTED as READ COMMITTED.
-    match row.at::<&str>(0).map_err(|e| misshapen(doing, e))? {
-        "read committed" | "read uncommitted" => Ok(()),
-        level => Err(Error::isolation(step.to_string(), level.to_owned())),
     }
 }

@@ -12,7 +12,6 @@ def take_order(connection: psycopg.Connection, number: int, email: str) -> None:
     with connection.transaction():
         connection.execute("insert into orders values (%s, %s) on conflict do nothing", (number, email))
         awa.enqueue(connection, "mail", "send_mail", {"order": number, "to": email}, key=f"order-{number}", until="forever")
-    awa.notify_workers(connection, "mail")
 
 
 if __name__ == "__main__":

@@ -254,6 +254,14 @@ declare
   free    record;
 begin
   perform set_config('lock_timeout', lock_keys.wait_ms::text, true);
+  -- The usual case is one new key.
+  if cardinality(keys) = 1 then
+    insert /* waits for another transaction that enqueues the same unique key or token */
+      into {schema}.job_keys (key) values (keys[array_lower(keys, 1)]) on conflict (key) do nothing;
+    if found then
+      return;
+    end if;
+  end if;
   <<look>> loop
     -- Waits for uncommitted writers without locking their rows. The comments inside statements appear in the context of a lock timeout.
     with created as (
@@ -509,6 +517,7 @@ as {quote}
 #variable_conflict use_variable
 declare
   states    constant text[] := array['started', 'turn', 'done'];
+  job       bigint;
   holders   bigint[];
   ready     bigint[];
   deferred  bigint[];
@@ -518,6 +527,25 @@ begin
     isolation := current_setting('transaction_isolation');
     return;
   end if;
+  -- One keyed job that is due now is the usual case, and needs none of the work on arrays below.
+  if token is null and cardinality(keys) = 1 and keys[1] is not null and run_at[1] is null then
+    select t.job_id into job from {schema}.lock_keys(keys, wait_ms, shares) as t;
+    is_new := array[job is null];
+    jobs := array[job];
+    if job is null then
+      insert into {schema}.ready_entries as r
+             (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
+      select s.current_slot, s.generation, lanes[1], kinds[1], args[1], max_attempts[1], payloads[1],
+             case when until[1] = any (states) then keys[1] end, array_position(states, until[1])
+        from (select) as one
+        left join {schema}.queue_ring_state s on exists (select from {schema}.queue_lanes l where l.lane_id = lanes[1])
+      returning array[r.job_id] into jobs;
+      xid := pg_current_xact_id();
+      perform {schema}.hold_keys(keys, jobs, lanes, until, periods);
+    end if;
+    return;
+  end if;
+
   -- The token may expire between the two queries.
   while token is not null and exists (select from {schema}.lock_keys(array[token], wait_ms, false)) loop
     select t.digest, t.jobs into known, jobs from {schema}.read_token(token) as t;
@@ -1065,6 +1093,43 @@ end
 comment on function {schema}.job_state(bigint) is
   'The state of a job: available, scheduled, retryable, running, waiting_external, completed, failed or cancelled; null if it never existed, or is no longer stored.';
 
+-- Notifies a lane's workers when the caller commits. This is only a hint, so it is skipped wherever it could fail the commit:
+-- NOTIFY prevents PREPARE TRANSACTION, takes a lock at commit, and needs room in the notification queue.
+--
+-- Commits that notify run one at a time, so each 50 ms interval has at most one per lane and about eight in total. The state is
+-- in a sequence, which is not transactional: 16 bits of the interval's number, and a bit for each lane modulo 47. The modulus is
+-- prime because the lanes of one priority are four apart. A race costs an extra notification.
+create or replace function {schema}.announce_job(lane bigint) returns void
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  flag      constant bigint := 1::bigint << (announce_job.lane % 47)::int;
+  -- A long transaction announces a lane once, or it would use up the intervals of others.
+  memory    constant text := 'awa.announced_' || {channel};
+  announced constant bigint := coalesce(nullif(current_setting(memory, true), ''), '0');
+  tick      bigint;
+  lanes     bigint;
+begin
+  if announced & flag <> 0 or current_setting('max_prepared_transactions') <> '0' or current_setting('lock_timeout') <> '0'
+     -- The holder of that lock may be waiting for a standby, which this caller chose not to do.
+     or (current_setting('synchronous_commit') in ('off', 'local') and current_setting('synchronous_standby_names') <> '')
+     or not coalesce(nullif(current_setting('awa.notify', true), ''), 'on')::boolean then
+    return;
+  end if;
+  tick := floor(date_part('epoch', clock_timestamp()) * 20)::bigint & 65535;
+  lanes := coalesce(pg_sequence_last_value({notify_seq}), 0);
+  lanes := case when lanes >> 47 = tick then lanes - (tick << 47) else 0 end;
+  if lanes & flag <> 0 or bit_count(lanes::bit(47)) >= 8 then
+    return;
+  end if;
+  perform setval({notify_seq}, (tick << 47) | lanes | flag);
+  if pg_notification_queue_usage() < 0.1 then
+    perform pg_notify({channel}, announce_job.lane::text || ' throttled'), set_config(memory, (announced | flag)::text, true);
+  end if;
+end
+{quote};
+
 -- Enqueues one job, for the functions below. `held` is its unique key, and `until` says how long it holds it, in the words of
 -- enqueue_job.
 create or replace function {schema}.insert_job(
@@ -1216,6 +1281,10 @@ begin
     returning job_id into job;
     if job is null then
       raise exception '%', damaged using errcode = '55000';
+    end if;
+    -- An older program may have granted the role its privileges.
+    if has_function_privilege(to_regprocedure({announce_job})::oid, 'execute') then
+      perform {schema}.announce_job(lane);
     end if;
   end if;
   return job;
@@ -1508,7 +1577,7 @@ begin
 end
 {quote};
 comment on function {schema}.notify_workers(text) is
-  'Wakes the workers of a queue. Call it after the COMMIT of jobs: inside, it makes commits wait for one another.';
+  'Wakes the workers of a queue, without the throttle and the exceptions of enqueue. Call it after the COMMIT of jobs: inside, it makes commits wait for one another.';
 
 -- Requests to cancel and retry jobs: stored in the caller's transaction, and run by a worker after its COMMIT. They take no
 -- lock that others wait for, and run with the rights of their owner, so that a role needs no other right.
@@ -1586,6 +1655,8 @@ end
 comment on function {schema}.request_outcome(bigint) is
   'The outcome of a request: null while it waits; retried; stopping, while a job that ran is being cancelled; the state in which the job was left otherwise, such as cancelled, completed or failed; key_taken, for a retry while another job has the unique key; not_found; refused, if PostgreSQL refuses the change because of the job''s data; unknown after a day.';
 
+{cached_functions}
+
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
 do {quote}
 declare
@@ -1615,7 +1686,15 @@ declare
     'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
     'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
     'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
-    'history_id(boolean)',
+    'history_id(boolean)', 'announce_job(bigint)',
+    'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
+    'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])',
+    'cached_position(bigint)',
+    'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint)',
+    'cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
+    'cached_complete(bigint[], int[], int[], int[], bigint[], bigint[])',
+    'cached_complete_one(bigint, int, bigint, bigint, int)',
+    'cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[])',
     'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
     'is_open(int, bigint)', 'job_state(bigint)', 'keep_token(bytea, bytea, bigint, bigint[])',
     'key_holders(bytea[], text)', 'notify_workers(text)', 'read_token(bytea)', 'request_outcome(bigint)',
@@ -1651,6 +1730,11 @@ begin
   if pg_catalog.format('%I.history_id(boolean)', {schema_name})::pg_catalog.regprocedure <> all (existing) then
     grant execute on function {schema}.history_id(boolean) to public;
   end if;
+  -- Likewise. It has the caller's privileges, and an enqueue in a caller's transaction cannot fall back on its statement.
+  if pg_catalog.format('%I.cached_enqueue(bigint, text, jsonb, smallint, jsonb)', {schema_name})::pg_catalog.regprocedure
+     <> all (existing) then
+    grant execute on function {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb) to public;
+  end if;
 
   for entry in
     with granted as (
@@ -1671,11 +1755,12 @@ begin
         ('requests', 'SELECT', array['request_outcome', 'job_state']),
         -- Only producers can take unique keys, and only readers can ask for their holders, too. Every insert of a job calls
         -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
-        ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique']),
+        ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique', 'cached_enqueue']),
         ('ready_entries', 'SELECT', array['key_holders']),
         ('queues', 'INSERT', array['declare_queue']),
         -- Workers.
-        ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys'])
+        ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
+          'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])
       ) as r (relname, privilege_type, functions)
       join granted g on g.relname = r.relname and g.privilege_type = r.privilege_type
       join pg_catalog.pg_proc p on p.oid = any (own) and p.proname = any (r.functions)
@@ -1690,7 +1775,8 @@ begin
            case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
       from pg_catalog.pg_proc p
      cross join lateral pg_catalog.aclexplode(coalesce(p.proacl, pg_catalog.acldefault('f', p.proowner))) as a
-      join pg_catalog.pg_proc called on called.oid = any (own) and called.proname in ('insert_job', 'enqueue_job', 'digest_text')
+      join pg_catalog.pg_proc called on called.oid = any (own)
+       and called.proname in ('insert_job', 'enqueue_job', 'digest_text', 'announce_job')
      where p.oid = any (own) and p.proname in ('enqueue', 'enqueue_keyed', 'enqueue_once') and a.grantee <> called.proowner
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);

@@ -257,10 +257,14 @@ pub fn marks(schema: &str) -> String {
 #[must_use]
 pub fn functions(schema: &str) -> String {
     let source = format!("select {FUNCTIONS}{MADE_FOR}");
-    spell(&FUNCTIONS_TEMPLATE.replace("{functions_source}", &source), schema)
+    spell(&functions_template().replace("{functions_source}", &source), schema)
 }
 
-const FUNCTIONS_TEMPLATE: &str = include_str!("../sql/functions.sql");
+fn functions_template() -> String {
+    let cached = include_str!("../sql/cached.sql");
+    include_str!("../sql/functions.sql").replace("{cached_functions}\n", cached)
+}
+
 /// The end of the source of `functions_version`. Programs of all versions read it, so it stays as it is.
 const MADE_FOR: &str = " from (select {schema_name}) as made_for";
 
@@ -427,11 +431,11 @@ mod tests {
     #[test]
     fn functions_that_changed_have_a_new_version() {
         let sums = include_str!("../sql/functions.sha256");
-        let newest = format!("{}  {FUNCTIONS}", checksum(FUNCTIONS_TEMPLATE));
+        let newest = format!("{}  {FUNCTIONS}", checksum(&functions_template()));
         assert_eq!(
             sums.lines().last(),
             Some(newest.as_str()),
-            "functions.sql has changed: raise FUNCTIONS, and add a line with its checksum to functions.sha256"
+            "functions.sql or cached.sql has changed: raise FUNCTIONS, and add a line with its checksum to functions.sha256"
         );
         let versions = sums.lines().filter_map(|line| line.split_once("  ")).map(|(_, v)| v);
         assert!(versions.map(|v| v.parse::<u32>().unwrap()).eq(1..=FUNCTIONS));

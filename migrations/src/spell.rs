@@ -31,9 +31,10 @@ pub(crate) fn spell_with(
                 "schema_name" => literal(schema),
                 "schema_literal" => literal(&ident),
                 "table_literal" => literal(&format!("{ident}.schema_migrations")),
-                "position_seq" | "open_segment_seq" | "strays_seq" => {
+                "position_seq" | "open_segment_seq" | "strays_seq" | "notify_seq" => {
                     format!("{}::pg_catalog.regclass", literal(&format!("{ident}.{word}")))
                 }
+                "announce_job" => literal(&format!("{ident}.announce_job(bigint)")),
                 "channel" => literal(&channel(schema)),
                 "role" => quoted(role),
                 "role_name" => literal(role),

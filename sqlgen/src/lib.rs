@@ -4,11 +4,13 @@
 //! and result columns; rules that several statements share are written once, in `sql/leaf/`, and
 //! named in braces: `{is_carried}`.
 
+mod cached;
 mod copies;
 mod databases;
 mod doctor;
 mod encode;
 mod hold;
+mod pooler;
 mod read;
 mod registry;
 mod render;
@@ -75,13 +77,23 @@ pub enum Mode {
 #[derive(Debug, Clone)]
 pub struct Sql {
     texts: Arc<render::Texts>,
+    /// The texts for [`Sql::through_functions`].
+    calls: Arc<render::Texts>,
 }
 
 impl Sql {
     /// Statements for the installation in `schema`.
     #[must_use]
     pub fn new(schema: SchemaName) -> Self {
-        Self { texts: Arc::new(render::Texts::new(schema)) }
+        let calls = Arc::new(render::Texts::new(schema.clone(), true));
+        Self { texts: Arc::new(render::Texts::new(schema, false)), calls }
+    }
+
+    /// The statements for a connection that cannot prepare them. The most frequent steps are
+    /// rendered as calls of functions, whose plans the server caches.
+    #[must_use]
+    pub fn through_functions(&self) -> Self {
+        Self { texts: Arc::clone(&self.calls), calls: Arc::clone(&self.calls) }
     }
 
     /// The schema.

@@ -25,7 +25,7 @@ pub(crate) use jobs::enqueue_mixed;
 
 use crate::encode::{Json, Values};
 use crate::template::{Template, Words};
-use crate::{Mode, Statement};
+use crate::{Mode, Statement, cached};
 
 /// A step's `.sql` file, and the words to fill in.
 #[derive(Clone, Copy)]
@@ -82,6 +82,8 @@ impl Text {
 /// The statements of one installation, each spelled when it is first needed.
 pub(crate) struct Texts {
     pub(crate) schema: SchemaName,
+    /// Whether a statement that exists as a function is replaced by its call.
+    calls_functions: bool,
     spelled: RwLock<BTreeMap<Key, Arc<str>>>,
 }
 
@@ -93,8 +95,8 @@ impl fmt::Debug for Texts {
 }
 
 impl Texts {
-    pub(crate) fn new(schema: SchemaName) -> Self {
-        Self { schema, spelled: RwLock::default() }
+    pub(crate) fn new(schema: SchemaName, calls_functions: bool) -> Self {
+        Self { schema, calls_functions, spelled: RwLock::default() }
     }
 
     fn spelled(&self, text: Text) -> Arc<str> {
@@ -103,8 +105,10 @@ impl Texts {
             return Arc::clone(known);
         }
         drop(known);
-        let (_, _, ring, slot, oldest_first) = text.key;
-        let sql: Arc<str> = text.template.spell(&self.schema, ring, slot, oldest_first).into();
+        let (file, _, ring, slot, oldest_first) = text.key;
+        let call = if self.calls_functions { cached::call(&self.schema, file, slot) } else { None };
+        let statement = || text.template.spell(&self.schema, ring, slot, oldest_first);
+        let sql: Arc<str> = call.unwrap_or_else(statement).into();
         let mut known = self.spelled.write().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(known.entry(text.key).or_insert(sql))
     }

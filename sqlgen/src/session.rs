@@ -61,6 +61,12 @@ impl Sql {
         payload.split(' ').filter_map(|word| word.parse().ok().map(LaneId)).collect()
     }
 
+    /// Whether a notification comes from a SQL producer, whose later jobs may go unannounced for 50 ms.
+    #[must_use]
+    pub fn is_throttled(payload: &str) -> bool {
+        payload.ends_with(" throttled")
+    }
+
     /// The worker that a notification asks to cancel an attempt (`RequestCancel.sql`).
     #[must_use]
     pub fn asked_worker(payload: &str) -> Option<WorkerId> {

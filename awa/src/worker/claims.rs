@@ -239,6 +239,12 @@ impl Claimer {
                     }
                 }
             }
+            Woken::Throttled(lanes) => {
+                lanes
+                    .iter()
+                    .for_each(|lane| self.scheduler.handle_throttled(*lane, self.clock.now()));
+                self.wake(Woken::Lanes(lanes));
+            }
             Woken::All => {
                 self.scheduler.handle_wake(Wake::All);
                 self.lane_discovery.handle_missed();
@@ -321,7 +327,7 @@ impl Claimer {
         let (client, lease) = (self.plan.client.clone(), self.plan.lease.clone());
         self.talking.spawn(async move {
             let claim = async {
-                let mut session = client.session().await?;
+                let mut session = client.claims_session().await?;
                 let era = history.era(&mut session).await?;
                 let begun = tokio::time::Instant::now();
                 let worker = lease.claim()?;
@@ -422,7 +428,7 @@ impl Claimer {
         let client = self.plan.client.patient();
         self.talking.spawn(async move {
             let poll = async {
-                let mut session = client.session().await?;
+                let mut session = client.claims_session().await?;
                 let era = history.era(&mut session).await?;
                 let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
                 let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));

@@ -2,8 +2,8 @@
 //! poll; and of requests to cancel jobs that it runs.
 
 use awa_driver::core::runtime::listening::{self, ListeningAction};
-use awa_driver::core::{LaneId, Span};
-use awa_driver::listen::{Listener, Listening, Notified};
+use awa_driver::core::{LaneId, QueueName, Span};
+use awa_driver::listen::{Listener, Listening, Notification, Notified};
 use awa_driver::{Error, Sql};
 use tokio::sync::mpsc::Sender;
 
@@ -22,6 +22,8 @@ const RETRY_AT_LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 pub(crate) enum Woken {
     /// Only these lanes.
     Lanes(Vec<LaneId>),
+    /// These lanes, whose next jobs may get no notification.
+    Throttled(Vec<LaneId>),
     /// Any lane.
     All,
     /// Any lane, because a queue was resumed.
@@ -30,7 +32,17 @@ pub(crate) enum Woken {
     Often(Vec<LaneId>, Span),
 }
 
-pub(crate) async fn listen(client: Client, at: Dedicated, wakes: Sender<Woken>, cancels: Cancels) {
+pub(crate) async fn listen(
+    client: Client,
+    queues: Vec<QueueName>,
+    at: Dedicated,
+    wakes: Sender<Woken>,
+    cancels: Cancels,
+) {
+    let is_own = |lanes: &[LaneId]| {
+        let mut known = queues.iter().filter_map(|queue| client.known_lanes(queue));
+        known.any(|own| own.iter().any(|own| lanes.contains(&own.lane)))
+    };
     let (sql, check_every) = (client.sessions().sql(), client.options().answer_within);
     let mut has_warned = false;
     loop {
@@ -41,7 +53,7 @@ pub(crate) async fn listen(client: Client, at: Dedicated, wakes: Sender<Woken>, 
         let error = match Listener::start(&at.connector, sql, check_every).await {
             Ok(Listening::Pooled) => break,
             Ok(Listening::Started(listener)) => tokio::select! {
-                ended = forward(listener, sql, &wakes, &cancels) => match ended {
+                ended = forward(listener, sql, is_own, &wakes, &cancels) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),
                 },
@@ -74,6 +86,7 @@ pub(crate) async fn listen(client: Client, at: Dedicated, wakes: Sender<Woken>, 
 async fn forward(
     mut listener: Listener,
     sql: &Sql,
+    is_own: impl Fn(&[LaneId]) -> bool,
     wakes: &Sender<Woken>,
     cancels: &Cancels,
 ) -> Result<(), Error> {
@@ -99,17 +112,22 @@ async fn forward(
                 woken = Some(Woken::All);
             }
             None => tokio::select! {
-                notified = listener.next() => match notified? {
-                    Notified::Cancel(worker) => {
+                received = listener.receive() => match received? {
+                    Notification { notified: Notified::Cancel(worker), .. } => {
                         cancels.handle_notified(Some(worker));
                         woken = listener.has_missed().then_some(Woken::All);
                     }
-                    Notified::Lanes(lanes) => {
-                        listening.handle_notified(&lanes, clock.now());
+                    Notification { notified: Notified::Lanes(lanes), is_throttled, .. } => {
+                        if is_own(&lanes) {
+                            listening.handle_notified(&lanes, clock.now());
+                        } else {
+                            listening.handle_unrelated(clock.now());
+                        }
                         woken = Some(match lanes {
                             _ if listener.has_missed() => Woken::All,
                             // A notification that names no lane is about all of them.
                             lanes if lanes.is_empty() => Woken::Resumed,
+                            lanes if is_throttled => Woken::Throttled(lanes),
                             lanes => Woken::Lanes(lanes),
                         });
                     }

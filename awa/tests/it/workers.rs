@@ -15,6 +15,7 @@ mod progress;
 mod promotion;
 mod schedules;
 mod several;
+mod sql_notifications;
 mod stopping;
 mod suspects;
 mod warnings;

@@ -16,6 +16,9 @@ const WINDOW: Span = Span::from_ms(50);
 /// Notifications per window from which a worker stops listening: 120 a second. Less than a producer sends at its
 /// most, so that a worker which waits for single jobs isn't held up by them.
 const MANY: u32 = 6;
+/// The same for notifications about other workers' queues: 1,000 a second. The threshold is higher because a worker that
+/// stops for their sake finds its own jobs late.
+const MANY_UNRELATED: u32 = 50;
 /// How long it doesn't listen.
 const PAUSE: Span = Span::from_secs(1);
 
@@ -36,8 +39,11 @@ pub enum ListeningAction {
 /// Whether one worker process listens.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Listening {
-    /// When the window began, and the notifications in it.
-    window: Option<(Tick, u32)>,
+    /// When the window began.
+    window: Option<Tick>,
+    /// Its notifications about the worker's own lanes, and about others.
+    own: u32,
+    unrelated: u32,
     /// The lanes that they named.
     lanes: BTreeSet<LaneId>,
     /// Until when it doesn't listen.
@@ -47,19 +53,29 @@ pub struct Listening {
 impl Listening {
     /// A notification named these lanes.
     pub fn handle_notified(&mut self, lanes: &[LaneId], now: Tick) {
-        let current = self.window.filter(|(begin, _)| now < begin.after(WINDOW));
-        if current.is_none() {
-            self.lanes.clear();
-        }
+        self.advance_window(now);
         self.lanes.extend(lanes);
-        let (begin, count) = current.unwrap_or((now, 0));
-        self.window = Some((begin, count.saturating_add(1)));
+        self.own = self.own.saturating_add(1);
+    }
+
+    /// A notification named none of the worker's lanes.
+    pub fn handle_unrelated(&mut self, now: Tick) {
+        self.advance_window(now);
+        self.unrelated = self.unrelated.saturating_add(1);
+    }
+
+    fn advance_window(&mut self, now: Tick) {
+        if self.window.is_none_or(|begin| now >= begin.after(WINDOW)) {
+            *self = Self { window: Some(now), paused: self.paused, ..Self::default() };
+        }
     }
 
     /// The next action. Call until `None`.
     pub fn poll(&mut self, now: Tick) -> Option<ListeningAction> {
         let Some(until) = self.paused else {
-            self.window.filter(|(_, count)| *count >= MANY)?;
+            if self.own < MANY && self.unrelated < MANY_UNRELATED {
+                return None;
+            }
             self.paused = Some(now.after(PAUSE));
             let lanes = self.lanes.iter().copied().collect();
             return Some(ListeningAction::Stop { lanes, pause: PAUSE });
@@ -101,5 +117,17 @@ mod tests {
         assert_eq!(listening.next_wake(), Some(until));
         assert_eq!(listening.poll(until), Some(ListeningAction::Start));
         assert_eq!((listening.poll(until), listening.next_wake()), (None, None));
+    }
+
+    #[test]
+    fn only_a_flood_about_other_queues_stops_a_worker_listening() {
+        let (mut listening, us) = (Listening::default(), |us| Tick(0).after(Span::from_us(us)));
+        for n in 0..1_000 {
+            listening.handle_unrelated(us(2_000 * n));
+            assert_eq!(listening.poll(us(2_000 * n)), None);
+        }
+        (0..MANY_UNRELATED).for_each(|_| listening.handle_unrelated(us(3_000_000)));
+        let stop = ListeningAction::Stop { lanes: vec![], pause: PAUSE };
+        assert_eq!(listening.poll(us(3_000_000)), Some(stop));
     }
 }

@@ -44,6 +44,7 @@ const PARAMETERS: &[(&str, &str, Treatment)] = &[
     ("target_session_attrs", "PGTARGETSESSIONATTRS", Used),
     ("load_balance_hosts", "PGLOADBALANCEHOSTS", Used),
     ("pgbouncer", "", Used),
+    ("prepared_statements", "", Used),
     ("client_encoding", "PGCLIENTENCODING", Ignored),
     ("gssdelegation", "PGGSSDELEGATION", Ignored),
     ("gsslib", "PGGSSLIB", Ignored),

@@ -25,6 +25,7 @@ pub(super) struct Settings {
     pub(super) is_balanced: bool,
     pub(super) encryption: Encryption,
     pub(super) behind_pooler: bool,
+    pub(super) prepared_statements: bool,
     /// Names of parameters that have no effect here.
     pub(super) ignored: Vec<String>,
 }
@@ -112,18 +113,16 @@ impl Settings {
                 &[("disable", false), ("random", true)],
             )?,
             encryption: encryption(&values)?,
-            behind_pooler: one_of(
-                &values,
-                "pgbouncer",
-                false,
-                &[("true", true), ("1", true), ("false", false), ("0", false)],
-            )?,
+            behind_pooler: one_of(&values, "pgbouncer", false, BOOLEANS)?,
+            prepared_statements: one_of(&values, "prepared_statements", false, BOOLEANS)?,
             ignored: std::mem::take(&mut values.ignored),
             common,
             servers,
         })
     }
 }
+
+const BOOLEANS: &[(&str, bool)] = &[("true", true), ("1", true), ("false", false), ("0", false)];
 
 /// The value of a parameter that allows only a few values.
 fn one_of<T: Copy>(

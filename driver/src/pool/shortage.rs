@@ -114,7 +114,7 @@ impl Sessions {
             let mut idle = self.shared.idle();
             (idle.len() > 1).then(|| idle.remove(0))
         };
-        let Some(spare) = spare else { return false };
+        let Some((spare, _)) = spare else { return false };
         spare.close().await;
         true
     }

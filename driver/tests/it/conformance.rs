@@ -1,17 +1,50 @@
 //! Runs the same random histories on the World and on PostgreSQL: the answers after every operation
 //! and the tables must be equal.
 
-use awa_driver::Session;
+use awa_core::Operation;
+use awa_driver::{Connector, Embedded, Executor, Session, Sql, Statements};
+use awa_model_tests::history::Trouble;
 use awa_model_tests::world::Mutation;
 
-use crate::on_postgres::OnPostgres;
 use crate::on_postgres::suite::{RINGS, conform, histories};
+use crate::on_postgres::{Connection, OnPostgres};
+
+/// A session as it is behind a pooler that does not track prepared statements.
+struct Unprepared(Session);
+
+impl Connection for Unprepared {
+    async fn connect(server: &str, sql: &Sql) -> Self {
+        let client = Connector::from_text(server).unwrap().connect().await.unwrap().into_client();
+        Self(Session::new(client, sql.clone(), Statements::Unnamed).through_functions())
+    }
+
+    async fn script(&mut self, text: &str) {
+        self.0.script(text).await;
+    }
+
+    fn executor(&mut self) -> impl Executor {
+        self.0.executor()
+    }
+
+    async fn run<O: Operation>(
+        &mut self,
+        embedded: &Embedded,
+        operation: O,
+    ) -> Result<O::Outcome, Trouble> {
+        Connection::run(&mut self.0, embedded, operation).await
+    }
+}
 
 /// H36, R026-01, R026-22, R026-23, R032-06: PostgreSQL gives the World's answers, and its tables
 /// agree with the Ledger. Evidence ranges, batch numbers and positions are equal, too.
 #[test]
 fn postgres_does_what_the_world_does() {
     histories::<Session>(2);
+}
+
+#[test]
+fn the_cached_functions_do_what_the_world_does() {
+    histories::<Unprepared>(1);
 }
 
 /// The comparison detects a defect: in the answers, and in the tables alone.
@@ -54,5 +87,11 @@ mod slow {
     #[ignore = "slow tier"]
     fn postgres_does_what_the_world_does() {
         histories::<Session>(40);
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn the_cached_functions_do_what_the_world_does() {
+        histories::<Unprepared>(6);
     }
 }

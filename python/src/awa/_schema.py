@@ -178,8 +178,8 @@ class Schema:
     def enqueue(self, job: Job) -> Query[Enqueued]:
         """Enqueue a job in the connection's transaction. See :class:`awa.Job` for the arguments.
 
-        The job exists once the transaction commits. Workers find it within 2 seconds, or
-        immediately if you call :func:`awa.notify_workers` after the commit.
+        The job exists once the transaction commits. The commit wakes workers, unless ``lock_timeout``
+        or ``max_prepared_transactions`` is set. Then they find the job within 2 seconds.
         """
         return _first(self._enqueue([job]))
 
@@ -219,7 +219,8 @@ class Schema:
     def notify_workers(self, queue: str) -> Query[None]:
         """Notify a queue's workers of new jobs.
 
-        Call this after committing the jobs: notifying inside the transaction serializes commits.
+        Needed only where :func:`awa.enqueue` does not notify. Call it after committing the jobs:
+        notifying inside the transaction serializes commits.
         """
         return Query(self._statement("select {schema}.notify_workers({queue}::text)", queue=queue), lambda _: None)
 

@@ -46,13 +46,13 @@ pub fn migrations_after(version: u32) -> Vec<u32> {
 pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 32;
              alter table S.ready_entries drop constraint strays_are_counted;
              drop trigger tell_rotation on S.queue_ring_state;
-             drop function S.tell_rotation;
+             drop function S.tell_rotation, S.announce_job;
              drop sequence S.open_segment_seq, S.strays_seq;
              drop aggregate S.concat(anycompatiblearray);
              drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,
                         S.dead_letter_ring_state, S.dead_letter_ring_slots, S.schedules, S.requests, S.request_outcomes,
                         S.time_reports, S.schema_home, S.retentions, S.history_marker, S.prune_yields, S.truncations;
-             drop sequence S.truncations_seq;
+             drop sequence S.truncations_seq, S.notify_seq;
              do $$ begin for slot in 100 .. 107 loop
                execute format('drop table S.done_entries_%1$s, S.queue_terminal_count_deltas_%1$s', slot);
              end loop; end $$;

@@ -3,6 +3,7 @@
 //! Run it with `cargo test -p awa --test it -- --ignored pgbouncer::`. It needs PgBouncer.
 
 mod direct;
+mod plans;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -41,7 +42,9 @@ impl Pooled {
 
     /// A client that knows nothing of what others know.
     async fn client(&self) -> Client {
-        Client::connect_with(Self::url(), &self.schema, self.options).await.unwrap()
+        // Clients that detect the pooler also use prepared statements, if it tracks them.
+        let url = format!("{} prepared_statements={}", Self::url(), !self.options.behind_pooler);
+        Client::connect_with(url, &self.schema, self.options).await.unwrap()
     }
 }
 

@@ -200,6 +200,15 @@ async fn who_waited_for_a_migration_sees_it_at_every_isolation_level() {
     }
 }
 
+#[tokio::test]
+async fn keyed_enqueues_work_at_a_stricter_default_isolation() {
+    let bench = with(&["default_transaction_isolation=serializable"]).await;
+    for key in ["a", "a", "b"] {
+        bench.client.enqueue_keyed([job(1).key(key)]).await.unwrap();
+    }
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 2);
+}
+
 /// COPY is a part of the machine's own transaction, and not one that comes after it.
 #[tokio::test]
 async fn a_copy_runs_in_the_transaction_that_is_begun_for_it() {
@@ -275,6 +284,7 @@ async fn maintenance_takes_the_time_that_it_needs() {
 #[tokio::test]
 async fn a_limit_for_idle_sessions_ends_no_leadership() {
     let bench = with(&["idle_session_timeout=1s"]).await;
+    bench.execute("set idle_session_timeout = 0").await;
     let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
     let worker = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
     let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());

@@ -180,9 +180,9 @@ async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
 
 /// The last value of each sequence of the installation, by the catalog.
 async fn last_values(bench: &Bench) -> Vec<(String, Option<i64>)> {
-    // Nothing allocates from truncations_seq: each truncation overwrites it with a row's value.
+    // Nothing allocates from truncations_seq and notify_seq: they are only overwritten.
     let query = "select sequencename::text, last_value from pg_sequences
-                  where schemaname = $1 and sequencename <> 'truncations_seq' order by 1";
+                  where schemaname = $1 and sequencename not in ('truncations_seq', 'notify_seq') order by 1";
     let rows = bench.sql.query(query, &[&bench.schema]).await.unwrap();
     rows.iter().map(|row| (row.get(0), row.get(1))).collect()
 }

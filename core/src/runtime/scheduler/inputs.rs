@@ -75,8 +75,7 @@ impl Scheduler {
         if claimed.rows > 0 {
             // Only claimed jobs prove that there is work: a poll may see jobs that no claim can
             // take.
-            let next_at = now.after(self.polling.pace.restart());
-            self.polling.next_at = self.polling.next_at.min(next_at);
+            self.restart_polling(now);
         }
         if claimed.rows > asked {
             let (expected, found) = (i64::from(asked), i64::from(claimed.rows));
@@ -188,6 +187,14 @@ impl Scheduler {
         }
     }
 
+    /// A notification for this lane was throttled: the jobs that follow it may get none. Polls start over at their shortest
+    /// interval, even if the claim finds nothing. Lanes of other workers' queues are ignored.
+    pub fn handle_throttled(&mut self, lane: LaneId, now: Tick) {
+        if self.lane_index(lane).is_some_and(|place| !self.lanes[place].paused) {
+            self.restart_polling(now);
+        }
+    }
+
     /// Notifications of new jobs in this lane come so often that none will be received until `until`. The lane is claimed from
     /// at short intervals meanwhile.
     pub fn handle_frequent(&mut self, lane: LaneId, until: Tick) {
@@ -227,6 +234,11 @@ impl Scheduler {
         let drain =
             self.drain.get_or_insert(Drain { deadline, stopped: false, drained_said: false });
         drain.deadline = drain.deadline.min(deadline);
+    }
+
+    fn restart_polling(&mut self, now: Tick) {
+        let next_at = now.after(self.polling.pace.restart());
+        self.polling.next_at = self.polling.next_at.min(next_at);
     }
 
     fn claim_over(&mut self, lane: LaneId, heard: &str) -> Result<(usize, u16), Fault> {
@@ -308,5 +320,28 @@ mod tests {
         hears(&mut scheduler, &[], &[], now(20_000));
         scheduler.handle_wake(Wake::Lane(lane));
         assert_eq!(scheduler.poll(now(20_001)), Some(claim));
+    }
+
+    #[test]
+    fn polls_start_over_after_a_throttled_notification_of_an_own_lane() {
+        let spec = LaneSpec { lane: LaneId(1), priority: Priority(1), shard: Shard(0) };
+        let queue = QueueSpec { limit: 5, lanes: vec![spec] };
+        let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), vec![queue]);
+        // Returns the times of the next polls, in milliseconds.
+        let polls = |scheduler: &mut Scheduler, count: usize| {
+            let mut times = vec![];
+            for _ in 0..count {
+                let at = scheduler.next_wake().expect("an idle worker polls");
+                assert!(matches!(scheduler.poll(at), Some(SchedulerAction::Poll { .. })));
+                scheduler.handle_polled(&[], at).expect("a poll is in flight");
+                times.push(at.0 / 1_000);
+            }
+            times
+        };
+        assert_eq!(polls(&mut scheduler, 8), [0, 50, 150, 350, 750, 1_550, 3_150, 5_150]);
+        scheduler.handle_throttled(LaneId(2), Tick(6_000_000));
+        assert_eq!(polls(&mut scheduler, 1), [7_150]);
+        scheduler.handle_throttled(LaneId(1), Tick(8_000_000));
+        assert_eq!(polls(&mut scheduler, 3), [8_050, 8_150, 8_350]);
     }
 }

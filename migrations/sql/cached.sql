@@ -1,0 +1,790 @@
+-- Generated from sqlgen/sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
+--
+-- Each function executes one statement with the caller's privileges, so that the server caches its plan for clients that
+-- cannot prepare statements. They are volatile: a statement must take its snapshot after its locks (docs/VISIBILITY.md).
+-- Their planner settings keep a caller's own settings out of the cached plans.
+do {quote}
+declare
+  schema constant text := pg_catalog.quote_ident({schema_name});
+  -- Arguments 2 and up of each format string. The first is the slot.
+  names  constant text[] := array[schema, schema || '.position_seq', schema || '.open_segment_seq', schema || '.strays_seq',
+                                  schema || '.lease_claim_receipt_id_seq'];
+  body   text;
+begin
+  -- EnqueueReadyOne.sql
+  body := pg_catalog.format($sql$return query
+insert into %2$s.ready_entries
+       (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
+select s.current_slot, s.generation, $1, $2, $3, $4, $5
+  from (select) as one
+  left join %2$s.queue_ring_state s on exists (select from %2$s.queue_lanes l where l.lane_id operator(pg_catalog.=) $1)
+returning job_id, pg_catalog.pg_current_xact_id() as xid;
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_enqueue(bigint, text, jsonb, smallint, jsonb)
+    returns table (job_id bigint, xid xid8)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set enable_seqscan = on
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- PollLanes.sql
+  body := pg_catalog.format($sql$return query
+with ready_first as materialized (
+  select from %2$s.ready_entries r
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
+   limit 1
+),
+paused as materialized (
+  select array(select l.lane_id
+                 from %2$s.pauses p
+                cross join lateral (
+                  select l.lane_id
+                    from %2$s.queue_lanes l
+                   where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $1::bigint[])::bigint[])
+                  offset 0) as l
+                where p.until > statement_timestamp() and p.ctid >= '(0,0)'
+                group by l.lane_id
+                order by l.lane_id) as lanes
+),
+lanes as materialized (
+  select w.lane_id, case when w.seen is null then 0
+     else least(w.frontier, coalesce(w.positions[width_bucket(
+            least(pg_snapshot_xmax(w.seen)::text::bigint,
+                  (select min(o.id::text::bigint) from pg_snapshot_xip(w.seen) as o (id)
+                    where pg_visible_in_snapshot(o.id, pg_current_snapshot()))), w.xids)], 0)) end as low
+    from (select a.lane_id, a.seen::pg_snapshot as seen, a.frontier,
+                 ($6::bigint[])[a.first:a.last] as positions, ($7::bigint[])[a.first:a.last] as xids
+            from unnest((select $1::bigint[]), $2::text[], $3::bigint[], $4::int[], $5::int[])
+                 as a (lane_id, seen, frontier, first, last)
+           where not exists (select from ready_first)
+             and a.lane_id <> all ((select p.lanes from paused p)::bigint[])
+             and (a.frontier is not null or a.seen is distinct from pg_current_snapshot()::text)
+          offset 0) as w
+),
+spent as materialized (
+  select null::int as ready_slot, l.lane_id, (with near as materialized (
+   select e.last_seq, e.spent_to, e.ranges
+     from %2$s.ready_claim_attempt_batches e
+    where e.lane_id = l.lane_id and e.last_seq > l.low
+ ), spent_floor as materialized (
+   select greatest(l.low, (select max(n.spent_to) from near n)) as position
+ )
+ select coalesce(range_agg(e.range), '{}') + int8multirange(int8range(1, (select position from spent_floor) + 1))
+   from (select unnest(n.ranges) as range
+           from near n
+          where n.last_seq > (select position from spent_floor)) as e) as positions
+    from lanes l
+),
+stretches as (
+  select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
+    from spent s
+   cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
+                             - (select coalesce(range_agg(r), '{}')
+                                  from unnest(s.positions) as r
+                                 where upper(r) - lower(r) > 32)) as g
+)
+select pg_current_snapshot()::text as seen,
+       array(select distinct s.lane_id
+               from stretches s
+               join spent p on p.lane_id = s.lane_id
+              cross join lateral (
+                select from %2$s.ready_entries r
+                 where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
+                   and not p.positions @> r.lane_seq
+                 order by r.lane_seq
+                 limit 1) as found
+              order by s.lane_id) as holding,
+       (select p.lanes from paused p) as paused;
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])
+    returns table (seen text, holding bigint[], paused bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadPosition.sql
+  body := pg_catalog.format($sql$return query
+select coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end) as position,
+       (o.last %% 1024)::int as slot, o.last / 1024 as generation,
+       coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%5$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%5$L::pg_catalog.regclass) end) as strays,
+       set_config('work_mem', '16MB', true) as work_mem,
+       case when exists (select from %2$s.pauses p
+                          where p.until > statement_timestamp()
+                            and (p.queue = '' or p.queue = (select l.queue from %2$s.queue_lanes l where l.lane_id = $1)))
+              or (select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
+   from %2$s.schema_home h) is not true
+            then set_config('awa.lane', '', true) end is not null as paused,
+       exists (select from %2$s.requests where ctid >= '(0,0)') as asked
+  from (select coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%4$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%4$L::pg_catalog.regclass) end) as last) as o;
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_position(bigint)
+    returns table ("position" bigint, slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ClaimReady.sql
+  body := pg_catalog.format($sql$return query
+with ready_first as materialized (
+  select from %2$s.ready_entries r
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
+   limit 1
+),
+clock as materialized (
+  select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
+    from (select statement_timestamp() as instant) as r
+),
+bounds as materialized (
+  select pg_current_snapshot() as seen, case when w.seen is null then 0
+     else least(w.frontier, coalesce(w.positions[width_bucket(
+            least(pg_snapshot_xmax(w.seen)::text::bigint,
+                  (select min(o.id::text::bigint) from pg_snapshot_xip(w.seen) as o (id)
+                    where pg_visible_in_snapshot(o.id, pg_current_snapshot()))), w.xids)], 0)) end as low,
+         coalesce(w.positions[width_bucket(pg_snapshot_xmin(pg_current_snapshot())::text::bigint, w.xids)], 0)
+           as settled,
+         (coalesce(current_setting('awa.lane', true), '') = $1::bigint::text
+ and ($9::int is null
+  or (coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass), 0) = $10::bigint * 1024 + $9
+      and coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass), 0) = $11::bigint))) as stays,
+         clock.instant, case when span.us is not null then (clock.instant + interval '1.048576 s' * (least(span.us, clock.room_us) >> 20)
+               + interval '0.000001 s' * (least(span.us, clock.room_us) & 1048575)) end as ends_at
+    from (select $2::text::pg_snapshot as seen, $3::bigint as frontier, $4::bigint[] as positions,
+                 $5::bigint[] as xids) as w
+   cross join clock
+   cross join (select $8::bigint as us) as span
+   where not exists (select from ready_first)
+),
+spent as materialized (
+  select null::int as ready_slot, null::bigint as lane_id, (with near as materialized (
+   select e.last_seq, e.spent_to, e.ranges
+     from %2$s.ready_claim_attempt_batches e
+    where e.lane_id = l.lane_id and e.last_seq > l.low
+ ), spent_floor as materialized (
+   select greatest(l.low, (select max(n.spent_to) from near n)) as position
+ )
+ select coalesce(range_agg(e.range), '{}') + int8multirange(int8range(1, (select position from spent_floor) + 1))
+   from (select unnest(n.ranges) as range
+           from near n
+          where n.last_seq > (select position from spent_floor)) as e) as positions
+    from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as l
+),
+stretches as (
+  select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
+    from spent s
+   cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
+                             - (select coalesce(range_agg(r), '{}')
+                                  from unnest(s.positions) as r
+                                 where upper(r) - lower(r) > 32)) as g
+),
+found as materialized (
+  select f.ready_slot, f.ready_generation, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at,
+         f.created_at, f.kind, f.args::text as args, f.payload::text as payload,
+         case when f.payload is not null
+              then 2 * (f.payload ? 'tags')::int
+                   + 4 * (f.payload ? 'errors')::int
+                   + case when not f.payload ? 'metadata' then 0
+                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
+                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
+                          then 0
+                          else 8 end
+         end as traits
+    from (select f.*
+            from stretches s
+           cross join lateral (
+             select r.*
+               from %2$s.ready_entries r
+              where r.lane_id = $1 and r.lane_seq >= s.lo and r.lane_seq < s.hi
+                and not (select positions from spent) @> r.lane_seq
+              order by r.lane_seq
+              limit (select $6::bigint)) as f
+           order by f.lane_seq
+           limit (select $6::bigint)) as f
+),
+cut as materialized (
+  select w.place - 1 as n
+    from (select row_number() over (rows unbounded preceding) as place,
+                 sum(f.bytes) over (rows unbounded preceding) as bytes
+            from (select octet_length(f.args) + coalesce(octet_length(f.payload), 0) as bytes
+                    from found f
+                  offset 0) as f) as w
+   where w.bytes > $7 and w.place > 1
+   limit 1
+),
+taken as materialized (
+  select ready_slot, ready_generation, lane_seq, job_id, run_lease, attempt
+    from found
+   limit (select n from cut)
+),
+total as materialized (
+  select max(lane_seq) as last_seq, count(*) = $6::bigint or exists (select from cut) as bounded
+    from taken
+),
+parts as materialized (
+  select p.*, b.low, b.settled, b.instant, b.ends_at,
+         case when t.bounded then least(t.last_seq, b.settled) else b.settled end as spent_to,
+         (select current_slot from %2$s.claim_ring_state) as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+    from (
+      select ready_slot, ready_generation, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
+             case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
+             case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
+                  else array_agg(run_lease + 1) end as run_leases,
+             case when min(attempt) = max(attempt) then array[(min(attempt) + 1)::smallint]
+                  else array_agg((attempt + 1)::smallint) end as attempts
+        from (select * from taken order by ready_slot, ready_generation, lane_seq) as f
+       group by ready_slot, ready_generation
+       order by ready_slot, ready_generation) as p
+   cross join bounds b
+   cross join total t
+),
+evidence as (
+  insert into %2$s.ready_claim_attempt_batches
+         (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
+  select p.ready_slot, p.ready_generation, $1, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
+         case when p.last_seq <= p.settled or p.last_seq - p.first_seq + 1 = p.n
+              then int8multirange(int8range(f.first_seq, p.last_seq, '[]'))
+              else (select range_agg(int8range(case when s.lane_seq <= p.settled then f.first_seq else s.lane_seq end,
+                                               s.lane_seq, '[]'))
+                      from unnest(p.lane_seqs) as s (lane_seq)) end
+    from parts p
+   cross join lateral (select case when p.first_seq <= p.settled then p.low + 1 else p.first_seq end) as f (first_seq)
+   where p.n > 0
+),
+receipts as (
+  insert into %2$s.lease_claim_batches
+         (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
+          lane_seqs, job_ids, run_leases, attempts, worker_id)
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $1, p.instant, p.ends_at, p.n,
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint
+    from parts p
+   where p.n > 0
+)
+select b.seen::text as seen, b.instant as attempted_at, b.ends_at as deadline_at,
+       (select bounded from total) as bounded, not b.stays as moved,
+       (select min(claim_slot) from parts) as claim_slot,
+       array(select batch_id from parts order by batch_id) as batch_ids,
+       null::int as part, null::bigint as lane_seq, null::bigint as job_id, null::bigint as run_lease,
+       null::smallint as attempt, null::smallint as max_attempts, null::timestamptz as run_at,
+       null::timestamptz as created_at, null::int as traits, null::text as kind, null::text as args,
+       null::text as payload
+  from bounds b
+ union all
+(select null, null, null, null, null, null, null,
+       case when (select count(*) from parts) > 1
+            then nullif((select count(*) from parts p
+                          where (p.ready_slot, p.ready_generation) < (f.ready_slot, f.ready_generation)), 0)::int end,
+       f.lane_seq, nullif(f.job_id, f.lane_seq), nullif(f.run_lease + 1, 1), nullif(f.attempt + 1, 1)::smallint,
+       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
+  from found f
+ limit (select n from cut));
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint)
+    returns table (seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
+      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
+      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ClaimReadyOpen.sql
+  select 'case $13 ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+with ready_first as materialized (
+  select from %2$s.ready_entries_%1$s r
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
+   limit 1
+),
+clock as materialized (
+  select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
+    from (select statement_timestamp() as instant) as r
+),
+bounds as materialized (
+  select pg_current_snapshot() as seen, case when w.seen is null then 0
+     else least(w.frontier, coalesce(w.positions[width_bucket(
+            least(pg_snapshot_xmax(w.seen)::text::bigint,
+                  (select min(o.id::text::bigint) from pg_snapshot_xip(w.seen) as o (id)
+                    where pg_visible_in_snapshot(o.id, pg_current_snapshot()))), w.xids)], 0)) end as low,
+         coalesce(w.positions[width_bucket(pg_snapshot_xmin(pg_current_snapshot())::text::bigint, w.xids)], 0)
+           as settled,
+         (coalesce(current_setting('awa.lane', true), '') = $1::bigint::text
+ and ($9::int is null
+  or (coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass), 0) = $10::bigint * 1024 + $9
+      and coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass), 0) = $11::bigint))) as stays,
+         clock.instant, case when span.us is not null then (clock.instant + interval '1.048576 s' * (least(span.us, clock.room_us) >> 20)
+               + interval '0.000001 s' * (least(span.us, clock.room_us) & 1048575)) end as ends_at
+    from (select $2::text::pg_snapshot as seen, $3::bigint as frontier, $4::bigint[] as positions,
+                 $5::bigint[] as xids) as w
+   cross join clock
+   cross join (select $8::bigint as us) as span
+   where not exists (select from ready_first)
+),
+spent as materialized (
+  select greatest((select low from bounds where stays), max(e.spent_to)) as position, range_agg(e.range) as positions
+    from (select e.spent_to, unnest(e.ranges) as range
+            from %2$s.ready_claim_attempt_batches_%1$s e
+           where e.lane_id = $1 and e.last_seq > (select low from bounds where stays)) as e
+),
+found as materialized (
+  select f.ready_slot, f.ready_generation, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at,
+         f.created_at, f.kind, f.args::text as args, f.payload::text as payload,
+         case when f.payload is not null
+              then 2 * (f.payload ? 'tags')::int
+                   + 4 * (f.payload ? 'errors')::int
+                   + case when not f.payload ? 'metadata' then 0
+                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
+                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
+                          then 0
+                          else 8 end
+         end as traits
+    from (select r.*
+            from %2$s.ready_entries_%1$s r
+           where r.lane_id = $1 and r.lane_seq > (select position from spent)
+             and (select positions from spent) @> r.lane_seq is not true
+           order by r.lane_seq
+           limit (select $6::bigint)) as f
+),
+cut as materialized (
+  select w.place - 1 as n
+    from (select row_number() over (rows unbounded preceding) as place,
+                 sum(f.bytes) over (rows unbounded preceding) as bytes
+            from (select octet_length(f.args) + coalesce(octet_length(f.payload), 0) as bytes
+                    from found f
+                  offset 0) as f) as w
+   where w.bytes > $7 and w.place > 1
+   limit 1
+),
+parts as materialized (
+  select p.*, $9::int as ready_slot, $10::bigint as ready_generation, b.seen, b.stays, b.low, b.settled,
+         b.instant, b.ends_at,
+         case when p.bounded then least(p.last_seq, b.settled) else b.settled end as spent_to,
+         (select current_slot from %2$s.claim_ring_state) as claim_slot,
+         case when p.n > 0 then nextval(%6$L::pg_catalog.regclass) end as batch_id
+    from (select count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
+             case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
+             case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
+                  else array_agg(run_lease + 1) end as run_leases,
+             case when min(attempt) = max(attempt) then array[(min(attempt) + 1)::smallint]
+                  else array_agg((attempt + 1)::smallint) end as attempts, count(*) = $6::bigint or exists (select from cut) as bounded
+            from (select * from found limit (select n from cut)) as f) as p
+   cross join bounds b
+),
+evidence as (
+  insert into %2$s.ready_claim_attempt_batches_%1$s
+         (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
+  select p.ready_slot, p.ready_generation, $1, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
+         case when p.last_seq <= p.settled or p.last_seq - p.first_seq + 1 = p.n
+              then int8multirange(int8range(f.first_seq, p.last_seq, '[]'))
+              else (select range_agg(int8range(case when s.lane_seq <= p.settled then f.first_seq else s.lane_seq end,
+                                               s.lane_seq, '[]'))
+                      from unnest(p.lane_seqs) as s (lane_seq)) end
+    from parts p
+   cross join lateral (select case when p.first_seq <= p.settled then p.low + 1 else p.first_seq end) as f (first_seq)
+   where p.n > 0
+),
+receipts as (
+  insert into %2$s.lease_claim_batches
+         (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
+          lane_seqs, job_ids, run_leases, attempts, worker_id)
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $1, p.instant, p.ends_at, p.n,
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint
+    from parts p
+   where p.n > 0
+)
+select p.seen::text as seen, p.instant as attempted_at, p.ends_at as deadline_at, p.bounded, not p.stays as moved,
+       p.claim_slot, case when p.n > 0 then array[p.batch_id] else '{}' end as batch_ids,
+       null::int as part, null::bigint as lane_seq, null::bigint as job_id, null::bigint as run_lease,
+       null::smallint as attempt, null::smallint as max_attempts, null::timestamptz as run_at,
+       null::timestamptz as created_at, null::int as traits, null::text as kind, null::text as args,
+       null::text as payload
+  from parts p
+ union all
+(select null, null, null, null, null, null, null, null,
+       f.lane_seq, nullif(f.job_id, f.lane_seq), nullif(f.run_lease + 1, 1), nullif(f.attempt + 1, 1)::smallint,
+       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
+  from found f
+ limit (select n from cut));
+$sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 15) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)
+    returns table (seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
+      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
+      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CompleteCompact.sql
+  body := pg_catalog.format($sql$return query
+with named_claims as materialized (
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
+         b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
+         b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
+         a.first, a.last, ($4::int[])[a.first:a.last] as places,
+         ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
+         t.receipts as closed_together, o.receipts as closed_singly
+    from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
+   cross join lateral (
+     select *
+       from %2$s.lease_claim_batches b
+      where b.batch_id = a.batch_id
+     offset 0) as b
+   cross join lateral (
+     select array_agg(c.receipts) as receipts
+       from %2$s.lease_claim_closure_batches c
+      where c.batch_id = b.batch_id
+     offset 0) as t
+   cross join lateral (
+     select array_agg(c.receipt_id) as receipts
+       from %2$s.lease_claim_closures c
+      where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
+     offset 0) as o
+   where coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
+                  = extract(epoch from b.claimed_at) * 1000000, true)
+),
+progressed as materialized (
+  select s.job_id, s.run_lease, s.leased
+    from unnest((select $5::bigint[]), (select $6::bigint[])) as a (job_id, run_lease)
+   cross join lateral (
+     select s.job_id, s.run_lease, s.leased
+       from %2$s.attempt_state s
+      where s.job_id = a.job_id and s.run_lease = a.run_lease
+     offset 0) as s
+   where (select exists (select from %2$s.attempt_state where ctid >= '(0,0)'))
+),
+whole as materialized (
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
+         cardinality(b.places) as n, b.lane_seqs[p.first:p.last] as lane_seqs,
+         case when b.job_ids <> '{}' then b.job_ids[p.first:p.last] end as job_ids,
+         case when cardinality(b.run_leases) = 1 then b.run_leases else b.run_leases[p.first:p.last] end as run_leases,
+         case when cardinality(b.attempts) = 1 then b.attempts else b.attempts[p.first:p.last] end as attempts,
+         int8multirange(p.receipts) as receipts
+    from named_claims b
+   cross join lateral (select b.places[1] as first, b.places[cardinality(b.places)] as last) as e
+   cross join lateral (select e.first, e.last, int8range(b.batch_id + e.first - 1, b.batch_id + e.last) as receipts
+                        where e.first >= 1 and e.last <= b.n and e.last - e.first + 1 = cardinality(b.places)) as p
+   where b.asked_jobs = (case when b.job_ids = '{}' then b.lane_seqs else b.job_ids end)[p.first:p.last]
+     and case when cardinality(b.run_leases) = 1 then b.run_leases[1] = all (b.asked_leases)
+              else b.asked_leases = b.run_leases[p.first:p.last] end
+     and b.closed_singly is null
+     and (p.receipts && any (b.closed_together)) is not true
+     and not exists (select from progressed where leased)
+),
+others as materialized (
+  select o.claim_slot, o.batch_id, o.ready_slot, o.ready_generation, o.lane_id, o.claimed_at,
+         count(*)::int as n, array_agg(o.lane_seq) as lane_seqs, array_agg(o.job_id) as job_ids,
+         array_agg(o.run_lease) as run_leases, array_agg(o.attempt) as attempts,
+         range_agg(int8range(o.batch_id + o.place - 1, o.batch_id + o.place)) as receipts
+    from (select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, j.place,
+                 b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, coalesce(b.attempts[j.place], b.attempts[1]) as attempt
+    from named_claims b
+   cross join lateral (
+     select unnest(b.places) as place, unnest(b.asked_jobs) as job_id, unnest(b.asked_leases) as run_lease,
+            generate_series(b.first, b.last) as entry) as j
+   where j.place between 1 and b.n
+     and j.job_id = coalesce(b.job_ids[j.place], b.lane_seqs[j.place])
+     and j.run_lease = coalesce(b.run_leases[j.place], b.run_leases[1])
+     and (b.batch_id + j.place - 1 <@ any (b.closed_together)) is not true
+     and (b.batch_id + j.place - 1 = any (b.closed_singly)) is not true
+             and b.batch_id not in (select w.batch_id from whole w)
+             and (j.job_id, j.run_lease) not in (select p.job_id, p.run_lease from progressed p where p.leased)
+           order by b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, j.place) as o
+   group by o.claim_slot, o.batch_id, o.ready_slot, o.ready_generation, o.lane_id, o.claimed_at
+),
+closing as materialized (
+  select * from whole
+   union all
+  select * from others
+),
+successes as (
+  insert into %2$s.receipt_completion_batches
+         (ready_slot, ready_generation, lane_id, claim_slot, completed_count, finalized_at, first_seq,
+          last_seq, lane_seqs, job_ids, run_leases, attempts, attempted_at)
+  select g.ready_slot, g.ready_generation, g.lane_id, g.claim_slot, cardinality(g.lane_seqs), statement_timestamp(),
+         g.first_seq, g.last_seq, g.lane_seqs, nullif(g.job_ids, g.lane_seqs),
+         case when g.run_leases[1] = all (g.run_leases) then g.run_leases[1:1] else g.run_leases end,
+         case when g.attempts[1] = all (g.attempts) then g.attempts[1:1] else g.attempts end,
+         case when g.attempted_at[1] = all (g.attempted_at) then g.attempted_at[1:1] else g.attempted_at end
+    from (select c.ready_slot, c.ready_generation, c.lane_id, c.claim_slot,
+                 min(c.lane_seqs[1]) as first_seq, max(c.lane_seqs[c.n]) as last_seq,
+                 %2$s.concat(c.lane_seqs) as lane_seqs,
+                 %2$s.concat(coalesce(c.job_ids, c.lane_seqs)) as job_ids,
+                 %2$s.concat(case when cardinality(c.run_leases) = c.n then c.run_leases
+                                      else array_fill(c.run_leases[1], array[c.n]) end) as run_leases,
+                 %2$s.concat(case when cardinality(c.attempts) = c.n then c.attempts
+                                      else array_fill(c.attempts[1], array[c.n]) end) as attempts,
+                 %2$s.concat(array_fill(c.claimed_at, array[c.n])) as attempted_at
+            from (select * from closing order by ready_slot, ready_generation, lane_id, claim_slot, batch_id) as c
+           group by c.ready_slot, c.ready_generation, c.lane_id, c.claim_slot) as g
+),
+closures as (
+  insert into %2$s.lease_claim_closure_batches
+         (claim_slot, batch_id, ready_slot, ready_generation, n, receipts)
+  select claim_slot, batch_id, ready_slot, ready_generation, n, receipts from closing
+),
+forgotten as (
+  delete from %2$s.attempt_state s
+   using progressed p, closing c
+   where p.job_id = any (coalesce(c.job_ids, c.lane_seqs))
+     and s.job_id = p.job_id and s.run_lease = p.run_lease
+)
+select array_agg(lower(r)) as first, array_agg(upper(r) - 1) as last
+  from closing c
+ cross join lateral unnest(c.receipts) as r;
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[])
+    returns table (first bigint[], last bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CompleteCompactOne.sql
+  select 'case $5 ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+with closing as materialized (
+  select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$2::int] as lane_seq,
+         coalesce(b.attempts[$2], b.attempts[1]) as attempt, $1::bigint + $2 - 1 as receipt_id
+    from (select b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs || '{}'::bigint[] as lane_seqs,
+                 b.job_ids || '{}'::bigint[] as job_ids, b.run_leases || '{}'::bigint[] as run_leases,
+                 b.attempts || '{}'::smallint[] as attempts
+            from %2$s.lease_claim_batches_%1$s b
+           where b.batch_id = $1 and $2 between 1 and b.n
+          offset 0) as b
+   where $3::bigint = coalesce(b.job_ids[$2], b.lane_seqs[$2])
+     and $4::bigint = coalesce(b.run_leases[$2], b.run_leases[1])
+     and coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
+                  = extract(epoch from b.claimed_at) * 1000000, true)
+     and not exists (select from %2$s.lease_claim_closure_batches_%1$s c
+                      where c.batch_id = $1 and c.receipts @> $1 + $2 - 1)
+     and not exists (select from %2$s.lease_claim_closures_%1$s c
+                      where c.claim_slot = %1$s and c.batch_id = $1 and c.receipt_id = $1 + $2 - 1)
+     and not exists (select from %2$s.attempt_state s where s.job_id = $3 and s.run_lease = $4 and s.leased)
+),
+successes as (
+  insert into %2$s.receipt_completion_batches
+         (ready_slot, ready_generation, lane_id, claim_slot, completed_count, finalized_at, first_seq,
+          last_seq, lane_seqs, job_ids, run_leases, attempts, attempted_at)
+  select ready_slot, ready_generation, lane_id, %1$s, 1, statement_timestamp(), lane_seq, lane_seq, array[lane_seq],
+         case when $3 <> lane_seq then array[$3] end, array[$4], array[attempt], array[claimed_at]
+    from closing
+),
+closures as (
+  insert into %2$s.lease_claim_closure_batches_%1$s
+         (claim_slot, batch_id, ready_slot, ready_generation, n, receipts)
+  select %1$s, $1, ready_slot, ready_generation, 1, int8multirange(int8range(receipt_id, receipt_id, '[]'))
+    from closing
+),
+forgotten as (
+  delete from %2$s.attempt_state s using closing c where s.job_id = $3 and s.run_lease = $4
+)
+select array[receipt_id] as first, array[receipt_id] as last from closing;
+$sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 7) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_complete_one(bigint, int, bigint, bigint, int)
+    returns table (first bigint[], last bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CloseAttempts.sql
+  body := pg_catalog.format($sql$return query
+with clock as materialized (
+  select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
+    from (select statement_timestamp() as instant) as r
+),
+named_claims as materialized (
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
+         b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
+         b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
+         a.first, a.last, ($4::int[])[a.first:a.last] as places,
+         ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
+         t.receipts as closed_together, o.receipts as closed_singly
+    from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
+   cross join lateral (
+     select *
+       from %2$s.lease_claim_batches b
+      where b.batch_id = a.batch_id
+     offset 0) as b
+   cross join lateral (
+     select array_agg(c.receipts) as receipts
+       from %2$s.lease_claim_closure_batches c
+      where c.batch_id = b.batch_id
+     offset 0) as t
+   cross join lateral (
+     select array_agg(c.receipt_id) as receipts
+       from %2$s.lease_claim_closures c
+      where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
+     offset 0) as o
+   where coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
+                  = extract(epoch from b.claimed_at) * 1000000, true)
+),
+held as materialized (
+  select l.lease_slot, l.job_id, l.run_lease
+    from (select min(a.job) as first, max(a.job) as last from unnest($5::bigint[]) as a (job)) as m
+   cross join unnest(array(select slot from %2$s.lease_ring_slots where ctid >= '(0,0)')) as s (slot)
+   cross join lateral (
+     select l.lease_slot, l.job_id, l.run_lease
+       from %2$s.leases l
+      where l.lease_slot = s.slot and l.job_id between m.first and m.last
+     offset 0) as l
+),
+progressed as materialized (
+  select s.job_id, s.run_lease, s.leased
+    from unnest((select $5::bigint[]), (select $6::bigint[])) as a (job_id, run_lease)
+   cross join lateral (
+     select s.job_id, s.run_lease, s.leased
+       from %2$s.attempt_state s
+      where s.job_id = a.job_id and s.run_lease = a.run_lease
+     offset 0) as s
+   where (select exists (select from %2$s.attempt_state where ctid >= '(0,0)'))
+),
+requested as materialized (
+  select r.job_id, r.run_lease
+    from unnest((select $5::bigint[]), (select $6::bigint[])) as a (job_id, run_lease)
+   cross join lateral (
+     select r.job_id, r.run_lease
+       from %2$s.cancel_requests r
+      where r.job_id = a.job_id and r.run_lease = a.run_lease
+     offset 0) as r
+   where (select exists (select from %2$s.cancel_requests where ctid >= '(0,0)'))
+),
+left_progress as materialized (
+  select nullif(current_setting('awa.progress', true), '')::jsonb as progress
+),
+proved as materialized (
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
+         b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
+         coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
+    from named_claims b
+   cross join lateral (
+     select unnest(b.places) as place, unnest(b.asked_jobs) as job_id, unnest(b.asked_leases) as run_lease,
+            generate_series(b.first, b.last) as entry) as j
+   where j.place between 1 and b.n
+     and j.job_id = coalesce(b.job_ids[j.place], b.lane_seqs[j.place])
+     and j.run_lease = coalesce(b.run_leases[j.place], b.run_leases[1])
+     and (b.batch_id + j.place - 1 <@ any (b.closed_together)) is not true
+     and (b.batch_id + j.place - 1 = any (b.closed_singly)) is not true
+),
+closing as materialized (
+  select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
+         case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
+         case when e.ending = 'completed' then null
+              else (case when r.payload is null then '{}'
+                         when jsonb_typeof(r.payload) = 'object' then r.payload
+                         else jsonb_build_object('payload', r.payload) end)
+                   || case when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
+                        'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
+                      else jsonb_build_object('errors', (
+                        select jsonb_agg(kept.error order by kept.place)
+                          from (select listed.error, listed.place
+                                  from jsonb_array_elements(
+                                         case when jsonb_typeof(r.payload -> 'errors') = 'array'
+                                              then r.payload -> 'errors' else '[]' end
+                                         || jsonb_build_array(jsonb_build_object(
+                                              'attempt', p.attempt, 'error', coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end),
+                                              'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
+                                              'at', to_char(clock.instant at time zone 'UTC',
+                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))))
+                                       with ordinality as listed (error, place)
+                                 order by listed.place desc
+                                 limit $10) as kept)) end
+                   || case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
+                           else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
+              end as payload
+    from proved p
+    join unnest($7::text[], $8::text[], $9::bigint[], $11::bigint[]) with ordinality
+         as e (ending, error, delay_us, times, entry) on e.entry = p.entry
+   cross join lateral (
+     select case when e.ending in ('retry', 'snooze')
+                      and (p.job_id, p.run_lease) in (select q.job_id, q.run_lease from requested q)
+                 then 'cancelled' else e.ending end as ending) as h
+   cross join clock
+    left join lateral (
+      select r.*
+        from %2$s.ready_entries r
+       where r.ready_slot = p.ready_slot and r.ready_generation = p.ready_generation
+         and r.lane_id = p.lane_id and r.lane_seq = p.lane_seq
+      offset 0) as r on true
+),
+lanes as materialized (
+  select distinct c.lane_id from closing c where c.ending = 'failed' and c.kind is not null
+),
+dead_letters as materialized (
+  select l.lane_id, s.current_slot as slot, s.generation
+    from lanes n
+   cross join lateral (select l.lane_id, l.queue from %2$s.queue_lanes l where l.lane_id = n.lane_id offset 0) as l
+   cross join lateral (select from %2$s.dead_letter_queues q where q.queue = l.queue offset 0) as q
+   cross join %2$s.dead_letter_ring_state s
+   where (select exists (select from %2$s.dead_letter_queues where ctid >= '(0,0)'))
+),
+ended as (
+  insert into %2$s.done_entries as d
+         (ready_slot, ready_generation, lane_id, lane_seq, job_id, run_lease, attempt, attempted_at,
+          finalized_at, state, kind, payload, max_attempts, run_at, created_at, args, unique_key, unique_states)
+  select coalesce(k.slot, c.ready_slot), coalesce(k.generation, c.ready_generation), c.lane_id, c.lane_seq, c.job_id,
+         c.run_lease, c.attempt, c.claimed_at, clock.instant, c.ending, coalesce(c.kind, ''), c.payload,
+         case when k.slot is not null then c.max_attempts end, case when k.slot is not null then c.run_at end,
+         case when k.slot is not null then c.created_at end, case when k.slot is not null then c.args end,
+         case when k.slot is not null then c.unique_key end, case when k.slot is not null then c.unique_states end
+    from closing c
+   cross join clock
+    left join lateral (select k.slot, k.generation
+                         from dead_letters k
+                        where k.lane_id = c.lane_id and c.ending = 'failed' and c.kind is not null
+                       offset 0) as k on true
+   where c.ending not in ('retry', 'snooze')
+  returning d.ready_slot, d.ready_generation, d.lane_id, d.job_id, d.state
+),
+deltas as (
+  insert into %2$s.queue_terminal_count_deltas
+         (ready_slot, ready_generation, lane_id, counter_bucket, state, delta)
+  select d.ready_slot, d.ready_generation, d.lane_id, ((d.job_id %% 8 + 8) %% 8)::smallint, d.state, count(*)
+    from ended d
+   group by d.ready_slot, d.ready_generation, d.lane_id, ((d.job_id %% 8 + 8) %% 8)::smallint, d.state
+),
+deferred as (
+  insert into %2$s.deferred_jobs
+         (job_id, lane_id, run_at, created_at, attempted_at, run_lease, attempt, max_attempts, state, kind,
+          args, payload, unique_key, unique_states)
+  select c.job_id, c.lane_id, (clock.instant + interval '1.048576 s' * (least(span.us, clock.room_us) >> 20)
+               + interval '0.000001 s' * (least(span.us, clock.room_us) & 1048575)), c.created_at, c.claimed_at, c.run_lease,
+         c.attempt - (c.ending = 'snooze')::int, c.max_attempts,
+         case c.ending when 'retry' then 'retryable' else 'scheduled' end, c.kind, c.args, c.payload, c.unique_key, c.unique_states
+    from closing c
+   cross join clock
+   cross join lateral (select coalesce(c.delay_us, 0) as us) as span
+   where c.ending in ('retry', 'snooze')
+),
+closures as (
+  insert into %2$s.lease_claim_closures
+         (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
+  select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, clock.instant
+    from closing c
+   cross join clock
+),
+released as (
+  delete from %2$s.leases l
+   using closing c, held h
+   where (select exists (select from held))
+     and h.job_id = c.job_id and h.run_lease = c.run_lease
+     and l.lease_slot = h.lease_slot and l.job_id = h.job_id and l.run_lease = h.run_lease
+),
+settled as (
+  delete from %2$s.cancel_requests r
+   using requested q, closing c
+   where (select exists (select from requested))
+     and q.job_id = c.job_id and q.run_lease = c.run_lease and r.job_id = q.job_id and r.run_lease = q.run_lease
+),
+forgotten as (
+  delete from %2$s.attempt_state s
+   using progressed p, closing c
+   where p.job_id = c.job_id and p.run_lease = c.run_lease
+     and s.job_id = p.job_id and s.run_lease = p.run_lease
+)
+select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing;
+$sql$, variadic ''::text || names);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[])
+    returns table (first bigint[], last bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+end
+{quote};

@@ -1,0 +1,103 @@
+//! The statements that also exist as PL/pgSQL functions, whose plans the server caches. Connections
+//! that cannot prepare statements call these functions instead.
+//!
+//! `migrations/sql/cached.sql` defines them, and is generated from the same `.sql` files.
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::panic)]
+mod generate;
+
+use awa_core::{SchemaName, Slot};
+
+use crate::template::{quoted, quoted_literal};
+
+/// A function that executes the statement in `file`.
+pub(crate) struct Function {
+    file: &'static str,
+    name: &'static str,
+    /// The types of the statement's parameters.
+    parameters: &'static [&'static str],
+    /// Whether the statement exists only per slot, which is then the last argument. Other
+    /// statements use their form for all slots, to keep the schema small.
+    per_slot: bool,
+}
+
+const CLAIM: &[&str] = &[
+    "bigint", "text", "bigint", "bigint[]", "bigint[]", "bigint", "bigint", "bigint", "int",
+    "bigint", "bigint", "bigint",
+];
+
+const FUNCTIONS: &[Function] = &[
+    Function {
+        file: "EnqueueReadyOne",
+        name: "cached_enqueue",
+        parameters: &["bigint", "text", "jsonb", "smallint", "jsonb"],
+        per_slot: false,
+    },
+    Function {
+        file: "PollLanes",
+        name: "cached_poll",
+        parameters: &["bigint[]", "text[]", "bigint[]", "int[]", "int[]", "bigint[]", "bigint[]"],
+        per_slot: false,
+    },
+    Function {
+        file: "ReadPosition",
+        name: "cached_position",
+        parameters: &["bigint"],
+        per_slot: false,
+    },
+    Function { file: "ClaimReady", name: "cached_claim", parameters: CLAIM, per_slot: false },
+    Function {
+        file: "ClaimReadyOpen",
+        name: "cached_claim_open",
+        parameters: CLAIM,
+        per_slot: true,
+    },
+    Function {
+        file: "CompleteCompact",
+        name: "cached_complete",
+        parameters: &["bigint[]", "int[]", "int[]", "int[]", "bigint[]", "bigint[]"],
+        per_slot: false,
+    },
+    Function {
+        file: "CompleteCompactOne",
+        name: "cached_complete_one",
+        parameters: &["bigint", "int", "bigint", "bigint"],
+        per_slot: true,
+    },
+    Function {
+        file: "CloseAttempts",
+        name: "cached_close",
+        parameters: &[
+            "bigint[]", "int[]", "int[]", "int[]", "bigint[]", "bigint[]", "text[]", "text[]",
+            "bigint[]", "bigint", "bigint[]",
+        ],
+        per_slot: false,
+    },
+];
+
+/// The call that replaces the statement in `file`, if there is one.
+pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Option<String> {
+    let function = FUNCTIONS.iter().find(|function| function.file == file)?;
+    let mut arguments: Vec<_> = (1..=function.parameters.len()).map(|n| format!("${n}")).collect();
+    if function.per_slot {
+        arguments.push(slot?.0.to_string());
+    }
+    let (schema, name) = (quoted(schema.as_str()), function.name);
+    Some(format!("select * from {schema}.{name}({})", arguments.join(", ")))
+}
+
+/// The functions' signatures, as a list of SQL literals.
+pub(crate) fn signatures(schema: &SchemaName) -> String {
+    let schema = quoted(schema.as_str());
+    let literal =
+        |function: &Function| quoted_literal(&format!("{schema}.{}", function.signature()));
+    FUNCTIONS.iter().map(literal).collect::<Vec<_>>().join(", ")
+}
+
+impl Function {
+    fn signature(&self) -> String {
+        let slot = if self.per_slot { ", int" } else { "" };
+        format!("{}({}{slot})", self.name, self.parameters.join(", "))
+    }
+}

@@ -1,0 +1,128 @@
+//! Generates `migrations/sql/cached.sql`, and checks that the committed file is current.
+
+use std::fmt::Display;
+use std::{env, fs};
+
+use awa_core::SchemaName;
+use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
+
+use super::{FUNCTIONS, Function};
+use crate::template::Template;
+
+const HEAD: &str = "\
+-- Generated from sqlgen/sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
+--
+-- Each function executes one statement with the caller's privileges, so that the server caches its plan for clients that
+-- cannot prepare statements. They are volatile: a statement must take its snapshot after its locks (docs/VISIBILITY.md).
+-- Their planner settings keep a caller's own settings out of the cached plans.
+do {quote}
+declare
+  schema constant text := pg_catalog.quote_ident({schema_name});
+  -- Arguments 2 and up of each format string. The first is the slot.
+  names  constant text[] := array[schema, schema || '.position_seq', schema || '.open_segment_seq', schema || '.strays_seq',
+                                  schema || '.lease_claim_receipt_id_seq'];
+  body   text;
+begin
+";
+
+/// Each placeholder of a statement, with its format specifier.
+const WORDS: [(&str, &str); 6] = [
+    ("slot", "%1$s"),
+    ("schema", "%2$s"),
+    ("position_seq", "%3$L::pg_catalog.regclass"),
+    ("open_segment_seq", "%4$L::pg_catalog.regclass"),
+    ("strays_seq", "%5$L::pg_catalog.regclass"),
+    ("receipt_seq", "%6$L::pg_catalog.regclass"),
+];
+
+fn columns(function: &Function) -> &'static str {
+    match function.file {
+        "EnqueueReadyOne" => "job_id bigint, xid xid8",
+        "PollLanes" => "seen text, holding bigint[], paused bigint[]",
+        "ReadPosition" => {
+            "\"position\" bigint, slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean"
+        }
+        "ClaimReady" | "ClaimReadyOpen" => {
+            "seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
+      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
+      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
+        }
+        "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts" => "first bigint[], last bigint[]",
+        file => panic!("list the columns of {file}"),
+    }
+}
+
+fn settings(function: &Function) -> &'static str {
+    match function.file {
+        // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
+        "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
+        _ => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan"
+        }
+    }
+}
+
+/// The function's statement as a format string.
+fn statement(function: &Function) -> String {
+    let path = format!("{}/sql/{}.sql", env!("CARGO_MANIFEST_DIR"), function.file);
+    let template = Template(fs::read_to_string(path).unwrap().leak());
+    let in_slot = ("in_slot", if function.per_slot { "_%1$s" } else { "" });
+    // NUL stands in for a specifier's percent sign while the statement's own are escaped.
+    let marked: Vec<_> = WORDS
+        .iter()
+        .chain([&in_slot])
+        .map(|(word, text)| (*word, text.replace('%', "\0")))
+        .collect();
+    let words: Vec<(&str, &dyn Display)> =
+        marked.iter().map(|(word, text)| (*word, text as _)).collect();
+    let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), &words);
+    assert!(
+        !text.contains("not_a_parameter"),
+        "{} has a placeholder that WORDS lacks",
+        function.file
+    );
+    text.trim_end().replace('%', "%%").replace('\0', "%")
+}
+
+fn definition(function: &Function) -> String {
+    let (signature, columns, settings) =
+        (function.signature(), columns(function), settings(function));
+    let query = format!("return query\n{};\n", statement(function));
+    let body = if function.per_slot {
+        let slots = if function.file == "ClaimReadyOpen" { QUEUE_SLOTS } else { CLAIM_SLOTS };
+        let (slot, last) = (function.parameters.len() + 1, slots - 1);
+        format!(
+            "  select 'case ${slot} ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$, \
+             variadic s.slot::text || names), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, {last}) as s (slot);"
+        )
+    } else {
+        format!("  body := pg_catalog.format($sql${query}$sql$, variadic ''::text || names);")
+    };
+    format!(
+        "
+  -- {}.sql
+{body}
+  execute pg_catalog.format($sql$
+    create or replace function %s.{signature}
+    returns table ({columns})
+    language plpgsql volatile {settings}
+    as %L$sql$, schema, E'#variable_conflict use_column\\nbegin\\n' || body || E'\\nend');
+",
+        function.file
+    )
+}
+
+#[test]
+fn the_cached_functions_execute_the_current_statements() {
+    let definitions: String = FUNCTIONS.iter().map(definition).collect();
+    let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../migrations/sql/cached.sql");
+    if env::var_os("AWA_UPDATE_DOCS").is_some() {
+        fs::write(path, &generated).unwrap();
+    }
+    assert!(
+        fs::read_to_string(path).unwrap() == generated,
+        "{path} is outdated: see its first line"
+    );
+}
