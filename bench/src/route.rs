@@ -12,6 +12,7 @@ use awa::tokio_postgres::{Config, config::Host};
 use awa_devpg::{PgBouncer, Server};
 use tokio::sync::Mutex;
 
+use crate::contender::System;
 use crate::lab::{connect, with_database};
 use crate::report::Sample;
 use crate::timed::ms;
@@ -39,7 +40,26 @@ pub(crate) struct Link {
     pub(crate) url: String,
     /// The round-trip time that the proxy added when the link was opened.
     pub(crate) added: Option<Duration>,
-    _pooler: Option<PgBouncer>,
+    pooler: Option<PgBouncer>,
+}
+
+impl Link {
+    /// The connection string for `system`. Awa uses prepared statements if the pooler supports them.
+    pub(crate) fn url_for(&self, system: System<'_>) -> String {
+        let version = self.pooler.as_ref().and_then(|_| PgBouncer::installed_version());
+        match system {
+            System::Awa if version.as_deref().is_some_and(is_at_least_1_24) => {
+                format!("{} prepared_statements=true", self.url)
+            }
+            System::Awa | System::Plain | System::Peer(_) => self.url.clone(),
+        }
+    }
+}
+
+/// Whether this version of PgBouncer tracks prepared statements by default.
+pub(crate) fn is_at_least_1_24(version: &str) -> bool {
+    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.ge([1, 24])
 }
 
 /// Opens links. Each delay has one proxy, so that all contenders share its calibration.
@@ -65,7 +85,7 @@ impl Routes {
                 (url, Some(added), None)
             }
         };
-        Ok(Link { url: with_database(&url, database)?, added, _pooler: pooler })
+        Ok(Link { url: with_database(&url, database)?, added, pooler })
     }
 }
 

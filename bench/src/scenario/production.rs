@@ -9,7 +9,7 @@ mod pickups;
 use anyhow::Result;
 
 use crate::contender::{Peer, RIVER};
-use crate::route::Route;
+use crate::route::{Route, is_at_least_1_24};
 use crate::scenario::Bench;
 use crate::target::{Metric, Target};
 
@@ -43,11 +43,6 @@ fn beside_river(metric: Metric) -> Target {
 /// Whether the installed PgBouncer supports named statements by default.
 fn has_named_statements(bench: &Bench) -> bool {
     bench.report.conditions.pgbouncer.as_deref().is_some_and(is_at_least_1_24)
-}
-
-fn is_at_least_1_24(version: &str) -> bool {
-    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    numbers.ge([1, 24])
 }
 
 /// Each peer's name and route: direct, and behind PgBouncer if that supports their named statements.

@@ -155,7 +155,7 @@ impl Drain<'_> {
         let place = lab.place().await?;
         let jobs = self.load(&place).await?;
         let link = lab.link(&place, self.route).await?;
-        let work = Work::new(&link.url, self.queues, self.places);
+        let work = Work::new(&link.url_for(self.system), self.queues, self.places);
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let (mut marks, mut memory) = (Vec::new(), 0.0);
         let mut cost = measured(lab, &place, jobs, || async {
@@ -223,12 +223,12 @@ impl Pickup<'_> {
         let work = Work {
             timed: Some(warm_up.as_millis() as u64),
             direct_url: self.direct_url.then(|| place.url.clone()),
-            ..Work::new(&link.url, 1, PLACES)
+            ..Work::new(&link.url_for(self.system), 1, PLACES)
         };
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let mut picked_up = None;
         let cost = measured(lab, &place, self.jobs, || async {
-            let sending = steady::Sending::to(&link.url, self.system).await?;
+            let sending = steady::Sending::to(&link.url_for(self.system), self.system).await?;
             let (begun, begun_us) = (Instant::now(), now_us());
             workers.begin(begun_us).await?;
             offer.make(begun, &sending).await?;
