@@ -22,7 +22,7 @@ fn is_judged(targets: &str) -> bool {
 
 #[test]
 fn a_delayed_enqueue_is_compared_with_the_plain_table() {
-    let targets = run("row 5");
+    let targets = run("plain enqueue");
     assert!(targets.contains("plain table") && is_judged(&targets), "{targets}");
     assert!(!targets.contains("not measured"), "{targets}");
 }
@@ -33,7 +33,7 @@ mod pgbouncer {
     #[test]
     #[ignore = "needs PgBouncer: .ci/run runs them"]
     fn a_pooled_drain_is_compared_with_a_direct_one() {
-        let targets = run("row 2, drain, concurrency 64");
+        let targets = run("pooled drain, concurrency 64");
         assert!(targets.contains("awa, PgBouncer") && is_judged(&targets), "{targets}");
     }
 }

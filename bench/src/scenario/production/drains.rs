@@ -44,7 +44,7 @@ pub(super) async fn history(bench: &mut Bench) -> Result<()> {
         (POOLED, interleaved(jobs, Route::Pooled), vec![flat(), rate(Ours::NAME)]),
         (Ours::NAME, interleaved(jobs, Route::Direct), vec![flat()]),
     ];
-    compare(bench, "row 1, two interleaved queues", bench.runs_of_long_cases(), &entries).await
+    compare(bench, "two interleaved queues", bench.runs_of_long_cases(), &entries).await
 }
 
 pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
@@ -62,7 +62,7 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
             let drain = Drain { system: System::Peer(peer), route: *route, ..direct };
             (name.as_str(), drain, vec![rate(Ours::NAME)])
         }));
-        let case = format!("row 2, drain, concurrency {}", short(places.into()));
+        let case = format!("pooled drain, concurrency {}", short(places.into()));
         compare(bench, &case, bench.runs, &entries).await?;
     }
     Ok(())
@@ -74,7 +74,7 @@ pub(super) async fn large_args(bench: &mut Bench) -> Result<()> {
         (Ours::NAME, ours, vec![rate(Plain::NAME).at_least(0.9)]),
         (Plain::NAME, Drain { system: System::Plain, ..ours }, vec![]),
     ];
-    compare(bench, "row 8, args of 10 kB", bench.runs, &entries).await
+    compare(bench, "args of 10 kB", bench.runs, &entries).await
 }
 
 pub(super) async fn eight_workers(bench: &mut Bench) -> Result<()> {
@@ -84,7 +84,7 @@ pub(super) async fn eight_workers(bench: &mut Bench) -> Result<()> {
         ("awa, 8 workers", Drain { processes: 8, ..one }, vec![rate(ONE).at_least(0.85)]),
         (ONE, one, vec![]),
     ];
-    compare(bench, "row 9, worker processes", bench.runs, &entries).await
+    compare(bench, "worker processes", bench.runs, &entries).await
 }
 
 pub(super) async fn sizes(bench: &mut Bench) -> Result<()> {

@@ -34,7 +34,7 @@ pub(super) async fn keyed(bench: &mut Bench) -> Result<()> {
     for (how, within, of_river) in [("alone", false, 1.0), ("in a transaction", true, 0.75)] {
         let case =
             Case { shape: Shape::Keyed, within, route: Route::Direct, jobs: bench.jobs / 20 };
-        let name = format!("row 3, unique key, {how}");
+        let name = format!("unique key, {how}");
         let targets = [rate(), beside_river(Metric::Rate).at_least(of_river)];
         compare(bench, &format!("{name}, rate"), case, &targets).await?;
         count_round_trips(bench, &name, case).await?;
@@ -45,7 +45,7 @@ pub(super) async fn keyed(bench: &mut Bench) -> Result<()> {
 pub(super) async fn unprepared(bench: &mut Bench) -> Result<()> {
     let case =
         Case { shape: Shape::Immediate, within: true, route: NETWORK, jobs: bench.jobs / 100 };
-    compare(bench, "row 5, in a transaction, 1 ms away", case, &[rate().at_least(0.85)]).await
+    compare(bench, "plain enqueue in a transaction, 1 ms away", case, &[rate().at_least(0.85)]).await
 }
 
 pub(super) async fn scheduled(bench: &mut Bench) -> Result<()> {
@@ -55,8 +55,8 @@ pub(super) async fn scheduled(bench: &mut Bench) -> Result<()> {
         route: Route::Direct,
         jobs: bench.jobs / 20,
     };
-    compare(bench, "row 6, scheduled, rate", case, &[rate()]).await?;
-    count_round_trips(bench, "row 6, scheduled", case).await
+    compare(bench, "scheduled, rate", case, &[rate()]).await?;
+    count_round_trips(bench, "scheduled", case).await
 }
 
 fn rate() -> Target {

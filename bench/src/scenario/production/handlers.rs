@@ -14,7 +14,7 @@ use crate::scenario::{Bench, SMALL, fill, measured};
 use crate::target::{Metric, Target};
 use crate::timed::ms;
 
-const CASE: &str = "row 7, 256 handlers of 50 ms";
+const CASE: &str = "256 handlers of 50 ms";
 const CONCURRENCY: u32 = 256;
 const HANDLER: Duration = Duration::from_millis(50);
 const NETWORK: Route = Route::Delayed(Duration::from_millis(5));

@@ -36,7 +36,7 @@ fn median(reference: &str) -> Target {
 }
 
 pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
-    const CASE: &str = "row 2, pickup at 500/s";
+    const CASE: &str = "pooled pickup at 500/s";
     let direct = Pickup { jobs: (bench.jobs / 20).max(1_000), ..Pickup::default() };
     let pooled = Pickup { route: Route::Pooled, ..direct };
     let listening = Pickup { direct_url: true, ..pooled };
@@ -68,7 +68,7 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
 pub(super) async fn from_sql(bench: &mut Bench) -> Result<()> {
     let targets = [Target::on(Metric::MedianLatency).at_most(50.0), median(Plain::NAME)];
     for (case, busy) in
-        [("row 4, from SQL, idle", false), ("row 4, from SQL, busy neighbour", true)]
+        [("pickup from SQL, idle", false), ("pickup from SQL, busy neighbour", true)]
     {
         for _ in 0..bench.runs_of_long_cases() {
             if !skips(bench, case, Ours::NAME, Route::Direct) {
