@@ -1108,13 +1108,17 @@ declare
   -- A long transaction announces a lane once, or it would use up the intervals of others.
   memory    constant text := 'awa.announced_' || {channel};
   announced constant bigint := coalesce(nullif(current_setting(memory, true), ''), '0');
+  wanted    constant text := lower(coalesce(current_setting('awa.notify', true), ''));
   tick      bigint;
   lanes     bigint;
 begin
+  if wanted not in ('', 'on', 'true', 'off', 'false') then
+    raise exception 'the setting awa.notify is "%"; it must be on or off', wanted using errcode = '22023';
+  end if;
   if announced & flag <> 0 or current_setting('max_prepared_transactions') <> '0' or current_setting('lock_timeout') <> '0'
      -- The holder of that lock may be waiting for a standby, which this caller chose not to do.
      or (current_setting('synchronous_commit') in ('off', 'local') and current_setting('synchronous_standby_names') <> '')
-     or not coalesce(nullif(current_setting('awa.notify', true), ''), 'on')::boolean then
+     or wanted in ('off', 'false') then
     return;
   end if;
   tick := floor(date_part('epoch', clock_timestamp()) * 20)::bigint & 65535;

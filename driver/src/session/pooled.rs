@@ -1,5 +1,7 @@
 //! Chooses how a session behind a transaction pooler avoids planning each statement again.
 
+use std::sync::Once;
+
 use awa_sqlgen::Sql;
 use tokio_postgres::error::SqlState;
 
@@ -26,9 +28,10 @@ impl Session {
             if self.answered(false, self.tracks_statements()).await? {
                 return Ok(Self { statements: Statements::Named, ..self });
             }
-            tracing::warn!(
-                "ignoring prepared_statements=true: the pooler is not a PgBouncer that tracks them"
-            );
+            static WARNED: Once = Once::new();
+            WARNED.call_once(|| {
+                tracing::warn!("ignoring prepared_statements=true: it needs PgBouncer 1.22.1 or later, with max_prepared_statements above 0");
+            });
         }
         let answer = self.ask(&self.sql.has_cached_functions()).await?;
         if first_row(&answer).and_then(|row| row.get(0)) == Some("t") {

@@ -77,6 +77,15 @@ async fn a_committed_job_notifies_unless_that_could_harm_the_producer() {
 }
 
 #[tokio::test]
+async fn an_invalid_setting_is_named() {
+    let bench = Bench::new().await;
+    let script = bench.spelled(&format!("set local awa.notify = of; {ENQUEUE}"));
+    let error = bench.sql.batch_execute(&script).await.unwrap_err();
+    let message = error.as_db_error().unwrap().message();
+    assert_eq!(message, "the setting awa.notify is \"of\"; it must be on or off");
+}
+
+#[tokio::test]
 async fn a_transaction_that_enqueues_can_be_prepared() {
     let server = private(&[("max_prepared_transactions", "1")]);
     let bench = Bench::on(&server).await;
