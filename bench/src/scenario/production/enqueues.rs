@@ -45,7 +45,8 @@ pub(super) async fn keyed(bench: &mut Bench) -> Result<()> {
 pub(super) async fn unprepared(bench: &mut Bench) -> Result<()> {
     let case =
         Case { shape: Shape::Immediate, within: true, route: NETWORK, jobs: bench.jobs / 100 };
-    compare(bench, "plain enqueue in a transaction, 1 ms away", case, &[rate().at_least(0.85)]).await
+    compare(bench, "plain enqueue in a transaction, 1 ms away", case, &[rate().at_least(0.85)])
+        .await
 }
 
 pub(super) async fn scheduled(bench: &mut Bench) -> Result<()> {
