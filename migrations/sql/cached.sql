@@ -6,7 +6,7 @@
 do {quote}
 declare
   schema constant text := pg_catalog.quote_ident({schema_name});
-  -- Arguments 2 and up of each format string. The first is the slot.
+  -- Arguments 2 to 6 of each format string. The first is the slot, and the last the suffix of its tables.
   names  constant text[] := array[schema, schema || '.position_seq', schema || '.open_segment_seq', schema || '.strays_seq',
                                   schema || '.lease_claim_receipt_id_seq'];
   body   text;
@@ -19,7 +19,7 @@ select s.current_slot, s.generation, $1, $2, $3, $4, $5
   from (select) as one
   left join %2$s.queue_ring_state s on exists (select from %2$s.queue_lanes l where l.lane_id operator(pg_catalog.=) $1)
 returning job_id, pg_catalog.pg_current_xact_id() as xid;
-$sql$, variadic ''::text || names);
+$sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_enqueue(bigint, text, jsonb, smallint, jsonb)
     returns table (job_id bigint, xid xid8)
@@ -29,7 +29,7 @@ $sql$, variadic ''::text || names);
   -- PollLanes.sql
   body := pg_catalog.format($sql$return query
 with ready_first as materialized (
-  select from %2$s.ready_entries r
+  select from %2$s.ready_entries%7$s r
    where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
    limit 1
 ),
@@ -63,7 +63,7 @@ lanes as materialized (
 spent as materialized (
   select null::int as ready_slot, l.lane_id, (with near as materialized (
    select e.last_seq, e.spent_to, e.ranges
-     from %2$s.ready_claim_attempt_batches e
+     from %2$s.ready_claim_attempt_batches%7$s e
     where e.lane_id = l.lane_id and e.last_seq > l.low
  ), spent_floor as materialized (
    select greatest(l.low, (select max(n.spent_to) from near n)) as position
@@ -94,7 +94,7 @@ select pg_current_snapshot()::text as seen,
                  limit 1) as found
               order by s.lane_id) as holding,
        (select p.lanes from paused p) as paused;
-$sql$, variadic ''::text || names);
+$sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])
     returns table (seen text, holding bigint[], paused bigint[])
@@ -118,7 +118,7 @@ select coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
        exists (select from %2$s.requests where ctid >= '(0,0)') as asked
   from (select coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass),
                 case when has_sequence_privilege(%4$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%4$L::pg_catalog.regclass) end) as last) as o;
-$sql$, variadic ''::text || names);
+$sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_position(bigint)
     returns table ("position" bigint, slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean)
@@ -126,9 +126,9 @@ $sql$, variadic ''::text || names);
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- ClaimReady.sql
-  body := pg_catalog.format($sql$return query
+  select 'case coalesce($13, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with ready_first as materialized (
-  select from %2$s.ready_entries r
+  select from %2$s.ready_entries%7$s r
    where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
    limit 1
 ),
@@ -159,7 +159,7 @@ bounds as materialized (
 spent as materialized (
   select null::int as ready_slot, null::bigint as lane_id, (with near as materialized (
    select e.last_seq, e.spent_to, e.ranges
-     from %2$s.ready_claim_attempt_batches e
+     from %2$s.ready_claim_attempt_batches%7$s e
     where e.lane_id = l.lane_id and e.last_seq > l.low
  ), spent_floor as materialized (
    select greatest(l.low, (select max(n.spent_to) from near n)) as position
@@ -194,7 +194,7 @@ found as materialized (
             from stretches s
            cross join lateral (
              select r.*
-               from %2$s.ready_entries r
+               from %2$s.ready_entries%7$s r
               where r.lane_id = $1 and r.lane_seq >= s.lo and r.lane_seq < s.hi
                 and not (select positions from spent) @> r.lane_seq
               order by r.lane_seq
@@ -239,7 +239,7 @@ parts as materialized (
    cross join total t
 ),
 evidence as (
-  insert into %2$s.ready_claim_attempt_batches
+  insert into %2$s.ready_claim_attempt_batches%7$s
          (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
   select p.ready_slot, p.ready_generation, $1, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
          case when p.last_seq <= p.settled or p.last_seq - p.first_seq + 1 = p.n
@@ -278,9 +278,11 @@ select b.seen::text as seen, b.instant as attempted_at, b.ends_at as deadline_at
        f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
   from found f
  limit (select n from cut));
-$sql$, variadic ''::text || names);
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(-1, 15) as s (slot);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint)
+    create or replace function %s.cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)
     returns table (seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
       batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
       run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text)
@@ -288,9 +290,9 @@ $sql$, variadic ''::text || names);
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- ClaimReadyOpen.sql
-  select 'case $13 ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+  select 'case coalesce($13, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with ready_first as materialized (
-  select from %2$s.ready_entries_%1$s r
+  select from %2$s.ready_entries%7$s r
    where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
    limit 1
 ),
@@ -321,7 +323,7 @@ bounds as materialized (
 spent as materialized (
   select greatest((select low from bounds where stays), max(e.spent_to)) as position, range_agg(e.range) as positions
     from (select e.spent_to, unnest(e.ranges) as range
-            from %2$s.ready_claim_attempt_batches_%1$s e
+            from %2$s.ready_claim_attempt_batches%7$s e
            where e.lane_id = $1 and e.last_seq > (select low from bounds where stays)) as e
 ),
 found as materialized (
@@ -337,7 +339,7 @@ found as materialized (
                           else 8 end
          end as traits
     from (select r.*
-            from %2$s.ready_entries_%1$s r
+            from %2$s.ready_entries%7$s r
            where r.lane_id = $1 and r.lane_seq > (select position from spent)
              and (select positions from spent) @> r.lane_seq is not true
            order by r.lane_seq
@@ -369,7 +371,7 @@ parts as materialized (
    cross join bounds b
 ),
 evidence as (
-  insert into %2$s.ready_claim_attempt_batches_%1$s
+  insert into %2$s.ready_claim_attempt_batches%7$s
          (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
   select p.ready_slot, p.ready_generation, $1, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
          case when p.last_seq <= p.settled or p.last_seq - p.first_seq + 1 = p.n
@@ -403,7 +405,8 @@ select p.seen::text as seen, p.instant as attempted_at, p.ends_at as deadline_at
        f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
   from found f
  limit (select n from cut));
-$sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(0, 15) as s (slot);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)
@@ -414,7 +417,7 @@ $sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- CompleteCompact.sql
-  body := pg_catalog.format($sql$return query
+  select 'case coalesce($7, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with named_claims as materialized (
   select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
          b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
@@ -425,17 +428,17 @@ with named_claims as materialized (
     from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
    cross join lateral (
      select *
-       from %2$s.lease_claim_batches b
+       from %2$s.lease_claim_batches%7$s b
       where b.batch_id = a.batch_id
      offset 0) as b
    cross join lateral (
      select array_agg(c.receipts) as receipts
-       from %2$s.lease_claim_closure_batches c
+       from %2$s.lease_claim_closure_batches%7$s c
       where c.batch_id = b.batch_id
      offset 0) as t
    cross join lateral (
      select array_agg(c.receipt_id) as receipts
-       from %2$s.lease_claim_closures c
+       from %2$s.lease_claim_closures%7$s c
       where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
      offset 0) as o
    where coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
@@ -517,7 +520,7 @@ successes as (
            group by c.ready_slot, c.ready_generation, c.lane_id, c.claim_slot) as g
 ),
 closures as (
-  insert into %2$s.lease_claim_closure_batches
+  insert into %2$s.lease_claim_closure_batches%7$s
          (claim_slot, batch_id, ready_slot, ready_generation, n, receipts)
   select claim_slot, batch_id, ready_slot, ready_generation, n, receipts from closing
 ),
@@ -530,15 +533,17 @@ forgotten as (
 select array_agg(lower(r)) as first, array_agg(upper(r) - 1) as last
   from closing c
  cross join lateral unnest(c.receipts) as r;
-$sql$, variadic ''::text || names);
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(-1, 7) as s (slot);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[])
+    create or replace function %s.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int)
     returns table (first bigint[], last bigint[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- CompleteCompactOne.sql
-  select 'case $5 ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+  select 'case coalesce($5, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with closing as materialized (
   select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$2::int] as lane_seq,
          coalesce(b.attempts[$2], b.attempts[1]) as attempt, $1::bigint + $2 - 1 as receipt_id
@@ -576,7 +581,8 @@ forgotten as (
   delete from %2$s.attempt_state s using closing c where s.job_id = $3 and s.run_lease = $4
 )
 select array[receipt_id] as first, array[receipt_id] as last from closing;
-$sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(0, 7) as s (slot);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_complete_one(bigint, int, bigint, bigint, int)
@@ -585,7 +591,7 @@ $sql$, variadic s.slot::text || names), '' order by s.slot) || 'end case;'
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- CloseAttempts.sql
-  body := pg_catalog.format($sql$return query
+  select 'case coalesce($12, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with clock as materialized (
   select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
     from (select statement_timestamp() as instant) as r
@@ -600,17 +606,17 @@ named_claims as materialized (
     from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
    cross join lateral (
      select *
-       from %2$s.lease_claim_batches b
+       from %2$s.lease_claim_batches%7$s b
       where b.batch_id = a.batch_id
      offset 0) as b
    cross join lateral (
      select array_agg(c.receipts) as receipts
-       from %2$s.lease_claim_closure_batches c
+       from %2$s.lease_claim_closure_batches%7$s c
       where c.batch_id = b.batch_id
      offset 0) as t
    cross join lateral (
      select array_agg(c.receipt_id) as receipts
-       from %2$s.lease_claim_closures c
+       from %2$s.lease_claim_closures%7$s c
       where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
      offset 0) as o
    where coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
@@ -754,7 +760,7 @@ deferred as (
    where c.ending in ('retry', 'snooze')
 ),
 closures as (
-  insert into %2$s.lease_claim_closures
+  insert into %2$s.lease_claim_closures%7$s
          (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
   select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, clock.instant
     from closing c
@@ -780,9 +786,11 @@ forgotten as (
      and s.job_id = p.job_id and s.run_lease = p.run_lease
 )
 select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing;
-$sql$, variadic ''::text || names);
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(-1, 7) as s (slot);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[])
+    create or replace function %s.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int)
     returns table (first bigint[], last bigint[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');

@@ -17,8 +17,8 @@ pub(crate) struct Function {
     name: &'static str,
     /// The types of the statement's parameters.
     parameters: &'static [&'static str],
-    /// Whether the statement exists only per slot, which is then the last argument. Other
-    /// statements use their form for all slots, to keep the schema small.
+    /// Whether the statement can name one slot's tables. The slot is then the last argument, or
+    /// NULL for all slots.
     per_slot: bool,
 }
 
@@ -46,7 +46,7 @@ const FUNCTIONS: &[Function] = &[
         parameters: &["bigint"],
         per_slot: false,
     },
-    Function { file: "ClaimReady", name: "cached_claim", parameters: CLAIM, per_slot: false },
+    Function { file: "ClaimReady", name: "cached_claim", parameters: CLAIM, per_slot: true },
     Function {
         file: "ClaimReadyOpen",
         name: "cached_claim_open",
@@ -57,7 +57,7 @@ const FUNCTIONS: &[Function] = &[
         file: "CompleteCompact",
         name: "cached_complete",
         parameters: &["bigint[]", "int[]", "int[]", "int[]", "bigint[]", "bigint[]"],
-        per_slot: false,
+        per_slot: true,
     },
     Function {
         file: "CompleteCompactOne",
@@ -72,7 +72,7 @@ const FUNCTIONS: &[Function] = &[
             "bigint[]", "int[]", "int[]", "int[]", "bigint[]", "bigint[]", "text[]", "text[]",
             "bigint[]", "bigint", "bigint[]",
         ],
-        per_slot: false,
+        per_slot: true,
     },
 ];
 
@@ -81,7 +81,7 @@ pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Optio
     let function = FUNCTIONS.iter().find(|function| function.file == file)?;
     let mut arguments: Vec<_> = (1..=function.parameters.len()).map(|n| format!("${n}")).collect();
     if function.per_slot {
-        arguments.push(slot?.0.to_string());
+        arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));
     }
     let (schema, name) = (quoted(schema.as_str()), function.name);
     Some(format!("select * from {schema}.{name}({})", arguments.join(", ")))

@@ -20,11 +20,11 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
 grant execute on function
   {schema}.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[]),
   {schema}.cached_position(bigint),
-  {schema}.cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint),
+  {schema}.cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int),
   {schema}.cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int),
-  {schema}.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[]),
+  {schema}.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int),
   {schema}.cached_complete_one(bigint, int, bigint, bigint, int),
-  {schema}.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[]) to {role};
+  {schema}.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.
 do {quote}

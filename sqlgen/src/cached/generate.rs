@@ -18,7 +18,7 @@ const HEAD: &str = "\
 do {quote}
 declare
   schema constant text := pg_catalog.quote_ident({schema_name});
-  -- Arguments 2 and up of each format string. The first is the slot.
+  -- Arguments 2 to 6 of each format string. The first is the slot, and the last the suffix of its tables.
   names  constant text[] := array[schema, schema || '.position_seq', schema || '.open_segment_seq', schema || '.strays_seq',
                                   schema || '.lease_claim_receipt_id_seq'];
   body   text;
@@ -26,8 +26,9 @@ begin
 ";
 
 /// Each placeholder of a statement, with its format specifier.
-const WORDS: [(&str, &str); 6] = [
+const WORDS: [(&str, &str); 7] = [
     ("slot", "%1$s"),
+    ("in_slot", "%7$s"),
     ("schema", "%2$s"),
     ("position_seq", "%3$L::pg_catalog.regclass"),
     ("open_segment_seq", "%4$L::pg_catalog.regclass"),
@@ -66,13 +67,9 @@ fn settings(function: &Function) -> &'static str {
 fn statement(function: &Function) -> String {
     let path = format!("{}/sql/{}.sql", env!("CARGO_MANIFEST_DIR"), function.file);
     let template = Template(fs::read_to_string(path).unwrap().leak());
-    let in_slot = ("in_slot", if function.per_slot { "_%1$s" } else { "" });
     // NUL stands in for a specifier's percent sign while the statement's own are escaped.
-    let marked: Vec<_> = WORDS
-        .iter()
-        .chain([&in_slot])
-        .map(|(word, text)| (*word, text.replace('%', "\0")))
-        .collect();
+    let marked: Vec<_> =
+        WORDS.iter().map(|(word, text)| (*word, text.replace('%', "\0"))).collect();
     let words: Vec<(&str, &dyn Display)> =
         marked.iter().map(|(word, text)| (*word, text as _)).collect();
     let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), &words);
@@ -89,15 +86,20 @@ fn definition(function: &Function) -> String {
         (function.signature(), columns(function), settings(function));
     let query = format!("return query\n{};\n", statement(function));
     let body = if function.per_slot {
-        let slots = if function.file == "ClaimReadyOpen" { QUEUE_SLOTS } else { CLAIM_SLOTS };
+        let slots = if function.file.starts_with("Claim") { QUEUE_SLOTS } else { CLAIM_SLOTS };
+        // Slot -1 stands for NULL, in statements that have a form for all slots.
+        let first =
+            if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne") { 0 } else { -1 };
         let (slot, last) = (function.parameters.len() + 1, slots - 1);
         format!(
-            "  select 'case ${slot} ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$, \
-             variadic s.slot::text || names), '' order by s.slot) || 'end case;'
-    into body from pg_catalog.generate_series(0, {last}) as s (slot);"
+            "  select 'case coalesce(${slot}, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series({first}, {last}) as s (slot);"
         )
     } else {
-        format!("  body := pg_catalog.format($sql${query}$sql$, variadic ''::text || names);")
+        format!(
+            "  body := pg_catalog.format($sql${query}$sql$, variadic ''::text || names || ''::text);"
+        )
     };
     format!(
         "
