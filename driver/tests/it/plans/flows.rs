@@ -165,13 +165,14 @@ impl Day<'_> {
         self.run("fail 512", fail(&all)).await.unwrap();
         let all = self.take(BATCH, HOUR).await.0;
         self.run("retry 512", retry(&all)).await.unwrap();
+        // More jobs are due than a round takes, whether or not earlier flows left any.
+        let one = self.take(1, HOUR).await.0;
+        self.run("retry 1", retry(&one)).await.unwrap();
         self.run("promote 512", Promote::new(BATCH).unwrap()).await.unwrap();
         let one = self.claim("claim 1", 1).await;
         self.run("complete 1", complete(&one)).await.unwrap();
         let one = self.take(1, HOUR).await.0;
         self.run("fail 1", fail(&one)).await.unwrap();
-        let one = self.take(1, HOUR).await.0;
-        self.run("retry 1", retry(&one)).await.unwrap();
         self.run("rescue none", Rescue::new(BATCH).unwrap()).await.unwrap();
         // Overdue at once.
         self.take(BATCH, Span::from_us(1)).await;
