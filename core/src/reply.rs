@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
+use crate::home::Home;
 use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
 use crate::job::{
@@ -19,6 +20,7 @@ use crate::queue::ListedQueue;
 use crate::request::Request;
 use crate::retention::StoredRetention;
 use crate::ring::{Opening, RingView, Segment, Slot};
+use crate::runtime::leader::Lease;
 use crate::schedule::Schedule;
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
@@ -229,6 +231,16 @@ replies! {
     HistoryRead(history: Option<HistoryId>);
     /// Exact counts, by queue name.
     ManyCounted(counts: Vec<(QueueName, QueueCounts)>);
+    /// The statement ran, and returns nothing.
+    Executed;
+    /// The response to a request for the lease of leadership.
+    LeaseTaken(lease: Lease);
+    /// Whether the process holds the lease of leadership.
+    LeaseChecked { leads: bool };
+    /// Whether the installation belongs to this database.
+    HomeRead(home: Home);
+    /// When the approval of copies expires; `None` if this database is an unaccepted copy.
+    CopiesExpected(until: Option<Instant>);
 }
 
 /// The result of a poll.

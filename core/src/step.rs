@@ -38,27 +38,10 @@ mod text;
 pub use crate::compat::plan_text;
 
 pub use gate::Gate;
+use properties::{PLAIN, Properties};
 use table::steps;
 pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
-
-/// Properties of a step that a driver needs.
-#[derive(Clone, Copy)]
-struct Properties {
-    any_snapshot: bool,
-    locks_tables: bool,
-    long_work: bool,
-    waits: bool,
-    self_contained: bool,
-}
-
-const PLAIN: Properties = Properties {
-    any_snapshot: false,
-    locks_tables: false,
-    long_work: false,
-    waits: false,
-    self_contained: false,
-};
 
 steps! {
     // --- Rings ---
@@ -66,7 +49,7 @@ steps! {
     /// another through it (`R032-13`). Waits.
     LockRing { ring: Ring } -> Locked [long_work, waits]: "lock the {ring} ring";
     /// Read the ring and the clock.
-    ObserveRing { ring: Ring } -> RingObserved: "observe the {ring} ring";
+    ObserveRing { ring: Ring } -> RingObserved [reads]: "observe the {ring} ring";
     /// Lock the slot's row for the rest of the transaction (`R032-14`). Waits.
     LockSlot { ring: Ring, slot: Slot } -> Locked [waits]: "lock {slot} of the {ring} ring";
     /// Keep writers out of the queue slot's ready rows, retryable history and hidden completions;
@@ -77,16 +60,16 @@ steps! {
     Exclude { ring: Ring, slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
         "keep everyone out of {slot} of the {ring} ring, waiting {timeout_ms} ms at most";
     /// Ask whether a gate is held.
-    Probe { gate: Gate } -> Probed: "probe for {gate}";
+    Probe { gate: Gate } -> Probed [reads]: "probe for {gate}";
     /// Count the claims in the claim ring's slot. Until a prune, claims and closures only grow:
     /// while the number is the same, a slot that was proved to hold nothing open still holds
     /// nothing open.
-    CountClaims { slot: Slot } -> ClaimsCounted: "count the claims in {slot}";
+    CountClaims { slot: Slot } -> ClaimsCounted [reads]: "count the claims in {slot}";
     /// Count the unclaimed jobs in the queue slot, and find the oldest.
-    MeasureWaiting { slot: Slot } -> WaitingMeasured: "measure the waiting jobs of {slot}";
+    MeasureWaiting { slot: Slot } -> WaitingMeasured [reads]: "measure the waiting jobs of {slot}";
     /// Count what prune would do to the queue slot's terminal rows: the first of the two readings
     /// that must agree before COMMIT; and compare the slot's counters with them.
-    SurveyTerminal { slot: Slot, cutoff: Option<Cutoff> } -> Surveyed:
+    SurveyTerminal { slot: Slot, cutoff: Option<Cutoff> } -> Surveyed [reads]:
         "survey the terminal rows of {slot}, {}", Floored(*cutoff);
     /// Insert a wide copy of every failure inside the floor into the segment `to`, under its own
     /// position, and append its delta there (`R032-03` to `R032-05`). Those of queues that keep dead letters go to the open
@@ -113,13 +96,13 @@ steps! {
     Rotate { ring: Ring, seal: Segment, open: Segment } -> Marked:
         "rotate the {ring} ring: seal {seal}, open {open}";
     /// Measure the ring's slots for its policy; the cutoff decides which failures would be carried.
-    ObserveLoads { ring: Ring, cutoff: Option<Cutoff> } -> LoadsObserved:
+    ObserveLoads { ring: Ring, cutoff: Option<Cutoff> } -> LoadsObserved [reads]:
         "measure the slots of the {ring} ring, {}", Floored(*cutoff);
 
     // --- Terminal counters ---
     /// Find the slots that have pending deltas (`R026-24`); those of dead letters from
     /// [`DEAD_LETTER_DELTAS_MIN`](crate::limits::DEAD_LETTER_DELTAS_MIN) on.
-    FindDeltas -> SlotsFound: "find slots with pending deltas";
+    FindDeltas -> SlotsFound [reads]: "find slots with pending deltas";
     /// Keep everyone out of the slot's pending deltas.
     ExcludeDeltas { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
         "keep everyone out of the deltas of {slot}, waiting {timeout_ms} ms at most";
@@ -137,9 +120,9 @@ steps! {
     SetTrust { trusted: bool } -> Marked:
         "{} the counters", if *trusted { "trust" } else { "distrust" };
     /// The exact counts of a queue, in this one statement (`R026-23`).
-    ReadCounts { queue: QueueName } -> Counted: "count queue {queue}";
+    ReadCounts { queue: QueueName } -> Counted [reads]: "count queue {queue}";
     /// How many failures of the queue left the ring past the floor, ever (`R032-08`).
-    ReadPrunedFailed { queue: QueueName } -> PrunedFailed:
+    ReadPrunedFailed { queue: QueueName } -> PrunedFailed [reads]:
         "read pruned failures of queue {queue}";
 
     // --- Queues and enqueue ---
@@ -147,14 +130,14 @@ steps! {
     DeclareQueue { queue: QueueName, shards: i16 } -> LanesFound:
         "declare queue {queue} with {shards} shards";
     /// The queue's lanes; none if it was never declared.
-    FindLanes { queue: QueueName } -> LanesFound [any_snapshot]:
+    FindLanes { queue: QueueName } -> LanesFound [any_snapshot, reads]:
         "find the lanes of queue {queue}";
     /// Append jobs to their lanes in the open segment, which may be stale: transaction id first,
     /// positions second, rows third (docs/VISIBILITY.md, section 3). Ids in the order of `jobs`.
     EnqueueReady { jobs: Vec<NewJob> } -> Enqueued [any_snapshot]:
         "enqueue {} jobs", jobs.len();
     /// The open segment of the queue ring, without a lock.
-    ReadCursor -> CursorRead [any_snapshot]: "read the cursor";
+    ReadCursor -> CursorRead [any_snapshot, reads]: "read the cursor";
     /// Append jobs as `EnqueueReady` does, by a bulk copy into a segment read before.
     CopyReady { to: Segment, jobs: Vec<NewJob> } -> Copied [any_snapshot]:
         "copy {} jobs to {to}", jobs.len();
@@ -165,7 +148,7 @@ steps! {
     /// holds. Lanes share the limit equally; within a lane, the oldest `run_at` comes first.
     PromoteDue { limit: i64 } -> Promoted: "promote up to {limit} due jobs";
     /// When the next deferred job is due, and whether requests of callers wait.
-    ReadNextDue -> NextDue: "read when the next job is due";
+    ReadNextDue -> NextDue [reads]: "read when the next job is due";
     /// Notify sleeping workers that these lanes have jobs.
     Wake { lanes: Vec<LaneId> } -> Woken [any_snapshot]: "wake {}", Listed(lanes);
     /// Notify workers that the lanes of those transactions that have committed have jobs.
@@ -175,7 +158,7 @@ steps! {
     // --- Unique keys ---
     /// Find the jobs that hold these keys, by the state of each job now: it may have moved or ended. Also
     /// those that run and have given their key free. Others' tables are not locked for longer than the step takes.
-    FindHolders { keys: Vec<JobKey> } -> HoldersFound: "find the jobs that hold {} unique keys", keys.len();
+    FindHolders { keys: Vec<JobKey> } -> HoldersFound [reads]: "find the jobs that hold {} unique keys", keys.len();
     /// Find the jobs that hold these keys, and lock the others for the rest of the transaction. Waits for
     /// each other transaction that has locked one of them, and then looks again: only when that has ended is it
     /// known who holds the key (H48). Keys that turn out to be held are not locked.
@@ -225,7 +208,7 @@ steps! {
     /// Find the lanes that hold an unclaimed visible row above their window's low bound: one
     /// statement for all lanes of a worker that waits (H43). Lanes of paused queues are named, and
     /// not searched. Reads only.
-    PollLanes { lanes: Vec<(LaneId, Window)> } -> Polled: "poll {} lanes", lanes.len();
+    PollLanes { lanes: Vec<(LaneId, Window)> } -> Polled [reads]: "poll {} lanes", lanes.len();
     /// Fail those of the lane's next `limit` unclaimed jobs that no claim can take, because an
     /// attempt or a lease can't be counted or a text is too long (H87). Their args aren't sent to
     /// anybody. Under `LockLane`.
@@ -247,7 +230,7 @@ steps! {
     LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked:
         "leave the progress of {} attempts", of.len();
     /// Limit each lock wait of the transaction's later steps to a moment.
-    WaitBriefly -> Marked: "wait briefly for locks";
+    WaitBriefly -> Marked [reads]: "wait briefly for locks";
     /// Close attempts as successes on the compact path; those whose proof fails, that are closed or
     /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
     CompleteCompact { receipts: Vec<Receipt> } -> Closed:
@@ -279,12 +262,12 @@ steps! {
     ReportTimes { worker: WorkerId, report: i64, of: Vec<KindTimes> } -> Marked [waits]:
         "store report {report} of {worker}, with the times of {} kinds of jobs", of.len();
     /// Sum the times that workers have reported within this span, by queue and kind.
-    ReadTimes { within: Span } -> TimesRead: "sum the times that were reported within {within}";
+    ReadTimes { within: Span } -> TimesRead [reads]: "sum the times that were reported within {within}";
     /// Find workers whose last heartbeat is longer ago than `after`, or seems to lie ahead because
     /// the clock was set back.
-    FindSilent { after: Span } -> SilentFound: "find workers that were silent for {after}";
+    FindSilent { after: Span } -> SilentFound [reads]: "find workers that were silent for {after}";
     /// List all worker processes, with the time since the last heartbeat of each.
-    ListWorkers -> WorkersListed: "list all workers";
+    ListWorkers -> WorkersListed [reads]: "list all workers";
     /// Find open attempts of a worker as `FindOverdue` does, whatever their deadline is. Reads all claims: they have no index by worker.
     FindAbandoned { worker: WorkerId, limit: i64, except: Vec<BatchId> } -> Overdue:
         "find up to {limit} open attempts of {worker}{}", If(" but for ", listed(except));
@@ -296,18 +279,18 @@ steps! {
 
     // --- Cancelling attempts ---
     /// Find the open attempt of a job, and the request to cancel it.
-    FindAttempt { job: JobId } -> AttemptFound: "find the open attempt of job {job}";
+    FindAttempt { job: JobId } -> AttemptFound [reads]: "find the open attempt of job {job}";
     /// Append requests to cancel attempts, and notify their workers; those that have ended are left
     /// alone. Under `Fence`, so that each end of an attempt sees its request.
     RequestCancel { receipts: Vec<Receipt>, grace: Span } -> CancelsFound:
         "request that {} attempts are cancelled, with a grace of {grace}", receipts.len();
     /// Find requests whose attempts are to be ended by force, up to `limit`, those that are due first.
-    FindDueCancels { limit: i64 } -> CancelsFound: "find up to {limit} requests to cancel that are due";
+    FindDueCancels { limit: i64 } -> CancelsFound [reads]: "find up to {limit} requests to cancel that are due";
     /// Remove the requests to cancel these attempts.
     RemoveCancels { receipts: Vec<Receipt> } -> Marked: "remove {} requests to cancel", receipts.len();
 
     /// Find the requests to cancel these attempts.
-    FindCancels { receipts: Vec<Receipt> } -> CancelsFound: "find the requests to cancel {} attempts", receipts.len();
+    FindCancels { receipts: Vec<Receipt> } -> CancelsFound [reads]: "find the requests to cancel {} attempts", receipts.len();
 
     // --- Requests of callers ---
     /// Append requests for a worker to run after the COMMIT.
@@ -315,7 +298,7 @@ steps! {
         "request that {} jobs are cancelled or retried", asked.len();
     /// Find requests that wait beyond `after`, of each job the first, and up to `limit`, oldest first. Or, if jobs are named, all
     /// requests for these.
-    FindRequests { of: Vec<JobId>, after: RequestId, limit: i64 } -> RequestsFound: "find up to {limit} requests of callers";
+    FindRequests { of: Vec<JobId>, after: RequestId, limit: i64 } -> RequestsFound [reads]: "find up to {limit} requests of callers";
     /// Remove requests, and store their outcomes. Those that are gone already are not counted.
     SettleRequests { outcomes: Vec<(RequestId, RequestOutcome)> } -> RequestsSettled [waits]:
         "settle {} requests of callers", outcomes.len();
@@ -324,7 +307,7 @@ steps! {
 
     // --- Schedules ---
     /// Read the clock and all schedules, by name.
-    ReadSchedules -> SchedulesRead: "read all schedules";
+    ReadSchedules -> SchedulesRead [reads]: "read all schedules";
     /// Store a schedule if it is as it was read: with this revision, or missing if that is 0. Waits for others that change it, and
     /// locks it for the rest of the transaction (H82). Answers whether it was stored.
     StoreSchedule { schedule: Schedule } -> Tried [waits]:
@@ -339,18 +322,18 @@ steps! {
     /// End the pause of a queue, or the one of all queues, and return it.
     ResumeQueue { queue: Option<QueueName> } -> PausesRead [waits]: "resume {}", Paused(queue.as_ref());
     /// Read all pauses that hold now.
-    ReadPauses -> PausesRead: "read which queues are paused";
+    ReadPauses -> PausesRead [reads]: "read which queues are paused";
     /// List all queues with the number of workers that have sent a heartbeat within `silent_after`, and the job that waits longest.
-    ListQueues { silent_after: Span } -> QueuesListed: "list all queues";
+    ListQueues { silent_after: Span } -> QueuesListed [reads]: "list all queues";
     /// Have a queue keep dead letters from now on, or not: the jobs that fail for good are written to slots of their own, with their
     /// bodies. Those that have failed stay where they are. Or have it keep its `completed` jobs as long, too.
     KeepDeadLetters { queue: QueueName, on: bool, completed: bool } -> Marked [waits]:
         "{} {} of queue {queue}", if *on { "keep" } else { "don't keep" },
         if *completed { "completed jobs" } else { "dead letters" };
     /// Find the job's location.
-    LocateJob { job: JobId } -> Located: "locate job {job}";
+    LocateJob { job: JobId } -> Located [reads]: "locate job {job}";
     /// Find those of the jobs that wait in lanes, by lane and position.
-    LocateReady { jobs: Vec<JobId> } -> ReadyLocated: "locate {} jobs in lanes", jobs.len();
+    LocateReady { jobs: Vec<JobId> } -> ReadyLocated [reads]: "locate {} jobs in lanes", jobs.len();
     /// Spend unclaimed positions and write their jobs' wide `cancelled` rows (`R026-18`). Leaves out rows that were
     /// claimed meanwhile, and those beyond the first 16 MB. Under `LockLane`.
     TombstoneReady { slot: Slot, lane: LaneId, positions: Vec<LaneSeq> } -> Moved:
@@ -368,7 +351,7 @@ steps! {
     MoveReady { from: LaneId, to: LaneId, first: LaneSeq, last: LaneSeq, limit: i64 } -> Moved:
         "move up to {limit} jobs of {from} from {first} to {last} to {to}";
     /// Find matching retryable history, oldest job first; rows beyond `after` only.
-    MatchTerminal { filter: TerminalFilter, after: Option<JobId>, limit: i64 } -> Matched:
+    MatchTerminal { filter: TerminalFilter, after: Option<JobId>, limit: i64 } -> Matched [reads]:
         "match up to {limit} terminal rows of {filter}{}", If(" after job ", after.as_ref());
     /// Move these rows to new positions in their lanes with `attempt` 0 and append their negative
     /// deltas; rows that are gone or whose body is missing stay out (`R026-19`, `R026-22`). `args`, as JSON text, replace
@@ -385,13 +368,13 @@ steps! {
     HideCompleted { slot: Slot, lane: LaneId, lane_seq: LaneSeq } -> Moved:
         "hide the success {lane} {lane_seq} in {slot}";
     /// Load a whole job. A lost body is a fault.
-    LoadJob { job: JobId } -> JobLoaded: "load job {job}";
+    LoadJob { job: JobId } -> JobLoaded [reads]: "load job {job}";
     /// Read a page of jobs; one that can't be read doesn't hide the others.
-    ListJobs { filter: ListFilter } -> JobsListed: "list {filter}";
+    ListJobs { filter: ListFilter } -> JobsListed [reads]: "list {filter}";
     /// Read a number above which no job has its id yet.
-    ReadLastId -> LastIdRead: "read the last id of a job";
+    ReadLastId -> LastIdRead [reads]: "read the last id of a job";
     /// Have each later step of the transaction fail once it has run for this long.
-    LimitTime { limit: Span } -> Marked: "give each step {limit}";
+    LimitTime { limit: Span } -> Marked [reads]: "give each step {limit}";
 
     // --- Jobs that kill their worker ---
     /// Store the worker's start marker, replacing any other: it runs this suspect. Answers whether the worker is known; otherwise
@@ -416,15 +399,15 @@ steps! {
     SaveClaimedProgress { worker: WorkerId, of: Vec<(AttemptId, Option<String>)> } -> Tried [waits]:
         "store the progress of {} attempts of {worker} whose claims exist", of.len();
     /// Find the claims that do not exist: a failover lost them, or they were pruned.
-    FindLostClaims { claims: Vec<ClaimId> } -> ClaimsFound: "find which of {} claims are lost", claims.len();
+    FindLostClaims { claims: Vec<ClaimId> } -> ClaimsFound [reads]: "find which of {} claims are lost", claims.len();
     /// Find all open attempts of a worker, and take no fence. Reads all claims.
-    FindOpenAttempts { worker: WorkerId } -> AttemptsFound: "find the open attempts of {worker}";
+    FindOpenAttempts { worker: WorkerId } -> AttemptsFound [reads]: "find the open attempts of {worker}";
     /// Find the requests to cancel a worker's attempts.
-    FindWorkerCancels { worker: WorkerId } -> WorkerCancelsFound: "find the requests to cancel attempts of {worker}";
+    FindWorkerCancels { worker: WorkerId } -> WorkerCancelsFound [reads]: "find the requests to cancel attempts of {worker}";
 
     // --- Stored retention ---
     /// Read the stored retention.
-    ReadRetention -> RetentionRead: "read the stored retention";
+    ReadRetention -> RetentionRead [reads]: "read the stored retention";
     /// Exclude other changes to the stored retention for the rest of the transaction.
     LockRetention { timeout_ms: u32 } -> Locked [locks_tables]:
         "lock the stored retention, waiting {timeout_ms} ms at most";
@@ -470,5 +453,21 @@ steps! {
 
     // --- Overviews ---
     /// Read what `ReadCounts` does for each of these queues, from one snapshot. Omits queues that were never declared.
-    ReadManyCounts { queues: Vec<QueueName> } -> ManyCounted: "count {} queues", queues.len();
+    ReadManyCounts { queues: Vec<QueueName> } -> ManyCounted [reads]: "count {} queues", queues.len();
+
+    // --- Leadership ---
+    /// Limit the transaction's lock waits to a second, and let its commit return before it is durable.
+    PrepareLease -> Executed [reads]: "prepare to ask for the lease of leadership";
+    /// Take or renew the lease of leadership, unless another process holds it. A zero `lease` gives it up.
+    TakeLease { holder: i64, lease: Span } -> LeaseTaken [waits]: "ask for the lease of leadership for {lease}";
+    /// Read whether `holder` has the lease of leadership. Locks nothing.
+    CheckLease { holder: i64 } -> LeaseChecked [reads]: "ask whether this process leads";
+
+    // --- Copies of a database ---
+    /// Read whether the installation belongs to the database that it is in.
+    ReadHome -> HomeRead [reads]: "ask whether the database is a copy";
+    /// Record that the installation belongs to this database. Must not run inside a savepoint.
+    AcceptCopy -> Executed: "accept a copy";
+    /// Approve copies that are first used within a day, unless this database is an unaccepted copy.
+    ExpectCopies -> CopiesExpected: "accept copies in advance";
 }

@@ -7,7 +7,10 @@ pub(crate) fn only_reads(steps: &[Step]) -> bool {
     steps.iter().all(|step| {
         matches!(
             step,
-            Step::CountClaims { .. }
+            Step::CheckLease { .. }
+                | Step::PrepareLease
+                | Step::ReadHome
+                | Step::CountClaims { .. }
                 | Step::FindAttempt { .. }
                 | Step::FindCancels { .. }
                 | Step::FindDeltas

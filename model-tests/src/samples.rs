@@ -26,6 +26,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(retention());
     steps.extend(yielding());
     steps.push(Step::ReadHistory { creates: false });
+    steps.extend(installation());
     Ok(steps)
 }
 
@@ -33,6 +34,17 @@ const SLOT: Slot = Slot(3);
 const DEAD_LETTERS: Slot = Slot(103);
 const LANE: LaneId = LaneId(5);
 const SEQ: LaneSeq = LaneSeq(77);
+
+fn installation() -> Vec<Step> {
+    vec![
+        Step::PrepareLease,
+        Step::TakeLease { holder: 7, lease: Span::from_secs(10) },
+        Step::CheckLease { holder: 7 },
+        Step::ReadHome,
+        Step::AcceptCopy,
+        Step::ExpectCopies,
+    ]
+}
 
 fn retention() -> [Step; 3] {
     let span = Some(Span::from_secs(60));

@@ -17,6 +17,7 @@ mod death;
 mod dump;
 mod history;
 mod identity;
+mod installation;
 mod job;
 mod json;
 mod key;
@@ -353,6 +354,12 @@ impl World {
             Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
             Step::LoadJob { job } => self.load(s, *job),
             Step::ListJobs { filter } => self.list(s, filter),
+            Step::PrepareLease => Ok(Reply::Executed),
+            Step::TakeLease { holder, lease } => self.take_lease(s, *holder, *lease),
+            Step::CheckLease { holder } => Ok(self.check_lease(s, *holder)),
+            Step::ReadHome => Ok(Reply::HomeRead(self.home(&self.view(s)))),
+            Step::AcceptCopy => Ok(self.accept_copy(s)),
+            Step::ExpectCopies => Ok(self.expect_copies(s)),
         }
     }
 

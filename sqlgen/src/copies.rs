@@ -1,25 +1,25 @@
-//! Tells copies of an installation from the installation itself (H72). Not steps: the engine only knows that a copy counts as paused.
+//! The steps about copies of an installation (H72), as messages of the simple protocol.
 
 use crate::Sql;
-use crate::session::question;
+use crate::session::{question, transaction};
 use crate::template::template;
 
 impl Sql {
     /// Asks whether the installation belongs to the database that it is in: one row, one word.
     #[must_use]
     pub fn home(&self) -> String {
-        question(&template!("session/Home").spell_with(self.schema(), &[]))
+        question(&template!("ReadHome").spell_with(self.schema(), &[]))
     }
 
     /// Has the installation belong to the database that it is in. No rows.
     #[must_use]
     pub fn accept_copy(&self) -> String {
-        template!("session/AcceptCopy").spell_with(self.schema(), &[])
+        transaction(&[&template!("AcceptCopy").spell_with(self.schema(), &[])])
     }
 
     /// Has copies accepted for a day. One row with the end, in microseconds since 1970; none if this is a copy itself.
     #[must_use]
     pub fn expect_copies(&self) -> String {
-        question(&template!("session/ExpectCopies").spell_with(self.schema(), &[]))
+        question(&template!("ExpectCopies").spell_with(self.schema(), &[]))
     }
 }

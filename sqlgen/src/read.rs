@@ -2,6 +2,7 @@
 
 mod claimed;
 mod deaths;
+mod installation;
 mod jobs;
 mod schedules;
 mod yielding;
@@ -167,6 +168,14 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::Moved => Reply::Moved(each(rows, job_and_lane)?),
         Kind::JobLoaded => jobs::loaded(optional(rows, jobs::readable)?)?,
         Kind::JobsListed => Reply::JobsListed(each(rows, jobs::readable)?),
+        Kind::Executed => Reply::Executed,
+        Kind::LeaseTaken => Reply::LeaseTaken(installation::lease(only(rows)?)?),
+        Kind::LeaseChecked => Reply::LeaseChecked { leads: only(rows)?.get("leads")? },
+        Kind::HomeRead => Reply::HomeRead(installation::home(only(rows)?)?),
+        Kind::CopiesExpected => {
+            let until_us = optional(rows, |row| row.get("until_us"))?;
+            Reply::CopiesExpected(until_us.map(Instant::from_unix_us))
+        }
     })
 }
 

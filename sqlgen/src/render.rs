@@ -374,6 +374,15 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ListJobs { filter } => jobs::list_jobs(sql, filter),
         Step::ReadLastId => sql.bind(sql!("ReadLastId"), values![]),
         Step::LimitTime { limit } => sql.bind(sql!("LimitTime"), values![limit.us()]),
+        Step::PrepareLease => sql.script(sql!("PrepareLease"), &[]),
+        // Not prepared: that would come before `PrepareLease`, and wait for a locked table without a timeout.
+        Step::TakeLease { holder, lease } => {
+            sql.plan_and_bind(sql!("TakeLease"), values![*holder, lease.us()])
+        }
+        Step::CheckLease { holder } => sql.plan_and_bind(sql!("CheckLease"), values![*holder]),
+        Step::ReadHome => sql.plan_and_bind(sql!("ReadHome"), values![]),
+        Step::AcceptCopy => sql.plan_and_bind(sql!("AcceptCopy"), values![]),
+        Step::ExpectCopies => sql.plan_and_bind(sql!("ExpectCopies"), values![]),
     }
 }
 

@@ -46,6 +46,12 @@ pub(crate) fn question(text: &str) -> String {
     format!("set local search_path = '';\n{text}")
 }
 
+/// Wraps statements in a transaction, as one message: nothing stays locked while the server waits for the client.
+pub(crate) fn transaction(statements: &[&str]) -> String {
+    let begin = template!("session/BeginPlain").spell_alone(&[]);
+    format!("{begin};\n{};\ncommit", statements.join(";\n"))
+}
+
 impl Sql {
     /// Listens for new jobs.
     #[must_use]
@@ -125,7 +131,7 @@ impl Sql {
     /// As [`Sql::begin`], and asks whether `holder` leads: one row, one boolean.
     #[must_use]
     pub fn begin_leading(&self, holder: i64) -> String {
-        let leads = template!("session/Leads").spell_with(self.schema(), &[("holder", &holder)]);
+        let leads = template!("CheckLease").spell_inline(self.schema(), &[], &[holder.into()]);
         format!("{};\n{leads}", Self::begin(0))
     }
 
@@ -139,8 +145,9 @@ impl Sql {
     /// `holder` has the lease now, milliseconds for which the previous one lasts.
     #[must_use]
     pub fn lead(&self, holder: i64, lease_ms: u64) -> String {
-        let words: &Words<'_> = &[("holder", &holder), ("lease_ms", &lease_ms)];
-        template!("session/Lead").spell_with(self.schema(), words)
+        let numbers = [holder.into(), i128::from(lease_ms) * 1000];
+        let take = template!("TakeLease").spell_inline(self.schema(), &[], &numbers);
+        transaction(&[&template!("PrepareLease").spell_alone(&[]), &take])
     }
 
     /// Locks the schema's name for the session, without waiting. One row: whether the session has

@@ -133,17 +133,35 @@ impl Template {
 
     /// As [`Template::spell`], with `words` for the other names in braces.
     pub(crate) fn spell_with(self, schema: &SchemaName, words: &Words<'_>) -> String {
+        expanded(without_comments(self.0), schema, words)
+    }
+
+    /// As [`Template::spell_with`], with numbers in place of `$1`, `$2`, …, for the simple protocol.
+    pub(crate) fn spell_inline(
+        self,
+        schema: &SchemaName,
+        words: &Words<'_>,
+        numbers: &[i128],
+    ) -> String {
         let mut text = without_comments(self.0);
-        for (name, leaf) in LEAVES {
-            text = text.replace(&format!("{{{name}}}"), without_comments(leaf).trim_end());
+        for (at, number) in numbers.iter().enumerate().rev() {
+            text = text.replace(&format!("${}", at + 1), &format!("({number})"));
         }
-        filled(&text, |word| given(words, word).or_else(|| schema_word(schema, word)))
+        expanded(text, schema, words)
     }
 
     /// Fills `words` into a statement that belongs to no installation.
     pub(crate) fn spell_alone(self, words: &Words<'_>) -> String {
         filled(&without_comments(self.0), |word| given(words, word))
     }
+}
+
+/// Fills in leaves, then words.
+fn expanded(mut text: String, schema: &SchemaName, words: &Words<'_>) -> String {
+    for (name, leaf) in LEAVES {
+        text = text.replace(&format!("{{{name}}}"), without_comments(leaf).trim_end());
+    }
+    filled(&text, |word| given(words, word).or_else(|| schema_word(schema, word)))
 }
 
 fn given(words: &Words<'_>, word: &str) -> Option<String> {

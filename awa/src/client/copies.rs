@@ -1,9 +1,8 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
-use awa_driver::copies::Home;
-use awa_driver::core::Instant;
-use awa_driver::core::ask::Wake;
-use awa_driver::{Error, Inspection, Session};
+use awa_driver::core::ask::{AcceptCopy, ExpectCopies, ReadHome, Wake};
+use awa_driver::core::{Home, HomeAction, Instant};
+use awa_driver::{Error, Inspection, copies};
 
 use crate::client::Client;
 
@@ -20,12 +19,10 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn accept_copy(&self) -> Result<bool, Error> {
-        let session = self.session().await?;
-        match session.home().await? {
-            Home::Own | Home::Free => return Ok(false),
-            Home::Expected | Home::Renamed | Home::Copy => accept(&session).await?,
+        if !self.run_settled(ReadHome).await?.is_copy() {
+            return Ok(false);
         }
-        drop(session);
+        self.accept().await?;
         self.send(Wake::ALL).await;
         Ok(true)
     }
@@ -38,7 +35,7 @@ impl Client {
     pub async fn is_incomplete_copy(&self) -> Result<bool, Error> {
         #[cfg(feature = "testing")]
         self.check_is_on_server()?;
-        is_incomplete(&*self.session().await?).await
+        self.is_incomplete().await
     }
 
     /// Pre-approves copies of this installation that are made from now on and first used within a
@@ -51,38 +48,47 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn accept_copies_in_advance(&self) -> Result<Option<Instant>, Error> {
-        self.session().await?.expect_copies().await
+        self.run_settled(ExpectCopies).await
     }
 
     /// Whether this is a copy whose jobs don't run, for a worker. Its first one records which database the installation belongs to.
     pub(crate) async fn is_copy(&self) -> Result<bool, Error> {
-        let session = self.session().await?;
-        match session.home().await? {
-            Home::Own => Ok(false),
-            Home::Free => {
-                if let Err(error) = session.accept_copy().await {
+        match self.run_settled(ReadHome).await?.worker_action() {
+            HomeAction::Run => {}
+            HomeAction::Record => {
+                if let Err(error) = self.run_settled(AcceptCopy).await {
                     self.log_failed("recording which database the installation belongs to", &error);
                 }
-                Ok(false)
             }
-            Home::Expected => {
-                accept(&session).await?;
+            HomeAction::Accept => {
+                self.accept().await?;
                 tracing::info!("this database is a copy that was accepted in advance");
-                Ok(false)
             }
-            Home::Renamed | Home::Copy => Ok(true),
+            HomeAction::Hold => return Ok(true),
         }
+        Ok(false)
+    }
+
+    async fn is_incomplete(&self) -> Result<bool, Error> {
+        Ok(!self.session().await?.inspect(Inspection::IncompleteCopy).await?.is_empty())
+    }
+
+    async fn accept(&self) -> Result<(), Error> {
+        if self.is_incomplete().await? {
+            tracing::error!(
+                "this copy was restored from a dump during which Awa pruned: jobs may be missing"
+            );
+        }
+        self.run_settled(AcceptCopy).await
     }
 
     /// Accepts a copy if the server made it and it has no unfinished jobs, such as a database for a test. Not a replica: its jobs may still come.
-    pub(super) async fn accept_for_test(&self, home: Result<Home, Error>) {
+    pub(super) async fn accept_for_test(&self, home: Result<copies::Home, Error>) {
         let accept = async {
-            match home? {
-                Home::Renamed if self.unfinished().await? == 0 => {
-                    self.session().await?.accept_copy().await
-                }
-                Home::Own | Home::Free | Home::Expected | Home::Renamed | Home::Copy => Ok(()),
+            if core_home(home?).is_accepted_when_empty() && self.unfinished().await? == 0 {
+                self.run_settled(AcceptCopy).await?;
             }
+            Ok::<_, Error>(())
         };
         if let Err(error) = accept.await {
             tracing::debug!(error = %format_args!("{error:#}"), "a copy without unfinished jobs can't be accepted");
@@ -112,15 +118,12 @@ impl Client {
     }
 }
 
-async fn is_incomplete(session: &Session) -> Result<bool, Error> {
-    Ok(!session.inspect(Inspection::IncompleteCopy).await?.is_empty())
-}
-
-async fn accept(session: &Session) -> Result<(), Error> {
-    if is_incomplete(session).await? {
-        tracing::error!(
-            "this copy was restored from a dump during which Awa pruned: jobs may be missing"
-        );
+const fn core_home(home: copies::Home) -> Home {
+    match home {
+        copies::Home::Own => Home::Own,
+        copies::Home::Free => Home::Free,
+        copies::Home::Expected => Home::Expected,
+        copies::Home::Renamed => Home::Renamed,
+        copies::Home::Copy => Home::Copy,
     }
-    session.accept_copy().await
 }

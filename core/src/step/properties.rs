@@ -5,7 +5,34 @@ use alloc::string::String;
 use super::Step;
 use crate::job::{Exit, NewJob};
 
+/// The properties that a row of the step table can list.
+#[derive(Clone, Copy)]
+pub(super) struct Properties {
+    pub(super) any_snapshot: bool,
+    pub(super) locks_tables: bool,
+    pub(super) long_work: bool,
+    pub(super) waits: bool,
+    pub(super) self_contained: bool,
+    pub(super) reads: bool,
+}
+
+pub(super) const PLAIN: Properties = Properties {
+    any_snapshot: false,
+    locks_tables: false,
+    long_work: false,
+    waits: false,
+    self_contained: false,
+    reads: false,
+};
+
 impl Step {
+    /// Whether the step is known to change nothing, so that its outcome is never unknown. Any other
+    /// step counts as a write.
+    #[must_use]
+    pub const fn is_read(&self) -> bool {
+        self.properties().reads || matches!(self, Self::ReadHistory { creates: false })
+    }
+
     /// Whether the step is correct in a transaction whose snapshot is older than the step (law 16).
     ///
     /// Appending is: a row may go to a segment that was sealed or pruned meanwhile, because claims

@@ -4,6 +4,7 @@
 mod conformance;
 mod embedded;
 mod errors;
+mod installation;
 mod migrations;
 mod on_postgres;
 mod plans;

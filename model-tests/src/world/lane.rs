@@ -255,7 +255,8 @@ impl World {
 
     pub(crate) fn read_position(&mut self, s: SessionId, lane: LaneId) -> Reply {
         let view = self.view(s);
-        let (paused, requests) = (self.is_paused(&view, lane), self.has_requests(&view));
+        let paused = self.is_paused(&view, lane) || self.is_copy(&view);
+        let requests = self.has_requests(&view);
         self.txn(s).paused = paused;
         Reply::PositionRead {
             last: LaneSeq(self.last_position),

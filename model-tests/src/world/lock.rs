@@ -82,6 +82,7 @@ pub(crate) enum Key {
     Retention,
     Yields,
     Truncations,
+    Leadership,
     Queue(QueueName),
     Deferred(JobId),
     /// A row of retryable history, or the tombstone that hides a compact success.

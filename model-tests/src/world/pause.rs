@@ -55,6 +55,12 @@ impl World {
         let held = self.tables.pauses.seen(&view).filter(|p| self.holds(p));
         let mut pauses: Vec<Pause> = held.cloned().collect();
         pauses.sort();
+        if self.is_copy(&view) {
+            let reason = "this database is a copy, and does not run the jobs that it was copied with before `awa accept-copy`";
+            let (by, reason) = ("awa".to_owned(), reason.to_owned());
+            let at = pauses.partition_point(|p| p.queue.is_none());
+            pauses.insert(at, Pause { queue: None, paused_at: self.now, until: None, by, reason });
+        }
         Reply::PausesRead(pauses)
     }
 }

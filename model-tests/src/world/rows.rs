@@ -74,6 +74,22 @@ row! {
         free_at: Option<Instant>, turn: Option<(Slot, ReceiptId)>, call: Option<(JobsDigest, Vec<JobId>)> }
 }
 
+/// A row of `leadership` or `schema_home`. They share a table, because every table adds to the cost of cloning a World.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Installation {
+    Leader {
+        holder: i64,
+        expires_at: Instant,
+    },
+    /// Names this database.
+    Here,
+    /// Names the database that this one is a copy of.
+    Original {
+        renamed: bool,
+    },
+    CopiesUntil(Instant),
+}
+
 /// The unique key of a job's body, and the word for how it is held, if that hinders a retry.
 pub(crate) type HeldKey = (JobKey, &'static str);
 
@@ -99,6 +115,7 @@ tables! {
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
     dead_queues: DeadQueue, schedules: Schedule, requests: Request, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
+    installation: Installation,
 }
 
 impl Evidence {

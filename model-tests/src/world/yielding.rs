@@ -39,6 +39,9 @@ impl World {
     }
 
     pub(crate) fn count_truncation(&mut self, s: SessionId) -> Done<Reply> {
+        if self.is_copy(&self.view(s)) {
+            return Ok(Reply::Marked);
+        }
         self.lock(s, Key::Truncations)?;
         let (by, view) = (self.xid(s), self.view(s));
         let before: i64 = self.tables.truncations.take(&view, by, |_| true).into_iter().sum();

@@ -140,7 +140,7 @@ impl<C: Connection> OnPostgres<C> {
         self.shifted = Span::ZERO;
     }
 
-    fn execute(&self, script: &str) {
+    pub(crate) fn execute(&self, script: &str) {
         self.runtime.block_on(self.plain.batch_execute(script)).unwrap();
     }
 

@@ -1,7 +1,7 @@
 -- Lets copies of the installation run their jobs at once, if they are used within a day.
 --
--- Column: until when, in microseconds since 1970. No row if this is a copy itself that nobody has accepted.
+-- Columns: until_us bigint, microseconds since 1970. No row if this is a copy itself that nobody has accepted.
 insert into {schema}.schema_home (copies_until)
 select statement_timestamp() + interval '1 day'
  where not {is_copy}
-returning (extract(epoch from copies_until) * 1000000)::bigint
+returning (extract(epoch from copies_until) * 1000000)::bigint as until_us
