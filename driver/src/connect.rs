@@ -1,74 +1,20 @@
-//! Connects to a server as `psql` would, with a time limit on every wait.
+//! Wraps the connector of `awa-connect`, so that it returns this crate's error.
 
-mod backend;
-mod direct;
-mod environment;
-mod failure;
-mod link;
-mod parameters;
-mod plan;
-mod reach;
-mod settings;
-mod stream;
-mod text;
-#[cfg(feature = "tls")]
-mod tls;
-
-use std::error::Error as _;
 use std::fmt;
-use std::future::Future;
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::sync::Notify;
-use tokio::time::{Instant, timeout, timeout_at};
-use tokio_postgres::config::SslMode;
+pub(crate) use awa_connect::first_row;
+pub use awa_connect::{ANSWER_WITHIN, Link, Stream};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config};
 
 use crate::error::Error;
-pub(crate) use backend::Backend;
-use backend::History;
-pub(crate) use backend::first_row;
-use environment::Process;
-pub(crate) use failure::Tried;
-use failure::{Problem, Reason};
-pub(crate) use link::Closer;
-pub use link::Link;
-use plan::{Dial, Plan, Target, dial};
-use reach::Reach;
-use settings::{Settings, Wanted};
-pub use stream::Stream;
-pub(crate) use text::Unusable;
-
-type Asking = Pin<Box<dyn Future<Output = Result<String, Problem>> + Send>>;
-
-/// Default time without an answer after which a connection is checked.
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Opens connections to one database.
 ///
 /// [`Connector::from_text`] connects the way `psql` does. Use [`Connector::new`] for TLS or
 /// settings that a connection string cannot express.
 #[derive(Clone)]
-pub struct Connector {
-    source: Source,
-    password: Option<Arc<dyn Fn() -> Asking + Send + Sync>>,
-    behind_pooler: bool,
-    prepared_statements: bool,
-    history: History,
-    reach: Reach,
-    /// Notified when the server refuses a required connection for a connection limit.
-    room: Arc<Notify>,
-}
-
-#[derive(Clone)]
-enum Source {
-    Text(Arc<str>),
-    Own(Arc<Config>, Dial),
-}
+pub struct Connector(pub(crate) awa_connect::Connector);
 
 impl Connector {
     /// Connects with `config` over `tls`.
@@ -83,13 +29,7 @@ impl Connector {
         T::TlsConnect: Send,
         <T::TlsConnect as TlsConnect<Stream>>::Future: Send,
     {
-        Self::of(Source::Own(Arc::new(config), dial(tls)), false)
-    }
-
-    fn of(source: Source, behind_pooler: bool) -> Self {
-        let (history, reach) = (History::default(), Reach::default());
-        let (prepared_statements, room) = (false, Arc::default());
-        Self { source, password: None, behind_pooler, prepared_statements, history, reach, room }
+        Self(awa_connect::Connector::new(config, tls))
     }
 
     /// Connects like `psql`, given a URL (`postgresql://..`), `key=value` pairs, or a database
@@ -113,14 +53,7 @@ impl Connector {
     /// Fails if the string, or a file that it names, is invalid. The error never contains a
     /// password.
     pub fn from_text(text: &str) -> Result<Self, Error> {
-        let settings = Settings::read(text, &Process).map_err(Error::settings)?;
-        if !settings.ignored.is_empty() {
-            let names = settings.ignored.join(", ");
-            tracing::warn!(%names, "connection parameters that mean nothing to Awa are ignored");
-        }
-        let Settings { behind_pooler, prepared_statements, .. } = settings;
-        Plan::of_settings(settings, &Process).map_err(Error::settings)?;
-        Ok(Self { prepared_statements, ..Self::of(Source::Text(text.into()), behind_pooler) })
+        awa_connect::Connector::from_text(text).map(Self).map_err(Error::of_connect)
     }
 
     /// Uses prepared statements behind PgBouncer too, which is somewhat faster. It must be version
@@ -128,33 +61,29 @@ impl Connector {
     /// between it and the server.
     #[must_use]
     pub fn with_prepared_statements(self) -> Self {
-        Self { prepared_statements: true, ..self }
+        Self(self.0.with_prepared_statements())
     }
 
     pub(crate) fn prepared_statements(&self) -> bool {
-        self.prepared_statements
+        self.0.prepared_statements()
     }
 
     /// Calls `password` for each new connection, to support expiring credentials such as cloud IAM
     /// tokens. The callback has the connection timeout: 5 s, or `connect_timeout`.
     #[must_use]
-    pub fn with_password<F, P, E>(mut self, password: F) -> Self
+    pub fn with_password<F, P, E>(self, password: F) -> Self
     where
         F: Fn() -> P + Send + Sync + 'static,
         P: Future<Output = Result<String, E>> + Send + 'static,
-        E: Into<Problem>,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        self.password = Some(Arc::new(move || {
-            let asked = password();
-            Box::pin(async move { asked.await.map_err(Into::into) })
-        }));
-        self
+        Self(self.0.with_password(password))
     }
 
     /// Whether the connection string declares a transaction pooler with `pgbouncer=true`.
     #[must_use]
     pub fn behind_pooler(&self) -> bool {
-        self.behind_pooler
+        self.0.behind_pooler()
     }
 
     /// Connects to the first suitable server. Each address has its own timeout, so an unresponsive
@@ -164,52 +93,24 @@ impl Connector {
     /// Fails if no server is reachable ([`Error::is_connection`]), or if a server rejects the user
     /// or database. The error lists each server tried and why it failed.
     pub async fn connect(&self) -> Result<Link, Error> {
-        let mut plan = self.plan().map_err(Error::settings)?;
-        if let Some(password) = &self.password {
-            let given = match timeout(plan.limit, password()).await {
-                Ok(given) => given,
-                Err(_) => Err(format!("it took more than {:?}", plan.limit).into()),
-            };
-            match given {
-                Ok(password) => plan.common.password(password),
-                Err(problem) => return Err(Error::unreachable(plan.without_password(problem))),
-            };
-        }
-        let tried = match plan.wanted {
-            Wanted::PreferStandby => match self.search(&plan, Wanted::Standby).await {
-                Ok(link) => return Ok(link),
-                Err(_) => self.search(&plan, Wanted::Any).await,
-            },
-            wanted @ (Wanted::Any
-            | Wanted::ReadWrite
-            | Wanted::ReadOnly
-            | Wanted::Primary
-            | Wanted::Standby) => self.search(&plan, wanted).await,
-        };
-        tried.map_err(|tried| {
-            let error = Error::unreachable(tried);
-            if error.is_connection() {
-                self.reach.handle_failed(&error);
-            }
-            error
-        })
+        self.0.connect().await.map_err(Error::of_connect)
     }
 
     /// Whether the last connection attempt reached no server. An outage is logged once, not for
     /// every failure.
     #[must_use]
     pub fn is_unreachable(&self) -> bool {
-        self.reach.is_lost()
+        self.0.is_unreachable()
     }
 
     /// Resolves when the server next refuses a required connection because of a connection limit.
     /// The owner of an optional connection should then close it.
     pub async fn room_requested(&self) {
-        self.room.notified().await;
+        self.0.room_requested().await;
     }
 
     pub(crate) fn request_room(&self) {
-        self.room.notify_waiters();
+        self.0.request_room();
     }
 
     /// Runs `work` on a dedicated connection. It fails if the connection is lost, but waits for a
@@ -221,161 +122,23 @@ impl Connector {
         &self,
         work: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let mut link = self.connect().await?;
-        let watch = link.watch(self.clone(), ANSWER_WITHIN);
-        // If this future is dropped, the server must not keep a backend waiting for it.
-        let mut unfinished = CloseOnDrop(watch.backend.is_direct.then(|| watch.closer.clone()));
-        let done = watch.answered(true, work(&mut link)).await;
-        unfinished.0 = None;
-        done
+        self.0.with(work).await.map_err(Error::of_connect)?
     }
 
-    fn plan(&self) -> Result<Plan, Unusable> {
-        match &self.source {
-            Source::Text(text) => Plan::of_settings(Settings::read(text, &Process)?, &Process),
-            Source::Own(config, dial) => Plan::of_config(config, Arc::clone(dial)),
-        }
-    }
-
-    /// Tries each address of each server.
-    async fn search(&self, plan: &Plan, wanted: Wanted) -> Result<Link, Tried> {
-        let mut tried = Tried::default();
-        for server in plan.in_order(self.reach.last().as_deref()) {
-            let targets = match plan.targets(server).await {
-                Ok(targets) => targets,
-                Err(reason) => {
-                    tried.0.push((server.to_string(), reason));
-                    continue;
-                }
-            };
-            for target in targets {
-                match self.attempt(plan, &target, wanted).await {
-                    Ok(link) => {
-                        self.reach.handle_connected(server.to_string());
-                        return Ok(link);
-                    }
-                    Err(reason) => {
-                        if plan.servers.len() > 1 && !matches!(reason, Reason::Unsuitable(_)) {
-                            let why = reason.in_full();
-                            tracing::warn!(
-                                server = target.name,
-                                why,
-                                "can't connect to this server: trying the next"
-                            );
-                        }
-                        let is_final = reason.is_final();
-                        tried.0.push((target.name, reason));
-                        if is_final {
-                            return Err(tried);
-                        }
-                    }
-                }
-            }
-        }
-        Err(tried)
-    }
-
-    /// Tries one address, in each mode of TLS that `sslmode` allows. If all fail, returns the error
-    /// of the attempt with TLS.
-    async fn attempt(&self, plan: &Plan, target: &Target, wanted: Wanted) -> Result<Link, Reason> {
-        let mut told = Reason::Silent(plan.limit);
-        for (at, mode) in target.modes.iter().enumerate() {
-            let mut config = target.config.clone();
-            config.ssl_mode(*mode);
-            let reason = match self.attempt_once(plan, config, wanted).await {
-                Ok(link) => return Ok(link),
-                Err(reason) => reason,
-            };
-            let is_over = !depends_on_tls(&reason);
-            if at == 0 || *mode != SslMode::Disable {
-                told = reason;
-            }
-            if is_over {
-                break;
-            }
-        }
-        Err(told)
-    }
-
-    async fn attempt_once(
-        &self,
-        plan: &Plan,
-        config: Config,
-        wanted: Wanted,
-    ) -> Result<Link, Reason> {
-        let begun = Instant::now();
-        let end = begun + plan.limit;
-        let opened = match timeout_at(end, (plan.dial)(config)).await {
-            Ok(dialed) => dialed?,
-            Err(_) => return Err(Reason::Silent(plan.limit)),
-        };
-        let mut unfinished = CloseOnDrop(Some(opened.closer.clone()));
-        let backend = match timeout_at(end, self.admit(&opened.client, wanted, begun)).await {
-            Ok(admitted) => admitted?,
-            Err(_) => return Err(Reason::Silent(plan.limit)),
-        };
-        unfinished.0 = None;
-        Ok(opened.admitted(backend))
-    }
-
-    /// Checks that a server is of the wanted kind. `begun`: when the connection was begun.
-    async fn admit(
-        &self,
-        client: &Client,
-        wanted: Wanted,
-        begun: Instant,
-    ) -> Result<Backend, Reason> {
-        let backend = Backend::behind(client, begun, &self.history).await;
-        let backend = backend.map_err(|error| Reason::Postgres(error.into()))?;
-        let refusal = match wanted {
-            _ if backend.is_superseded() => {
-                tracing::warn!(
-                    "a server that was the primary before a failover is left alone; if it was restored on purpose, \
-                     restart this program"
-                );
-                "it was the primary before a failover, and what is written to it would be lost"
-            }
-            Wanted::ReadWrite if backend.is_read_only => "it takes no writes",
-            Wanted::ReadOnly if !backend.is_read_only => "it takes writes",
-            Wanted::Primary if backend.is_standby => "it is a standby",
-            Wanted::Standby if !backend.is_standby => "it is no standby",
-            Wanted::ReadWrite
-            | Wanted::ReadOnly
-            | Wanted::Primary
-            | Wanted::Standby
-            | Wanted::PreferStandby
-            | Wanted::Any => {
-                self.history.note(&backend);
-                return Ok(backend);
-            }
-        };
-        Err(Reason::Unsuitable(refusal.to_owned()))
+    /// Checks that `direct` leads to the same database as this connector. Returns it, so that each of
+    /// the two rejects an old primary once either has seen the new one. Draw `nonce` at random.
+    ///
+    /// # Errors
+    /// Fails if either server is unreachable, or if the databases differ.
+    pub async fn pair(&self, direct: Self, nonce: u64) -> Result<Self, Error> {
+        self.0.pair(direct.0, nonce).await.map(Self).map_err(Error::of_connect)
     }
 }
 
-/// Closes a connection that is dropped before its work is done, even if the server never answers.
-struct CloseOnDrop(Option<Closer>);
-
-impl Drop for CloseOnDrop {
-    fn drop(&mut self) {
-        if let Some(closer) = self.0.take() {
-            closer.close();
-        }
+impl From<Connector> for awa_connect::Connector {
+    fn from(connector: Connector) -> Self {
+        connector.0
     }
-}
-
-/// Whether an attempt with TLS may succeed after one without failed, or the other way round: the
-/// server's rules refuse this client (`pg_hba.conf`), or the handshake failed.
-fn depends_on_tls(reason: &Reason) -> bool {
-    let Some(error) = reason.client_error() else { return false };
-    if let Some(code) = error.code() {
-        return code.code().starts_with("28");
-    }
-    let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
-    cause.is_some_and(|cause| {
-        [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset]
-            .contains(&cause.kind())
-    })
 }
 
 macro_rules! try_from_text {
@@ -399,9 +162,6 @@ impl From<&Connector> for Connector {
 
 impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Connector")
+        self.0.fmt(f)
     }
 }
-
-#[cfg(test)]
-mod tests;

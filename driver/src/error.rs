@@ -1,18 +1,17 @@
 //! Errors of the driver. Methods tell refusals, unknown outcomes, bugs and user errors apart, so
 //! that more causes can be added.
 
-mod client;
 mod mismatch;
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa_connect::write_causes;
 use awa_core::{Fault, Refusal, UserError};
 use tokio_postgres::error::SqlState;
 
-use crate::connect::{Tried, Unusable};
-pub use client::{ClientError, ServerError};
+pub use awa_connect::{ClientError, ServerError};
 pub use mismatch::{Damage, Mismatch};
 
 /// An error from an Awa operation.
@@ -36,10 +35,8 @@ enum Kind {
     NotLeading,
     /// Nothing was done, because the operation needs its own session, and a transaction pooler gives none.
     Pooled { doing: String },
-    /// Connection settings that can't be used: nothing was tried.
-    Settings(Unusable),
-    /// No suitable server could be reached.
-    Unreachable(Tried),
+    /// The connection settings are invalid, or no suitable server could be reached.
+    Connect(awa_connect::Error),
     /// An invariant of the engine is violated. Rolled back.
     Fault { doing: String, fault: Fault },
     /// A panic, which ended the operation half-way.
@@ -77,14 +74,11 @@ impl Error {
         }
     }
 
-    /// A connection string, or a file that it names, could not be used.
-    pub(crate) fn settings(unusable: Unusable) -> Self {
-        Self(Arc::new(Kind::Settings(unusable)))
-    }
-
-    /// None of the servers that were tried is suitable.
-    pub(crate) fn unreachable(tried: Tried) -> Self {
-        Self(Arc::new(Kind::Unreachable(tried)))
+    pub(crate) fn of_connect(error: awa_connect::Error) -> Self {
+        match error {
+            awa_connect::Error::Postgres { doing, source } => Self::postgres(doing, source),
+            other => Self(Arc::new(Kind::Connect(other))),
+        }
     }
 
     /// Wraps an engine fault.
@@ -144,10 +138,9 @@ impl Error {
         match &*self.0 {
             Kind::Unknown { .. } | Kind::Overdue { .. } => true,
             Kind::Postgres { source, .. } => source.is_gone(),
-            Kind::Unreachable(tried) => tried.is_passing(),
+            Kind::Connect(error) => error.is_connection(),
             Kind::NotLeading
             | Kind::Pooled { .. }
-            | Kind::Settings(_)
             | Kind::Fault { .. }
             | Kind::Panicked { .. }
             | Kind::User(_)
@@ -156,6 +149,13 @@ impl Error {
             | Kind::Refused { .. }
             | Kind::Isolation { .. } => false,
         }
+    }
+
+    /// Whether a connection was lost while the operation used it, as opposed to none being available.
+    #[must_use]
+    pub fn is_connection_lost(&self) -> bool {
+        let was_connected = matches!(&*self.0, Kind::Postgres { .. } | Kind::Unknown { .. });
+        was_connected && self.is_connection() && !self.is_read_only()
     }
 
     /// Whether a new connection was refused because the server, role, database or pooler has too many.
@@ -206,8 +206,7 @@ impl Error {
             Kind::Overdue { .. }
             | Kind::NotLeading
             | Kind::Pooled { .. }
-            | Kind::Settings(_)
-            | Kind::Unreachable(_)
+            | Kind::Connect(_)
             | Kind::Locked { .. }
             | Kind::Isolation { .. } => false,
         }
@@ -257,8 +256,8 @@ impl Error {
     }
 
     fn client_error(&self) -> Option<&ClientError> {
-        if let Kind::Unreachable(tried) = &*self.0 {
-            return tried.client_error();
+        if let Kind::Connect(error) = &*self.0 {
+            return error.client_error();
         }
         let (Kind::Postgres { source, .. } | Kind::Unknown { source, .. }) = &*self.0 else {
             return None;
@@ -323,8 +322,7 @@ impl Kind {
                 f,
                 "{doing}: not possible through a transaction pooler: connect to the server directly"
             ),
-            Self::Settings(_) => f.write_str("the connection settings can't be used"),
-            Self::Unreachable(tried) => write!(f, "{} failed", tried.doing()),
+            Self::Connect(error) => write!(f, "{error}"),
             Self::Fault { doing, .. } => write!(f, "{doing} failed and was rolled back"),
             Self::Panicked { doing, said } => write!(f, "{doing} panicked: {said}"),
             Self::User(user) => write!(f, "{user}"),
@@ -340,25 +338,11 @@ impl Kind {
     }
 }
 
-/// Writes the causes of `error`, each after a colon.
-pub(crate) fn write_causes(
-    error: &dyn std::error::Error,
-    out: &mut impl fmt::Write,
-) -> fmt::Result {
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        write!(out, ": {inner}")?;
-        cause = inner.source();
-    }
-    Ok(())
-}
-
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match &*self.0 {
             Kind::Postgres { source, .. } | Kind::Unknown { source, .. } => Some(source),
-            Kind::Settings(unusable) => Some(unusable),
-            Kind::Unreachable(tried) => Some(tried.cause()),
+            Kind::Connect(error) => error.source(),
             Kind::Fault { fault, .. } => Some(fault),
             // These have no source: their own text says everything.
             Kind::Overdue { .. }
@@ -377,116 +361,28 @@ impl std::error::Error for Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Connector;
 
-    /// An error of tokio-postgres's with two causes of its own.
-    async fn lost() -> tokio_postgres::Error {
-        let url = "host=/nowhere port=5433 user=ada";
-        tokio_postgres::connect(url, tokio_postgres::NoTls).await.err().unwrap()
-    }
-
-    /// One error of each kind.
-    async fn each() -> Vec<Error> {
-        let unusable = Connector::from_text("host=localhost prot=5432").err().unwrap();
-        let unreachable = |url| async move { Connector::from_text(url).unwrap().connect().await };
-        let fault = Fault::Negative { what: "failed", value: -1 };
+    /// The kinds that have a public constructor are tested in `tests/it/errors.rs`.
+    #[test]
+    fn private_kinds_have_a_complete_message_and_no_source() {
         let schema = "awa".to_owned();
-        vec![
-            Error::postgres("claim", lost().await),
-            Error::unknown("commit", lost().await),
-            unusable,
-            unreachable("host=/nowhere user=ada").await.unwrap_err(),
-            unreachable("host=/nowhere,/elsewhere user=ada").await.unwrap_err(),
-            Error::overdue("wait for a free connection", Duration::from_secs(30)),
+        let no_lane = Mismatch::Damaged { schema: schema.clone(), damage: Damage::NoOpenSlot };
+        assert!(Error::installation(no_lane).can_be_split());
+        let errors = [
             Error::not_leading(),
-            Error::fault("count", fault),
-            Error::panicked("prune", "oh"),
-            UserError::UnknownSchema { schema: schema.clone() }.into(),
             Error::installation(Mismatch::SchemaOlder { schema, found: 1, needed: 2 }),
             Error::locked("migrate".to_owned(), Duration::from_secs(600), "process 1".to_owned()),
-            Error::refused("enqueue", Refusal::Conflict),
             Error::isolation("rotate", "serializable".to_owned()),
-        ]
-    }
-
-    fn layers(error: &Error) -> Vec<String> {
-        let mut layers = vec![error.to_string()];
-        let mut cause = std::error::Error::source(error);
-        while let Some(inner) = cause {
-            layers.push(inner.to_string());
-            cause = inner.source();
-        }
-        layers
-    }
-
-    /// No layer of an error chain repeats the text of another, as in "a: a: b".
-    #[tokio::test]
-    async fn a_chain_says_nothing_twice() {
-        let mut most = 0;
-        for error in each().await {
-            let layers = layers(&error);
-            for (at, layer) in layers.iter().enumerate() {
-                let others = layers.iter().enumerate().filter(|(other, _)| *other != at);
-                for (_, other) in others {
-                    assert!(!other.contains(layer.as_str()), "{layer:?} is in {other:?}");
-                }
-            }
-            assert_eq!(format!("{error:#}"), layers.join(": "));
-            most = most.max(layers.len());
-        }
-        assert!(most > 2, "a chain of two can hide what the third would tell");
-    }
-
-    /// The text of a single layer is a full sentence with the important facts.
-    #[tokio::test]
-    async fn a_layer_is_a_sentence_of_its_own() {
-        let said: Vec<_> = each().await.iter().map(Error::to_string).collect();
+        ];
         let expected = [
-            "claim failed",
-            "commit: the connection was lost before the server answered, so the change may or may not be stored",
-            "the connection settings can't be used",
-            "connect to /nowhere/.s.PGSQL.5432 failed",
-            "connect to /nowhere/.s.PGSQL.5432, /elsewhere/.s.PGSQL.5432 failed",
-            "wait for a free connection: timed out after 30s",
             "another process does the maintenance now",
-            "count failed and was rolled back",
-            "prune panicked: oh",
-            "schema \"awa\" has no Awa installation: run `awa migrate` for it, or call awa::migrate",
             "schema \"awa\" is at v001 and this build needs v002: run `awa migrate`",
             "migrate: waited 600s for a lock: process 1; then try again",
-            "enqueue: deadlock or serialization conflict with another session",
             "rotate: needs a read committed transaction, and this one is serializable",
         ];
-        assert_eq!(said, expected);
-    }
-
-    /// Jobs of several callers are enqueued again only if nothing of them can be stored. A pooler that loses its
-    /// server in COMMIT sends an error with a SQLSTATE, too.
-    #[tokio::test]
-    async fn only_what_was_rolled_back_is_split() {
-        let schema = "awa".to_owned();
-        let no_lane = Mismatch::Damaged { schema, damage: Damage::NoOpenSlot };
-        assert!(Error::installation(no_lane).can_be_split());
-        let split: Vec<_> = each().await.into_iter().filter(Error::can_be_split).collect();
-        let split: Vec<_> = split.iter().map(Error::to_string).collect();
-        let known = "schema \"awa\" has no Awa installation: run `awa migrate` for it, or call awa::migrate";
-        assert_eq!(
-            split,
-            [known, "enqueue: deadlock or serialization conflict with another session"]
-        );
-        let by_code = |code| {
-            let server = ServerError::bare(code, code == "57P01");
-            Error::postgres("enqueue", ClientError::of_server(server, "refused")).can_be_split()
-        };
-        let of_a_job = ["22003", "23514", "42501", "54000", "P0001", "JOB01", "57014"];
-        let of_all = ["08P01", "08006", "25006", "40003", "53100", "57P01", "58000", "XX000"];
-        assert_eq!((of_a_job.map(by_code), of_all.map(by_code)), ([true; 7], [false; 8]));
-    }
-
-    /// tokio-postgres's error stays reachable if there is one.
-    #[tokio::test]
-    async fn what_is_at_the_bottom_can_be_had() {
-        let has = each().await.iter().filter(|e| e.as_postgres().is_some()).count();
-        assert_eq!(has, 2, "claim and commit");
+        for (error, expected) in errors.iter().zip(expected) {
+            assert_eq!([error.to_string(), format!("{error:#}")], [expected; 2]);
+            assert!(!error.can_be_split() && error.as_postgres().is_none());
+        }
     }
 }

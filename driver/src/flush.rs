@@ -194,6 +194,11 @@ mod tests {
     use crate::error::ServerError;
     use crate::executor::PostgresRow;
 
+    fn server_error(code: &str, ends_session: bool) -> ServerError {
+        let (message, code) = (String::new(), tokio_postgres::error::SqlState::from_code(code));
+        ServerError { code, ends_session, message, table: None, column: None, constraint: None }
+    }
+
     /// If the connection is lost with the whole transaction sent, the error names the step that may
     /// have happened, not "begin".
     #[test]
@@ -217,7 +222,7 @@ mod tests {
     #[test]
     fn an_error_that_hides_a_commit_leaves_the_outcome_unknown() {
         let is_unknown = |code: &str, at| {
-            let server = ServerError::bare(code, code != "23514" && code != "57014");
+            let server = server_error(code, code != "23514" && code != "57014");
             let failed = Some((at, ClientError::of_server(server, "refused")));
             let answers = Answers::<PostgresRow> { given: vec![], failed };
             let read = read_answers(&[Step::ReadCursor], answers, true, Some(2));

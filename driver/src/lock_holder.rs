@@ -1,46 +1,15 @@
 //! Finds sessions that hold a lock for which Awa waits. Every role of the database can take advisory locks.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
+pub use awa_connect::LockHolder;
 use awa_core::{BatchId, LaneId, Slot};
 use awa_sqlgen::Sql;
-use tokio_postgres::{SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres::SimpleQueryMessage;
 
 use crate::connect::first_row;
 use crate::error::Error;
 use crate::session::Session;
-
-/// A session that holds a lane's lock, a claim's fence or a table.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LockHolder {
-    pid: i32,
-    role: Option<String>,
-    application: Option<String>,
-    held_s: Option<String>,
-    /// The virtual id of its transaction, if it holds a table.
-    transaction: Option<String>,
-    ended: bool,
-}
-
-impl LockHolder {
-    /// Reads process id, role, application and seconds from the columns that start at `first`.
-    pub(crate) fn read(row: &SimpleQueryRow, first: usize) -> Self {
-        let text = |n| row.get(first + n).map(str::to_owned);
-        let pid = row.get(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
-        let (role, application, held_s) = (text(1), text(2), text(3));
-        Self { pid, role, application, held_s, transaction: None, ended: false }
-    }
-
-    pub(crate) fn pid(&self) -> i32 {
-        self.pid
-    }
-
-    /// The same session, after it was ended.
-    pub(crate) fn ended(self) -> Self {
-        Self { ended: true, ..self }
-    }
-}
 
 impl Session {
     /// Finds the session that holds `lane`, after a claim had to wait for the lane for too long.
@@ -56,10 +25,10 @@ impl Session {
         let Some(row) = first_row(&answer) else { return Ok(None) };
         let mut holder = LockHolder::read(row, 0);
         if row.get(4) == Some("t") {
-            let done = self.ask(&Sql::end_backend(holder.pid)).await;
-            let failed = |e| Error::postgres(format!("end the frozen session {}", holder.pid), e);
+            let done = self.ask(&Sql::end_backend(holder.pid())).await;
+            let failed = |e| Error::postgres(format!("end the frozen session {}", holder.pid()), e);
             done.map_err(failed)?;
-            holder.ended = true;
+            holder = holder.ended();
         }
         Ok(Some(holder))
     }
@@ -82,20 +51,18 @@ impl Session {
         slot: Slot,
         holder: &LockHolder,
     ) -> Result<Option<LockHolder>, Error> {
-        let Some(transaction) = &holder.transaction else { return Ok(None) };
+        let Some(transaction) = holder.transaction() else { return Ok(None) };
         let question = self.sql().table_holder_preferring(Some(slot), transaction);
         let found = self.ask_for_table_holder(&question).await?;
-        Ok(found
-            .filter(|found| (found.pid, &found.transaction) == (holder.pid, &holder.transaction)))
+        Ok(found.filter(|found| {
+            (found.pid(), found.transaction()) == (holder.pid(), Some(transaction))
+        }))
     }
 
     async fn ask_for_table_holder(&self, question: &str) -> Result<Option<LockHolder>, Error> {
         let answer = self.ask(question).await;
         let answer = answer.map_err(|e| Error::postgres("ask who holds tables", e))?;
-        Ok(first_row(&answer).map(|row| LockHolder {
-            transaction: row.get(4).map(str::to_owned),
-            ..LockHolder::read(row, 0)
-        }))
+        Ok(first_row(&answer).map(|row| LockHolder::read(row, 0).with_transaction(row.get(4))))
     }
 
     /// Finds the other sessions that have held the fences of these claims for a while.
@@ -118,24 +85,5 @@ impl Session {
         }
         let holder = |claim: &BatchId| by_key.get(&Sql::fence_number(*claim)).cloned();
         Ok(claims.iter().filter_map(|claim| Some((*claim, holder(claim)?))).collect())
-    }
-}
-
-impl fmt::Display for LockHolder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
-        let Self { pid, role, application, held_s, transaction: _, ended } = self;
-        write!(f, "process {pid} (role {:?}, application {:?})", known(role), known(application))?;
-        if let Some(held_s) = held_s {
-            write!(f, ", for {held_s} s")?;
-        }
-        if *ended {
-            f.write_str("; its client is frozen, so it was ended")
-        } else {
-            write!(
-                f,
-                "; `select pg_terminate_backend({pid})` ends it, for a member of pg_signal_backend"
-            )
-        }
     }
 }

@@ -17,14 +17,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("awa-core", &["serde"]),
     ("awa-sqlgen", &["awa-core", "postgres-types", "bytes"]),
     (
-        "awa-driver",
+        "awa-connect",
         &[
-            "awa-core",
             "awa-sqlgen",
-            "awa-migrations",
             "tokio-postgres",
-            "bytes",
-            "futures-util",
             "socket2",
             "tokio",
             "tracing",
@@ -34,6 +30,21 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "rustls-native-certs",
             "tokio-postgres-rustls",
             "x509-cert",
+        ],
+    ),
+    (
+        "awa-driver",
+        &[
+            "awa-connect",
+            "awa-core",
+            "awa-sqlgen",
+            "awa-migrations",
+            "tokio-postgres",
+            "bytes",
+            "futures-util",
+            "tokio",
+            "tracing",
+            "whoami",
         ],
     ),
     ("awa-migrations", &["sha2"]),
@@ -148,7 +159,10 @@ fn an_oracle_never_sees_sql() {
     let uses: Vec<_> = oracle["dependencies"].as_array().unwrap().iter().collect();
     for dependency in uses {
         let used = dependency["name"].as_str().unwrap();
-        assert!(!["awa-sqlgen", "awa-driver", "awa"].contains(&used), "an oracle peeks at {used}");
+        assert!(
+            !["awa-sqlgen", "awa-connect", "awa-driver", "awa"].contains(&used),
+            "an oracle peeks at {used}"
+        );
     }
 }
 
@@ -179,7 +193,7 @@ fn core_knows_no_clock_no_chance_no_sql() {
 
 #[test]
 fn sql_stands_only_in_sql_files() {
-    for room in ["driver/src", "awa/src", "cli/src", "page/src", "sqlgen/src"] {
+    for room in ["connect/src", "driver/src", "awa/src", "cli/src", "page/src", "sqlgen/src"] {
         for file in sources(&root().join(room), "rs") {
             let text = fs::read_to_string(&file).unwrap();
             let shipped = text.split("#[cfg(test)]").next().unwrap();

@@ -8,9 +8,10 @@ use std::process::Command;
 use serde_json::Value;
 
 /// The packages that are published, each with the folders whose files belong to it. Tests and their data don't.
-const PUBLISHED: [(&str, &[&str]); 11] = [
+const PUBLISHED: [(&str, &[&str]); 12] = [
     ("awa", &["src/"]),
     ("awa-cli", &["src/", "demo/"]),
+    ("awa-connect", &["src/"]),
     ("awa-core", &["src/"]),
     ("awa-devpg", &["src/"]),
     ("awa-driver", &["src/"]),

@@ -250,7 +250,7 @@ async fn a_delay_counts_from_the_databases_clock() {
     assert!(before <= row.created_at && row.created_at <= after);
     // No module of the engine reads the host's wall clock.
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned();
-    for room in ["core/src", "sqlgen/src", "driver/src", "awa/src"] {
+    for room in ["core/src", "sqlgen/src", "connect/src", "driver/src", "awa/src"] {
         let found = std::process::Command::new("grep")
             .args(["-rln", "SystemTime::now", room])
             .current_dir(&root)

@@ -16,8 +16,8 @@ use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
 #[cfg(unix)]
-use super::plan::socket_path;
-use super::settings::DEFAULT_PORT;
+use crate::plan::socket_path;
+use crate::settings::DEFAULT_PORT;
 
 /// A TCP or Unix socket to a server.
 #[derive(Debug)]
@@ -79,13 +79,13 @@ impl Traffic {
     }
 
     /// Keeps the socket open after its stream is dropped, for [`Traffic::close_kept`].
-    pub(super) fn keep_socket(&self) {
+    pub(crate) fn keep_socket(&self) {
         self.keeps.store(true, Ordering::Release);
     }
 
     /// Closes the sending half of a kept socket, and discards data until the peer closes the other
     /// half. PostgreSQL does that only when the backend exits.
-    pub(super) async fn close_kept(&self) -> io::Result<()> {
+    pub(crate) async fn close_kept(&self) -> io::Result<()> {
         let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(mut socket) = kept else { return Ok(()) };
         socket.io().shutdown().await?;
@@ -99,7 +99,7 @@ impl Traffic {
 
 impl Stream {
     /// Connects to the one address of `config`.
-    pub(super) async fn open(config: &Config) -> io::Result<Self> {
+    pub(crate) async fn open(config: &Config) -> io::Result<Self> {
         let port = config.get_ports().first().copied().unwrap_or(DEFAULT_PORT);
         let socket = match (config.get_hostaddrs().first(), config.get_hosts().first()) {
             (Some(address), _) => {
@@ -119,7 +119,7 @@ impl Stream {
         Ok(Self { socket: Some(socket), traffic: Arc::default() })
     }
 
-    pub(super) fn traffic(&self) -> Arc<Traffic> {
+    pub(crate) fn traffic(&self) -> Arc<Traffic> {
         Arc::clone(&self.traffic)
     }
 

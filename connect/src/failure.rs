@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
 
-use crate::error::{ClientError, write_causes};
+use crate::client_error::ClientError;
+use crate::error::write_causes;
 
-pub(super) type Problem = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Problem = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a server could not be used.
 #[derive(Debug)]
@@ -37,18 +38,18 @@ impl Reason {
 
     /// Whether this client's settings are wrong: its user, password or database. As in libpq, no
     /// other server is tried then.
-    pub(super) fn is_final(&self) -> bool {
+    pub(crate) fn is_final(&self) -> bool {
         let code = self.client_error().and_then(ClientError::code);
         code.is_some_and(|s| s.code().starts_with("28") || s.code() == "3D000")
     }
 
     /// tokio-postgres's error, if it is the reason.
-    pub(super) fn client_error(&self) -> Option<&ClientError> {
+    pub(crate) fn client_error(&self) -> Option<&ClientError> {
         if let Self::Postgres(error) = self { Some(error) } else { None }
     }
 
     /// The reason with its causes.
-    pub(super) fn in_full(&self) -> String {
+    pub(crate) fn in_full(&self) -> String {
         let mut text = self.to_string();
         // Writing to a String can't fail.
         let _ = write_causes(self, &mut text);
@@ -98,7 +99,7 @@ impl std::error::Error for Reason {
 
 /// The servers that were tried, in order, each with its reason.
 #[derive(Debug, Default)]
-pub(crate) struct Tried(pub(super) Vec<(String, Reason)>);
+pub struct Tried(pub(crate) Vec<(String, Reason)>);
 
 impl Tried {
     pub(crate) fn is_passing(&self) -> bool {

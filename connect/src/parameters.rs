@@ -1,6 +1,6 @@
 //! Lists libpq's parameters, the environment variable of each, and whether Awa uses it.
 
-use super::text::{Parameters, Unusable, unusable};
+use crate::text::{Parameters, Unusable, unusable};
 
 /// How Awa treats a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,15 +102,15 @@ const ACCEPTS_ANYONE: (&str, &str) = ("sslaccept", "accept_invalid_certs");
 /// Values of parameters that Awa uses. The first value that is set for a parameter stays, except within one
 /// text, where the last counts.
 #[derive(Default)]
-pub(super) struct Values {
+pub(crate) struct Values {
     values: Vec<(&'static str, String)>,
     /// Names of parameters that were ignored.
-    pub(super) ignored: Vec<String>,
+    pub(crate) ignored: Vec<String>,
 }
 
 impl Values {
     /// The value of a parameter, unless it is empty.
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.of(name).filter(|value| !value.is_empty())
     }
 
@@ -119,7 +119,7 @@ impl Values {
     }
 
     /// Adds the parameters of `given` that are not set yet.
-    pub(super) fn add(&mut self, given: Parameters) -> Result<(), Unusable> {
+    pub(crate) fn add(&mut self, given: Parameters) -> Result<(), Unusable> {
         let mut added = Self::default();
         for (name, value) in given.pairs {
             let (name, value) = translated(name, value);
@@ -137,7 +137,7 @@ impl Values {
     }
 
     /// Adds the parameters of the environment that are not set yet.
-    pub(super) fn add_variables(
+    pub(crate) fn add_variables(
         &mut self,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<(), Unusable> {

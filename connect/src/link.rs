@@ -13,9 +13,9 @@ use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio_postgres::{AsyncMessage, Client, Connection, Notification};
 
-use super::Connector;
-use super::backend::Backend;
-use super::stream::Traffic;
+use crate::backend::Backend;
+use crate::connector::Connector;
+use crate::stream::Traffic;
 use crate::watch::Watch;
 
 /// Maximum number of unread notifications. Each has at most 8 kB, and every role of the database can send them.
@@ -42,7 +42,7 @@ struct Notified {
 
 /// Closes a connection from another task.
 #[derive(Clone, Debug)]
-pub(crate) struct Closer {
+pub struct Closer {
     task: AbortHandle,
     traffic: Arc<Traffic>,
     /// Tells the task to stop sending requests.
@@ -59,7 +59,7 @@ impl Closer {
     /// within a second (`session/Introduce.sql`), rolls back and exits. A cancel request would be
     /// unsafe: if it hit BEGIN, the statements pipelined after it would each commit separately, and
     /// if it hit COMMIT, the transaction would become visible before a synchronous standby has it.
-    pub(crate) async fn retire(&self, client: Client, interrupts: bool) {
+    pub async fn retire(&self, client: Client, interrupts: bool) {
         self.traffic.keep_socket();
         if interrupts {
             self.hang_up.notify_one();
@@ -71,7 +71,7 @@ impl Closer {
 
     /// Closes the socket at once, with a reset: a pooler then drops requests that it has not forwarded,
     /// and would run them otherwise. Requests that wait for an answer fail as on a lost connection.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.traffic.end_with_reset();
         self.task.abort();
     }
@@ -83,15 +83,15 @@ impl Closer {
 }
 
 /// An open connection whose server has not been checked yet.
-pub(super) struct Opened {
-    pub(super) client: Client,
+pub(crate) struct Opened {
+    pub(crate) client: Client,
     notified: Notified,
-    pub(super) closer: Closer,
+    pub(crate) closer: Closer,
 }
 
 impl Opened {
     /// Drives `connection` in its own task.
-    pub(super) fn start<S, T>(
+    pub(crate) fn start<S, T>(
         client: Client,
         connection: Connection<S, T>,
         traffic: Arc<Traffic>,
@@ -120,7 +120,7 @@ impl Opened {
         Self { client, notified, closer }
     }
 
-    pub(super) fn admitted(self, backend: Backend) -> Link {
+    pub(crate) fn admitted(self, backend: Backend) -> Link {
         let Self { client, notified, closer } = self;
         Link { client, notified, closer, backend }
     }
@@ -157,12 +157,14 @@ async fn drive<S, T>(
 impl Link {
     /// The server process, as it was when the connection was made.
     #[must_use]
-    pub(crate) fn backend(&self) -> &Backend {
+    #[doc(hidden)]
+    pub fn backend(&self) -> &Backend {
         &self.backend
     }
 
     /// Closes the socket at once. Requests that wait for an answer fail as on a lost connection.
-    pub(crate) fn abort(&self) {
+    #[doc(hidden)]
+    pub fn abort(&self) {
         self.closer.close();
     }
 
@@ -171,7 +173,8 @@ impl Link {
     ///
     /// # Errors
     /// Those of `exchange`.
-    pub(crate) async fn answered_within<T>(
+    #[doc(hidden)]
+    pub async fn answered_within<T>(
         &self,
         limit: Duration,
         exchange: impl Future<Output = Result<T, tokio_postgres::Error>>,
@@ -189,23 +192,27 @@ impl Link {
     }
 
     /// Whether the connection is open, and its server's timeline is the newest known.
-    pub(crate) fn is_usable(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_usable(&self) -> bool {
         !self.client.is_closed() && !self.backend.is_superseded()
     }
 
     /// Creates a watch that detects a lost connection.
-    pub(crate) fn watch(&self, connector: Connector, answer_within: Duration) -> Watch {
+    #[doc(hidden)]
+    pub fn watch(&self, connector: impl Into<Connector>, answer_within: Duration) -> Watch {
         let (closer, backend) = (self.closer.clone(), self.backend.clone());
-        Watch { closer, backend, connector, answer_within }
+        Watch { closer, backend, connector: connector.into(), answer_within }
     }
 
     /// The next notification; `None` when the connection is gone.
-    pub(crate) async fn notification(&mut self) -> Option<Notification> {
+    #[doc(hidden)]
+    pub async fn notification(&mut self) -> Option<Notification> {
         self.notified.kept.recv().await
     }
 
     /// Whether notifications were dropped since the last call, because they arrived faster than they were read.
-    pub(crate) fn has_missed_notifications(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_missed_notifications(&self) -> bool {
         self.notified.missed.swap(false, Ordering::Relaxed)
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 /// Error of a connection string, or of a file that it names. Holds no value of a parameter, since
 /// any value may be part of a password.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Unusable(pub(super) String);
+pub struct Unusable(pub(crate) String);
 
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -16,20 +16,20 @@ impl fmt::Display for Unusable {
 impl std::error::Error for Unusable {}
 
 /// An error with this text.
-pub(super) fn unusable<T>(text: impl Into<String>) -> Result<T, Unusable> {
+pub(crate) fn unusable<T>(text: impl Into<String>) -> Result<T, Unusable> {
     Err(Unusable(text.into()))
 }
 
 /// Parameters in the order in which they were given.
 #[derive(Default)]
-pub(super) struct Parameters {
-    pub(super) pairs: Vec<(String, String)>,
+pub(crate) struct Parameters {
+    pub(crate) pairs: Vec<(String, String)>,
     /// Whether they came from a URL, in which other clients use parameters of their own.
-    pub(super) is_url: bool,
+    pub(crate) is_url: bool,
 }
 
 /// Splits `text`. As for `psql`, a text without `=` is the name of a database.
-pub(super) fn parameters(text: &str) -> Result<Parameters, Unusable> {
+pub(crate) fn parameters(text: &str) -> Result<Parameters, Unusable> {
     let text = text.trim();
     let rest = ["postgresql://", "postgres://"].iter().find_map(|prefix| text.strip_prefix(prefix));
     let is_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.:".contains(c);

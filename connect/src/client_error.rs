@@ -5,8 +5,6 @@ use std::fmt;
 
 use tokio_postgres::error::{Severity, SqlState};
 
-use super::Kind;
-
 /// An error of a PostgreSQL client: the server's, or one of the client's own. The client's own error
 /// object stays reachable.
 #[derive(Debug)]
@@ -35,14 +33,6 @@ pub struct ServerError {
     pub constraint: Option<String>,
 }
 
-#[cfg(test)]
-impl ServerError {
-    pub(crate) fn bare(code: &str, ends_session: bool) -> Self {
-        let (message, code) = (String::new(), SqlState::from_code(code));
-        Self { code, ends_session, message, table: None, column: None, constraint: None }
-    }
-}
-
 impl ClientError {
     /// An error that the server returned, and the client's own form of it.
     pub fn of_server(server: ServerError, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
@@ -59,20 +49,24 @@ impl ClientError {
         Self { server: None, is_lost, is_before_commit: false, source: source.into() }
     }
 
-    pub(crate) fn set_before_commit(&mut self) {
+    #[doc(hidden)]
+    pub fn set_before_commit(&mut self) {
         self.is_before_commit = true;
     }
 
-    pub(crate) fn server(&self) -> Option<&ServerError> {
+    #[doc(hidden)]
+    pub fn server(&self) -> Option<&ServerError> {
         self.server.as_deref()
     }
 
-    pub(crate) fn code(&self) -> Option<&SqlState> {
+    #[doc(hidden)]
+    pub fn code(&self) -> Option<&SqlState> {
         self.server.as_ref().map(|server| &server.code)
     }
 
     /// Whether the connection is lost, or the server is shutting down or takes no writes any more.
-    pub(crate) fn is_gone(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_gone(&self) -> bool {
         const GONE: [SqlState; 6] = [
             SqlState::ADMIN_SHUTDOWN,
             SqlState::CRASH_SHUTDOWN,
@@ -92,13 +86,15 @@ impl ClientError {
     }
 
     /// Whether the server or a pooler refused a connection because it has too many.
-    pub(crate) fn is_connection_limit(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_connection_limit(&self) -> bool {
         self.code() == Some(&SqlState::TOO_MANY_CONNECTIONS)
             || self.is_pgbouncers(&["no more connections allowed"])
     }
 
     /// Whether a pooler rejected the user, password, database or options, so that retrying won't help.
-    pub(crate) fn is_rejected_login(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_rejected_login(&self) -> bool {
         self.is_pgbouncers(&[
             "authentication failed",
             "login rejected",
@@ -119,7 +115,8 @@ impl ClientError {
 
     /// Whether a transaction may have committed that ended with this error. `of_commit`: it answers the COMMIT itself, and
     /// not a statement that was sent before it.
-    pub(crate) fn hides_a_commit(&self, of_commit: bool) -> bool {
+    #[doc(hidden)]
+    pub fn hides_a_commit(&self, of_commit: bool) -> bool {
         // The server reports these timeouts while it waits for a statement, and PgBouncer this one
         // while the transaction waits for a server.
         const IDLE: [SqlState; 2] =
@@ -139,7 +136,8 @@ impl ClientError {
 
     /// Whether PostgreSQL refused a statement, and the reason may lie in what it was sent: in its data, or in what a
     /// trigger makes of it, with any SQLSTATE of its own. Not so where the connection or the server is at fault.
-    pub(crate) fn refuses_a_statement(&self) -> bool {
+    #[doc(hidden)]
+    pub fn refuses_a_statement(&self) -> bool {
         const OF_ALL: [&str; 6] = ["08", "25", "40", "53", "58", "XX"];
         self.server.as_ref().is_some_and(|server| {
             !server.ends_session
@@ -147,17 +145,9 @@ impl ClientError {
         })
     }
 
-    pub(crate) fn as_postgres(&self) -> Option<&tokio_postgres::Error> {
+    #[doc(hidden)]
+    pub fn as_postgres(&self) -> Option<&tokio_postgres::Error> {
         self.source.downcast_ref()
-    }
-}
-
-impl super::Error {
-    /// Whether a connection was lost while the operation used it, as opposed to none being available.
-    #[must_use]
-    pub fn is_connection_lost(&self) -> bool {
-        let was_connected = matches!(&*self.0, Kind::Postgres { .. } | Kind::Unknown { .. });
-        was_connected && self.is_connection() && !self.is_read_only()
     }
 }
 
@@ -194,33 +184,5 @@ impl Error for ClientError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         // The server's message is already part of this text.
         if self.server.is_some() { None } else { self.source.source() }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_commit_that_the_server_never_read_has_a_known_outcome() {
-        let is_unknown = |(code, message): (&str, &str)| {
-            let server =
-                ServerError { message: message.to_owned(), ..ServerError::bare(code, true) };
-            crate::Error::of_commit(ClientError::of_server(server, "ended")).is_outcome_unknown()
-        };
-        let known = [("25P03", ""), ("57P05", ""), ("08P01", "query_wait_timeout")];
-        let unknown = [("57P01", ""), ("25P04", ""), ("08P01", "query_timeout")];
-        assert_eq!((known.map(is_unknown), unknown.map(is_unknown)), ([false; 3], [true; 3]));
-    }
-
-    #[test]
-    fn errors_that_end_a_connection_are_connection_errors() {
-        let is_connection = |code| {
-            let source = ClientError::of_server(ServerError::bare(code, true), "ended");
-            crate::Error::postgres("claim", source).is_connection()
-        };
-        let lost = ["08000", "08006", "08P01", "57P01", "57P05", "25P03", "25P04"];
-        let others = ["57014", "25P02", "42501", "53100"];
-        assert_eq!((lost.map(is_connection), others.map(is_connection)), ([true; 7], [false; 4]));
     }
 }

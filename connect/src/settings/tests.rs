@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::super::environment::File;
 use super::*;
+use crate::environment::File;
 
 /// A test's environment variables and files; the account is `ada`, with the home `/home/ada`.
 #[derive(Default)]

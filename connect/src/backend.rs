@@ -10,21 +10,24 @@ use awa_sqlgen::Sql;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
-use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres::{Client, SimpleQueryRow};
+
+use crate::rows::first_row;
 
 /// A server process, as identified when the connection was made.
 #[derive(Clone, Debug)]
-pub(crate) struct Backend {
-    pub(crate) pid: i32,
+pub struct Backend {
+    /// The process id.
+    pub pid: i32,
     /// Seconds since 1970, as the server writes it. `None` where this role may not see it.
     pub(crate) started_at: Option<String>,
     server_started_at: Option<String>,
     /// Whether the session is the client's own, and not one of a pooler that gives each transaction another server
     /// process. Proved by the process id that was announced to the client: a pooler announces one of its own.
-    pub(crate) is_direct: bool,
-    pub(super) is_standby: bool,
+    pub is_direct: bool,
+    pub(crate) is_standby: bool,
     /// Whether the server took no writes, as a standby or by its settings.
-    pub(super) is_read_only: bool,
+    pub(crate) is_read_only: bool,
     timeline: Option<Timeline>,
     history: History,
 }
@@ -32,7 +35,7 @@ pub(crate) struct Backend {
 impl Backend {
     /// Asks the server process for its identity, in one round trip. `connecting_since` is when the connection was
     /// begun.
-    pub(super) async fn behind(
+    pub(crate) async fn behind(
         client: &Client,
         connecting_since: Instant,
         history: &History,
@@ -73,16 +76,9 @@ impl Backend {
     /// Whether a newer timeline of the same database cluster is known, as after a failover: writes
     /// to this server would be lost.
     #[must_use]
-    pub(crate) fn is_superseded(&self) -> bool {
+    pub fn is_superseded(&self) -> bool {
         self.timeline.is_some_and(|timeline| self.history.is_newer_than(timeline))
     }
-}
-
-/// The first row of an answer.
-pub(crate) fn first_row(answer: &[SimpleQueryMessage]) -> Option<&SimpleQueryRow> {
-    answer.iter().find_map(|message| {
-        if let SimpleQueryMessage::Row(row) = message { Some(row) } else { None }
-    })
 }
 
 /// A timeline of a database cluster. A promoted standby begins a new one, with a higher number.
@@ -102,11 +98,11 @@ impl Timeline {
 
 /// The newest timeline of each database cluster that a client has written to.
 #[derive(Clone, Debug, Default)]
-pub(super) struct History(Arc<Mutex<BTreeMap<u64, u32>>>);
+pub(crate) struct History(Arc<Mutex<BTreeMap<u64, u32>>>);
 
 impl History {
     /// Records the timeline that a server writes to.
-    pub(super) fn note(&self, backend: &Backend) {
+    pub(crate) fn note(&self, backend: &Backend) {
         let Some(Timeline { system, number }) = backend.timeline else { return };
         let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = newest.entry(system).or_insert(number);

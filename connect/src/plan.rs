@@ -14,12 +14,12 @@ use tokio_postgres::config::{Host, SslMode, SslNegotiation, TargetSessionAttrs};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, NoTls};
 
-use super::environment::Environment;
-use super::failure::{Problem, Reason, Tried};
-use super::link::Opened;
-use super::settings::{self, Place, SOCKET_DIRECTORIES, Server, Settings, Wanted};
-use super::stream::Stream;
-use super::text::{Unusable, unusable};
+use crate::environment::Environment;
+use crate::failure::{Problem, Reason, Tried};
+use crate::link::Opened;
+use crate::settings::{self, Place, SOCKET_DIRECTORIES, Server, Settings, Wanted};
+use crate::stream::Stream;
+use crate::text::{Unusable, unusable};
 
 /// Time limit of one attempt on one address, unless `connect_timeout` is set.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,10 +33,10 @@ const LIBRARY_KEEPALIVE_IDLE: Duration = Duration::from_secs(2 * 60 * 60);
 
 type Dialing = Pin<Box<dyn Future<Output = Result<Opened, Reason>> + Send>>;
 /// Connects to the one server of a configuration; hides which TLS is used.
-pub(super) type Dial = Arc<dyn Fn(Config) -> Dialing + Send + Sync>;
+pub(crate) type Dial = Arc<dyn Fn(Config) -> Dialing + Send + Sync>;
 
 /// Connects over `tls`.
-pub(super) fn dial<T>(tls: T) -> Dial
+pub(crate) fn dial<T>(tls: T) -> Dial
 where
     T: MakeTlsConnect<Stream> + Clone + Send + Sync + 'static,
     T::Stream: Send + 'static,
@@ -62,28 +62,28 @@ where
 }
 
 /// Everything needed to make one connection.
-pub(super) struct Plan {
+pub(crate) struct Plan {
     /// All that is the same for each server.
-    pub(super) common: Config,
-    pub(super) servers: Vec<Server>,
-    pub(super) wanted: Wanted,
+    pub(crate) common: Config,
+    pub(crate) servers: Vec<Server>,
+    pub(crate) wanted: Wanted,
     /// Limit of one attempt on one address.
-    pub(super) limit: Duration,
-    pub(super) dial: Dial,
+    pub(crate) limit: Duration,
+    pub(crate) dial: Dial,
     is_balanced: bool,
     /// TLS modes, tried in turn over TCP while the server refuses.
     modes: Vec<SslMode>,
 }
 
 /// One address of a server.
-pub(super) struct Target {
-    pub(super) name: String,
-    pub(super) config: Config,
-    pub(super) modes: Vec<SslMode>,
+pub(crate) struct Target {
+    pub(crate) name: String,
+    pub(crate) config: Config,
+    pub(crate) modes: Vec<SslMode>,
 }
 
 impl Plan {
-    pub(super) fn of_settings(
+    pub(crate) fn of_settings(
         settings: Settings,
         environment: &dyn Environment,
     ) -> Result<Self, Unusable> {
@@ -102,7 +102,7 @@ impl Plan {
     }
 
     /// Uses a caller's own configuration and TLS.
-    pub(super) fn of_config(config: &Config, dial: Dial) -> Result<Self, Unusable> {
+    pub(crate) fn of_config(config: &Config, dial: Dial) -> Result<Self, Unusable> {
         let (hosts, addresses) = (config.get_hosts(), config.get_hostaddrs());
         let ports = config.get_ports();
         let count = hosts.len().max(addresses.len()).max(1);
@@ -144,13 +144,13 @@ impl Plan {
     }
 
     /// The error of a failed password callback.
-    pub(super) fn without_password(&self, problem: Problem) -> Tried {
+    pub(crate) fn without_password(&self, problem: Problem) -> Tried {
         let servers: Vec<_> = self.servers.iter().map(ToString::to_string).collect();
         Tried(vec![(servers.join(", "), Reason::Password(problem))])
     }
 
     /// The servers in the order of attempts: random if load is balanced, else the one that answered last comes first.
-    pub(super) fn in_order(&self, last: Option<&str>) -> Vec<&Server> {
+    pub(crate) fn in_order(&self, last: Option<&str>) -> Vec<&Server> {
         let mut servers = self.ordered(self.servers.iter());
         if let Some(last) = last.filter(|_| !self.is_balanced) {
             servers.sort_by_key(|server| server.to_string() != last);
@@ -169,7 +169,7 @@ impl Plan {
     }
 
     /// Finds the addresses of a server.
-    pub(super) async fn targets(&self, server: &Server) -> Result<Vec<Target>, Reason> {
+    pub(crate) async fn targets(&self, server: &Server) -> Result<Vec<Target>, Reason> {
         let port = server.port;
         let mut config = self.common.clone();
         config.port(port);
@@ -221,7 +221,7 @@ impl Plan {
     }
 }
 
-pub(super) fn socket_path(directory: &Path, port: u16) -> std::path::PathBuf {
+pub(crate) fn socket_path(directory: &Path, port: u16) -> std::path::PathBuf {
     directory.join(format!(".s.PGSQL.{port}"))
 }
 
@@ -250,7 +250,7 @@ fn encrypted(
         | settings::SslMode::VerifyCa
         | settings::SslMode::VerifyFull => vec![SslMode::Require],
     };
-    match super::tls::connector(encryption, environment) {
+    match crate::tls::connector(encryption, environment) {
         Ok(tls) => Ok((modes, dial(tls))),
         Err(Unusable(problem)) if encryption.mode < settings::SslMode::Require => {
             tracing::warn!(problem, "connecting without TLS, which `sslmode` allows");

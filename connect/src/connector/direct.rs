@@ -2,8 +2,10 @@
 
 use awa_sqlgen::Sql;
 
-use super::{ANSWER_WITHIN, Connector, Unusable, first_row};
+use super::{ANSWER_WITHIN, Connector};
 use crate::error::Error;
+use crate::rows::first_row;
+use crate::text::Unusable;
 
 const COMPARING: &str = "check that both connection strings lead to the same database";
 
@@ -17,7 +19,7 @@ impl Connector {
     /// # Errors
     /// Fails if either server is unreachable, or if the databases differ.
     pub async fn pair(&self, direct: Self, nonce: u64) -> Result<Self, Error> {
-        let direct = Self { history: self.history.clone(), ..direct };
+        let direct = direct.with_history_of(self);
         let (holder, prober) = (self.connect().await?, direct.connect().await?);
         let failed = |error| Error::postgres(COMPARING, error);
         let probe = Sql::try_probe_lock(nonce.cast_signed());
@@ -30,7 +32,7 @@ impl Connector {
         if first_row(&probed.map_err(failed)?).and_then(|row| row.get(0)) == Some("f") {
             return Ok(direct);
         }
-        Err(Error::settings(Unusable(String::from(
+        Err(Error::Settings(Unusable(String::from(
             "the direct URL does not lead to the same database as the main URL: point it at the \
              primary server and the database that are behind the pooler",
         ))))

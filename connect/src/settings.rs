@@ -9,38 +9,38 @@ use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 
-use super::environment::{Environment, Login, Passwords, service};
-use super::parameters::Values;
-use super::text::{Parameters, Unusable, parameters, unusable};
+use crate::environment::{Environment, Login, Passwords, service};
+use crate::parameters::Values;
+use crate::text::{Parameters, Unusable, parameters, unusable};
 
-pub(super) const DEFAULT_PORT: u16 = 5432;
+pub(crate) const DEFAULT_PORT: u16 = 5432;
 
 /// Settings for connecting to a database. Not `Debug`, like all types here that hold passwords.
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// All that is the same for each server.
-    pub(super) common: Config,
-    pub(super) servers: Vec<Server>,
-    pub(super) wanted: Wanted,
+    pub(crate) common: Config,
+    pub(crate) servers: Vec<Server>,
+    pub(crate) wanted: Wanted,
     /// Whether the servers are tried in random order.
-    pub(super) is_balanced: bool,
-    pub(super) encryption: Encryption,
-    pub(super) behind_pooler: bool,
-    pub(super) prepared_statements: bool,
+    pub(crate) is_balanced: bool,
+    pub(crate) encryption: Encryption,
+    pub(crate) behind_pooler: bool,
+    pub(crate) prepared_statements: bool,
     /// Names of parameters that have no effect here.
-    pub(super) ignored: Vec<String>,
+    pub(crate) ignored: Vec<String>,
 }
 
 /// A server that may be connected to.
 #[derive(Hash)]
-pub(super) struct Server {
-    pub(super) place: Place,
-    pub(super) port: u16,
+pub(crate) struct Server {
+    pub(crate) place: Place,
+    pub(crate) port: u16,
     /// The password for this server alone.
-    pub(super) password: Option<Vec<u8>>,
+    pub(crate) password: Option<Vec<u8>>,
 }
 
 #[derive(Hash)]
-pub(super) enum Place {
+pub(crate) enum Place {
     /// A Unix socket in one of the usual directories; if there is none, localhost.
     Default,
     /// A directory that holds a Unix socket.
@@ -51,7 +51,7 @@ pub(super) enum Place {
 
 /// The kind of server wanted (`target_session_attrs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     Any,
     ReadWrite,
     ReadOnly,
@@ -62,7 +62,7 @@ pub(super) enum Wanted {
 
 /// `sslmode`, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum SslMode {
+pub(crate) enum SslMode {
     Disable,
     Allow,
     Prefer,
@@ -74,19 +74,19 @@ pub(super) enum SslMode {
 /// Encryption of connections over TCP. File names are as given.
 #[derive(Clone, Debug)]
 #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only TLS reads all of it"))]
-pub(super) struct Encryption {
-    pub(super) mode: SslMode,
-    pub(super) is_direct: bool,
+pub(crate) struct Encryption {
+    pub(crate) mode: SslMode,
+    pub(crate) is_direct: bool,
     /// Whether TLS 1.2 is refused.
-    pub(super) only_tls13: bool,
-    pub(super) root_certificates: Option<String>,
-    pub(super) certificate: Option<String>,
-    pub(super) key: Option<String>,
+    pub(crate) only_tls13: bool,
+    pub(crate) root_certificates: Option<String>,
+    pub(crate) certificate: Option<String>,
+    pub(crate) key: Option<String>,
 }
 
 impl Settings {
     /// Reads `text`, and parameters that it doesn't set from the environment.
-    pub(super) fn read(text: &str, environment: &dyn Environment) -> Result<Self, Unusable> {
+    pub(crate) fn read(text: &str, environment: &dyn Environment) -> Result<Self, Unusable> {
         let mut values = Values::default();
         values.add(parameters(text)?)?;
         let variable = |name: &str| environment.variable(name);
@@ -271,7 +271,7 @@ fn find_passwords(
 }
 
 /// Directories in which packages put a server's socket.
-pub(super) const SOCKET_DIRECTORIES: &[&str] =
+pub(crate) const SOCKET_DIRECTORIES: &[&str] =
     if cfg!(unix) { &["/var/run/postgresql", "/run/postgresql", "/tmp"] } else { &[] };
 
 /// With several servers, one that takes writes is wanted by default: a queue writes.

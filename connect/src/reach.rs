@@ -12,7 +12,7 @@ const REMIND_EVERY: Duration = Duration::from_secs(60);
 
 /// Shared by all connections of a client.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reach(Arc<Mutex<State>>);
+pub(crate) struct Reach(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -32,16 +32,16 @@ impl Reach {
     }
 
     /// The server that answered last. Trying it first saves each new connection the wait for a dead one.
-    pub(super) fn last(&self) -> Option<String> {
+    pub(crate) fn last(&self) -> Option<String> {
         self.state().last.clone()
     }
 
     /// Whether no server could be reached at the last attempt.
-    pub(super) fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.state().outage.is_some()
     }
 
-    pub(super) fn handle_connected(&self, server: String) {
+    pub(crate) fn handle_connected(&self, server: String) {
         let mut state = self.state();
         state.last = Some(server);
         if let Some(outage) = state.outage.take() {
@@ -50,7 +50,7 @@ impl Reach {
         }
     }
 
-    pub(super) fn handle_failed(&self, error: &Error) {
+    pub(crate) fn handle_failed(&self, error: &Error) {
         let now = Instant::now();
         let mut state = self.state();
         let outage = state.outage.get_or_insert(Outage { since: now, told_at: now });

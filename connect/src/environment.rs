@@ -3,10 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::text::{Unusable, unusable};
+use crate::text::{Unusable, unusable};
 
 /// The process's environment and files, which a test replaces.
-pub(super) trait Environment {
+pub(crate) trait Environment {
     fn variable(&self, name: &str) -> Option<String>;
     /// The name of the account that this process runs as.
     fn user(&self) -> Option<String>;
@@ -17,12 +17,12 @@ pub(super) trait Environment {
 }
 
 /// A file's content, permissions and owner.
-pub(super) struct File {
-    pub(super) content: Vec<u8>,
+pub(crate) struct File {
+    pub(crate) content: Vec<u8>,
     /// Unix permission bits.
-    pub(super) mode: u32,
+    pub(crate) mode: u32,
     #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only a key may be root's"))]
-    pub(super) is_owned_by_root: bool,
+    pub(crate) is_owned_by_root: bool,
 }
 
 impl File {
@@ -33,7 +33,7 @@ impl File {
 }
 
 /// The real environment.
-pub(super) struct Process;
+pub(crate) struct Process;
 
 impl Environment for Process {
     fn variable(&self, name: &str) -> Option<String> {
@@ -69,7 +69,7 @@ impl Environment for Process {
 
 /// The default location of a per-user file: `unix` in the home directory, or `windows` in
 /// `%APPDATA%\postgresql`.
-pub(super) fn user_file(
+pub(crate) fn user_file(
     environment: &dyn Environment,
     unix: &str,
     windows: &str,
@@ -84,7 +84,7 @@ pub(super) fn user_file(
 
 /// Reads the file at `named`, or else at `default`, if it exists. A named file that can't be read is an
 /// error; an unreadable default one is ignored, since a service's account may have another's home.
-pub(super) fn optional(
+pub(crate) fn optional(
     environment: &dyn Environment,
     named: Option<&str>,
     default: Option<PathBuf>,
@@ -102,20 +102,20 @@ pub(super) fn optional(
 }
 
 /// Lines of a password file.
-pub(super) struct Passwords(String);
+pub(crate) struct Passwords(String);
 
 /// A login that a password is looked up for.
-pub(super) struct Login<'a> {
-    pub(super) host: &'a str,
-    pub(super) port: u16,
-    pub(super) dbname: &'a str,
-    pub(super) user: &'a str,
+pub(crate) struct Login<'a> {
+    pub(crate) host: &'a str,
+    pub(crate) port: u16,
+    pub(crate) dbname: &'a str,
+    pub(crate) user: &'a str,
 }
 
 impl Passwords {
     /// Reads the password file at `path`, or else the user's. As in libpq, a file that others may
     /// read is ignored with a warning, and a missing one without.
-    pub(super) fn read(environment: &dyn Environment, path: Option<&str>) -> Self {
+    pub(crate) fn read(environment: &dyn Environment, path: Option<&str>) -> Self {
         let none = Self(String::new());
         let default = || user_file(environment, ".pgpass", "pgpass.conf");
         let Some(path) = path.map(PathBuf::from).or_else(default) else { return none };
@@ -136,7 +136,7 @@ impl Passwords {
     }
 
     /// The password of the first matching line.
-    pub(super) fn find(&self, login: &Login<'_>) -> Option<String> {
+    pub(crate) fn find(&self, login: &Login<'_>) -> Option<String> {
         let port = login.port.to_string();
         let wanted = [login.host, &port, login.dbname, login.user];
         self.0.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
@@ -176,7 +176,7 @@ fn fields(line: &str) -> Vec<String> {
 
 /// Reads the parameters of a service: from the file at `$PGSERVICEFILE` or the user's, or
 /// else from `pg_service.conf` in `$PGSYSCONFDIR` or, except on Windows, in Debian's directory.
-pub(super) fn service(
+pub(crate) fn service(
     environment: &dyn Environment,
     name: &str,
     file: Option<&str>,

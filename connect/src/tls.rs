@@ -10,13 +10,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::environment::{Environment, File, optional, user_file};
-use super::settings::{Encryption, SslMode};
-use super::text::{Unusable, unusable};
+use crate::environment::{Environment, File, optional, user_file};
+use crate::settings::{Encryption, SslMode};
+use crate::text::{Unusable, unusable};
 use verify::{Trust, Verifier};
 
 /// Builds a TLS connector for `encryption`.
-pub(super) fn connector(
+pub(crate) fn connector(
     encryption: &Encryption,
     environment: &dyn Environment,
 ) -> Result<MakeRustlsConnect, Unusable> {

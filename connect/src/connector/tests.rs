@@ -33,7 +33,7 @@ async fn an_error_names_the_server_and_never_the_password() {
     let port = bound.local_addr().unwrap().port();
     let url = format!("postgresql://ada:secret@127.0.0.1:{port}/app");
     let error = refused(&connector(&url)).await;
-    assert!(error.is_connection() && !error.is_outcome_unknown(), "{error:?}");
+    assert!(error.is_connection(), "{error:?}");
     assert_eq!(error.to_string(), format!("connect to 127.0.0.1:{port} failed"));
     let said = format!("{error:#}");
     assert!(said.starts_with(&format!("{error}: error connecting to server: ")), "{said}");
@@ -43,7 +43,7 @@ async fn an_error_names_the_server_and_never_the_password() {
 #[test]
 fn a_text_that_is_malformed_is_no_error_of_the_connection() {
     let error = Connector::from_text("host=localhost prot=5432").err().unwrap();
-    assert!(!error.is_connection() && !error.is_outcome_unknown(), "{error:?}");
+    assert!(!error.is_connection(), "{error:?}");
     let expected = "the connection settings can't be used: there is no parameter `prot`";
     assert_eq!(format!("{error:#}"), expected);
 }

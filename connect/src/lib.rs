@@ -1,0 +1,34 @@
+//! Opens and monitors Awa's PostgreSQL connections: libpq-style connection strings, TLS, host
+//! selection, and probes that distinguish a slow server from a lost connection.
+
+mod backend;
+mod client_error;
+mod connector;
+mod environment;
+mod error;
+mod failure;
+mod link;
+mod lock_holder;
+mod parameters;
+mod plan;
+mod reach;
+mod rows;
+mod settings;
+pub mod stalled;
+mod stream;
+mod text;
+#[cfg(feature = "tls")]
+mod tls;
+mod watch;
+
+pub use backend::Backend;
+pub use client_error::{ClientError, ServerError};
+pub use connector::{ANSWER_WITHIN, Connector};
+pub use error::{Error, write_causes};
+pub use failure::Tried;
+pub use link::{Closer, Link};
+pub use lock_holder::LockHolder;
+pub use rows::{TextRow, first_row, rows};
+pub use stream::Stream;
+pub use text::Unusable;
+pub use watch::Watch;

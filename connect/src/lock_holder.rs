@@ -1,0 +1,69 @@
+//! Describes a session that holds a lock.
+
+use std::fmt;
+
+use crate::rows::TextRow;
+
+/// A session that holds a lane's lock, a claim's fence or a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockHolder {
+    pid: i32,
+    role: Option<String>,
+    application: Option<String>,
+    held_s: Option<String>,
+    /// The virtual id of its transaction, if it holds a table.
+    transaction: Option<String>,
+    ended: bool,
+}
+
+impl LockHolder {
+    /// Reads process id, role, application and seconds from the columns that start at `first`.
+    #[doc(hidden)]
+    pub fn read(row: &impl TextRow, first: usize) -> Self {
+        let text = |n| row.text(first + n).map(str::to_owned);
+        let pid = row.text(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
+        let (role, application, held_s) = (text(1), text(2), text(3));
+        Self { pid, role, application, held_s, transaction: None, ended: false }
+    }
+
+    #[doc(hidden)]
+    pub fn pid(&self) -> i32 {
+        self.pid
+    }
+
+    /// The virtual id of the transaction that holds a table.
+    #[doc(hidden)]
+    pub fn transaction(&self) -> Option<&str> {
+        self.transaction.as_deref()
+    }
+
+    #[doc(hidden)]
+    pub fn with_transaction(self, transaction: Option<&str>) -> Self {
+        Self { transaction: transaction.map(str::to_owned), ..self }
+    }
+
+    /// The same session, after it was ended.
+    #[doc(hidden)]
+    pub fn ended(self) -> Self {
+        Self { ended: true, ..self }
+    }
+}
+
+impl fmt::Display for LockHolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
+        let Self { pid, role, application, held_s, transaction: _, ended } = self;
+        write!(f, "process {pid} (role {:?}, application {:?})", known(role), known(application))?;
+        if let Some(held_s) = held_s {
+            write!(f, ", for {held_s} s")?;
+        }
+        if *ended {
+            f.write_str("; its client is frozen, so it was ended")
+        } else {
+            write!(
+                f,
+                "; `select pg_terminate_backend({pid})` ends it, for a member of pg_signal_backend"
+            )
+        }
+    }
+}
