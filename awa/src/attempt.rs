@@ -100,8 +100,8 @@ impl Attempt {
     /// pooler.
     ///
     /// # Errors
-    /// Fails on a database error, if the connection is already in a transaction, or if the client
-    /// is an in-memory test client.
+    /// Fails on a database error, if the connection is already in a transaction, or if only one
+    /// of the connection and the worker's client is in memory.
     pub async fn begin<C: Begin>(
         &self,
         connection: C,
@@ -110,8 +110,8 @@ impl Attempt {
             // The handler tries again: the last transaction counts.
             self.shared().note(OwnEnd::None);
         }
-        self.shared().store.client.embedded()?;
-        let transaction = connection.begin().await?;
+        let mut transaction = connection.begin().await?;
+        self.shared().store.client.embedded().admit(&mut transaction.executor())?;
         let undecided = Undecided { attempt: self.clone(), is_rolled_back: false };
         Ok(AttemptTransaction { transaction, undecided })
     }
@@ -247,7 +247,7 @@ impl<T: Begun> AttemptTransaction<T> {
         let Self { mut transaction, undecided } = self;
         let attempt = &undecided.attempt;
         let shared = attempt.shared();
-        let embedded = undecided.client().embedded().map_err(|e| CommitError::Failed(e.into()))?;
+        let embedded = undecided.client().embedded();
         let worker = shared.store.worker;
         let job = attempt.claimed();
         let end = CommitAttempt::new(job, Some(worker)).claimed_at(job.claimed_at);

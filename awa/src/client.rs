@@ -5,6 +5,7 @@ mod cancel;
 mod commits;
 mod copies;
 mod dead_letters;
+mod drivers;
 mod enqueue;
 mod failed_prunes;
 mod group;
@@ -13,8 +14,6 @@ mod hold;
 mod installation;
 mod keyed;
 mod later;
-#[cfg(feature = "testing")]
-pub(crate) mod memory;
 mod moves;
 mod operate;
 mod pause;
@@ -29,19 +28,17 @@ mod workers;
 mod yielding;
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{DeclareQueue, FindLanes};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
-use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, SchemaName, UserError};
+use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
-use awa_driver::{
-    ANSWER_WITHIN, Connector, Embedded, Error, Session, SessionOptions, Sessions, Sql, Taken,
-    copies::Home, sequences,
-};
+use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Sql};
 pub use bulk::Bulk;
+pub(crate) use drivers::Dedicated;
 pub use handed::Enqueue;
 pub use hold::{HoldLost, PruningHold};
 pub use installation::{
@@ -53,6 +50,8 @@ pub use requests::OnJobs;
 pub use search::Search;
 pub use workers::WorkerStatus;
 pub use yielding::PruneReport;
+
+use crate::process::Process;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
 const TRIES: usize = 5;
@@ -92,6 +91,7 @@ impl Default for ClientOptions {
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
+    process: Arc<Process>,
     /// Set for scheduled maintenance: operations do nothing once another process leads.
     leader: Option<Leader>,
     /// Whether operations run in READ ONLY transactions.
@@ -102,9 +102,9 @@ pub struct Client {
     traces: traces::Traces,
 }
 
-#[derive(Debug)]
 struct Shared {
-    sessions: Sessions,
+    driver: Arc<dyn Driver>,
+    sql: Sql,
     embedded: Embedded,
     lanes: Mutex<BTreeMap<QueueName, Arc<[Lane]>>>,
     moved: tokio::sync::Mutex<MovedLanes>,
@@ -113,12 +113,15 @@ struct Shared {
     commits: commits::Commits,
     groups: group::Groups,
     large_counts: queues::LargeCounts,
-    /// The database in memory that takes the server's place.
-    #[cfg(feature = "testing")]
-    memory: Option<memory::Memory>,
-    /// Time that tests have let pass for schedules on a server.
-    #[cfg(feature = "testing")]
-    passed: Mutex<Duration>,
+    #[allow(dead_code, reason = "only some features read it")]
+    schedule_offset: Mutex<Duration>,
+}
+
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { sql, options, .. } = self;
+        f.debug_struct("Shared").field("schema", sql.schema()).field("options", options).finish()
+    }
 }
 
 /// Lanes that no longer exist, each with its replacement, or with its queue's name if it has none.
@@ -130,73 +133,29 @@ fn connector(place: impl TryInto<Connector, Error: Into<Error>>) -> Result<Conne
 }
 
 impl Client {
-    /// Connects to the installation in `schema`, which must already be [migrated](crate::migrate).
-    ///
-    /// `place` is a `psql`-style connection string (see [`Connector::from_text`]), or a
-    /// [`Connector`] for custom TLS, settings or passwords. Each address has a 5 s timeout unless
-    /// `connect_timeout` is set.
-    ///
-    /// # Errors
-    /// Fails if the server is unreachable ([`Error::is_connection`]; the error names the server),
-    /// or if the schema does not contain a compatible installation.
-    pub async fn connect(
-        place: impl TryInto<Connector, Error: Into<Error>>,
-        schema: &str,
-    ) -> Result<Self, Error> {
-        Self::connect_with(place, schema, ClientOptions::default()).await
-    }
-
-    /// Like [`Client::connect`], with options.
-    ///
-    /// # Errors
-    /// Same as [`Client::connect`]. Also fails, before connecting, if the pool size is out of
-    /// range.
-    pub async fn connect_with(
-        place: impl TryInto<Connector, Error: Into<Error>>,
-        schema: &str,
-        options: ClientOptions,
-    ) -> Result<Self, Error> {
-        let client = Self::unchecked(connector(place)?, SchemaName::new(schema)?, options)?;
-        let sessions = client.sessions();
-        let check = async |connection: &mut _| {
-            awa_driver::check(connection, sessions.sql().schema()).await?;
-            sequences::report_behind(connection, sessions.sql()).await;
-            Ok(Home::ask(connection, sessions.sql()).await)
-        };
-        let home = sessions.connector().with(check).await?;
-        client.accept_for_test(home).await;
-        Ok(client)
-    }
-
-    /// A client that has not connected yet.
-    pub(crate) fn unchecked(
-        connector: Connector,
-        schema: SchemaName,
-        options: ClientOptions,
-    ) -> Result<Self, Error> {
-        let behind_pooler = options.behind_pooler || connector.behind_pooler();
-        let sql = Sql::new(schema);
-        let ClientOptions { connections, answer_within, .. } = options;
-        let sessions = SessionOptions { connections, behind_pooler, answer_within };
-        let sessions = Sessions::new(connector, sql.clone(), sessions)?;
+    fn new(driver: Arc<dyn Driver>, sql: Sql, options: ClientOptions) -> Self {
         let shared = Shared {
-            embedded: Embedded::new(sql),
-            sessions,
+            embedded: Embedded::of(&*driver, sql.clone()),
+            driver,
+            sql,
             lanes: Mutex::default(),
             moved: tokio::sync::Mutex::default(),
-            options: ClientOptions { behind_pooler, ..options },
+            options,
             wakes: wake::Wakes::default(),
             commits: commits::Commits::default(),
             groups: group::Groups::default(),
             large_counts: queues::LargeCounts::default(),
-            #[cfg(feature = "testing")]
-            memory: None,
-            #[cfg(feature = "testing")]
-            passed: Mutex::default(),
+            schedule_offset: Mutex::default(),
         };
-        let (heartbeats, traces) = (HeartbeatTimes::DEFAULT, traces::Traces::default());
-        let (shared, patience) = (Arc::new(shared), Duration::ZERO);
-        Ok(Self { shared, leader: None, only_reads: false, heartbeats, patience, traces })
+        Self {
+            shared: Arc::new(shared),
+            process: Process::real(),
+            leader: None,
+            only_reads: false,
+            heartbeats: HeartbeatTimes::DEFAULT,
+            patience: Duration::ZERO,
+            traces: traces::Traces::default(),
+        }
     }
 
     /// The same client with operations that only run while `leader` leads; `None`: always.
@@ -218,16 +177,6 @@ impl Client {
         Self { only_reads: true, ..self.clone() }
     }
 
-    /// A session for one caller.
-    pub(crate) async fn session(&self) -> Result<Taken<'_>, Error> {
-        self.shared.sessions.take(self.patience).await
-    }
-
-    /// A session for a claim or a poll.
-    pub(crate) async fn claims_session(&self) -> Result<Taken<'_>, Error> {
-        self.shared.sessions.take_for_claims(self.patience).await
-    }
-
     /// Returns a client whose workers send a heartbeat every `interval`, with all dependent
     /// timeouts scaled to match. Intended for tests that wait for a worker to be declared dead.
     /// Every process in the installation must use the same interval.
@@ -245,25 +194,31 @@ impl Client {
     /// logged once for all failures, and the others are logged at `debug`.
     pub(crate) fn log_failed(&self, what: &str, error: &Error) {
         let error_text = format!("{error:#}");
-        if error.is_connection() && self.sessions().connector().is_unreachable() {
+        if error.is_connection() && self.sessions().is_some_and(|s| s.connector().is_unreachable())
+        {
             tracing::debug!(error = %error_text, "{what} failed: trying again");
         } else {
             tracing::warn!(error = %error_text, "{what} failed: trying again");
         }
     }
 
-    pub(crate) fn sessions(&self) -> &Sessions {
-        &self.shared.sessions
+    pub(crate) fn sql(&self) -> &Sql {
+        &self.shared.sql
+    }
+
+    pub(crate) fn process(&self) -> &Arc<Process> {
+        &self.process
     }
 
     /// Runs operations in callers' transactions.
-    ///
-    /// # Errors
-    /// The queue is in memory, which no transaction reaches.
-    pub(crate) fn embedded(&self) -> Result<&Embedded, UserError> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
-        Ok(&self.shared.embedded)
+    pub(crate) fn embedded(&self) -> &Embedded {
+        &self.shared.embedded
+    }
+
+    /// How far ahead of the database's clock schedules run. Only tests change it.
+    #[cfg(any(feature = "cron", feature = "testing"))]
+    pub(crate) fn schedule_offset(&self) -> std::sync::MutexGuard<'_, Duration> {
+        self.shared.schedule_offset.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn wakes(&self) -> &wake::Wakes {
@@ -276,7 +231,7 @@ impl Client {
 
     /// A seed of this process's own, to spread the retries of many processes.
     pub(crate) fn seed(&self) -> u64 {
-        RandomState::new().hash_one(std::process::id())
+        self.process.random()
     }
 
     pub(crate) fn options(&self) -> &ClientOptions {
@@ -286,22 +241,18 @@ impl Client {
     /// Runs one `awa-core` operation in its own transaction.
     ///
     /// # Errors
-    /// See [`awa_driver::Session::run`].
+    /// See [`Checkout::run`].
     pub async fn run<O: Operation>(
         &self,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        #[cfg(feature = "testing")]
-        if let Some(memory) = &self.shared.memory {
-            return memory.run(operation);
-        }
-        let mut session = self.session().await?;
+        let mut session = self.checkout().await?;
         self.run_on(&mut session, operation).await
     }
 
     async fn run_on<O: Operation>(
         &self,
-        session: &mut Session,
+        session: &mut Checkout<'_>,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
         match self.leader {
@@ -321,12 +272,7 @@ impl Client {
 
     /// Like [`Client::run_settled`], with an operation that the caller keeps.
     async fn settle<O: Operation + Clone>(&self, operation: &O) -> Result<O::Outcome, Error> {
-        #[cfg(feature = "testing")]
-        if let Some(memory) = &self.shared.memory {
-            let ran = memory.run(operation.clone())?;
-            return ran.map_err(|refusal| Error::refused("run in memory", refusal));
-        }
-        let mut session = self.session().await?;
+        let mut session = self.checkout().await?;
         let mut tried = 1;
         loop {
             match self.run_on(&mut session, operation.clone()).await? {

@@ -68,10 +68,8 @@ impl Client {
     /// # Errors
     /// See [`Client::diagnose`].
     pub async fn diagnose_with(&self, options: DiagnoseOptions) -> Result<Vec<Finding>, Error> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
         let silent_us = self.heartbeats().silent_after.us();
-        looks::examine(&*self.session().await?, options, silent_us).await
+        looks::examine(self.checkout().await?, options, silent_us, self.sessions().is_some()).await
     }
 
     /// Lists the job kinds that workers claimed but could not run (at most 100, oldest first).
@@ -94,9 +92,7 @@ impl Client {
     }
 
     async fn look<T: serde::de::DeserializeOwned>(&self, look: Look) -> Result<Vec<T>, Error> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
-        looks::read(look, &self.session().await?.look(look).await?)
+        looks::read(look, &self.checkout().await?.inspect(look.into()).await?)
     }
 }
 

@@ -5,8 +5,9 @@
 //!   [`Client::ring`], [`Client::measure_ring`], [`Client::prune`].
 //! - **Tests** run a single operation from [`ops`] or [`ask`] with [`Client::run`], and validate
 //!   names and JSON as the engine does: [`QueueName`], [`json`], [`limits`].
-//! - **Adapters** for clients other than tokio-postgres implement [`Executor`], so that
-//!   [`Enqueue::tx`] accepts their transactions. `awa-sqlx` does this for `sqlx`.
+//! - **Drivers** for other client libraries implement [`Driver`] and [`Connection`] for
+//!   [`Client::with_driver`], and [`Executor`] so that [`Enqueue::tx`] accepts their transactions.
+//!   `docs/internals/drivers.md` is the guide.
 //!
 //! `ARCHITECTURE.md` explains the engine and has a glossary.
 //!
@@ -14,13 +15,20 @@
 //! [`Client::measure_ring`]: crate::Client::measure_ring
 //! [`Client::prune`]: crate::Client::prune
 //! [`Client::run`]: crate::Client::run
+//! [`Client::with_driver`]: crate::Client::with_driver
 //! [`Enqueue::tx`]: crate::Enqueue::tx
 
 pub use awa_driver::core::*;
-pub use awa_driver::{Executor, Link, SchemaLock, Stream};
+pub use awa_driver::listen::{Notification, Notified};
+pub use awa_driver::{
+    Answer, Answers, Begin, Begun, BoxFuture, Checkout, ClientError, Connection, Driver, Era,
+    Executor, Flush, Flushed, Link, Mode, Need, Row, SchemaLock, ServerError, Sql, Statement,
+    Stream, Subscription, TextRow,
+};
 
 pub use crate::client::{PruneReport, installations, lock_schema_name};
 pub use crate::doctor::{RingOutlook, SlotPin};
+pub use crate::process::{Host, TaskGate, gated};
 
 /// Returns the statement that gives a tool's own transaction the idle timeout of Awa's transactions,
 /// which allows for statements of about `upload_bytes`.

@@ -171,6 +171,7 @@ mod failure;
 mod handler;
 mod job;
 mod maintenance;
+mod process;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod worker;

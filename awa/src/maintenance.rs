@@ -30,11 +30,11 @@ use awa_driver::core::runtime::policy::{
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
 use awa_driver::core::{Instant, JobKey, Ring, Segment, Span, StoredRetention, limits};
-use awa_driver::leadership::Candidate;
 use awa_driver::sequences::Witness;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
+use self::candidacy::Candidate;
 use self::pruning::{Tried, Waiting};
 use crate::catch_panic::operate;
 use crate::client::Client;
@@ -106,7 +106,7 @@ pub struct MaintenanceService {
     task: JoinHandle<()>,
     stats: Arc<watch::Sender<MaintenanceStats>>,
     /// Stores this process's retention. It stops when this is dropped.
-    _publisher: JoinSet<()>,
+    _publisher: Option<JoinSet<()>>,
     /// Reports metrics. It stops when this is dropped.
     #[cfg(feature = "metrics")]
     _reporter: JoinSet<()>,
@@ -116,7 +116,7 @@ impl MaintenanceService {
     /// Joins the leader election, and stores the retention in the background.
     #[must_use]
     pub fn start(client: Client, maintenance: Maintenance) -> Self {
-        let candidate = candidacy::candidate(&client);
+        let candidate = Candidate::new(&client);
         Self::start_with(client, maintenance, false, candidate)
     }
 
@@ -127,17 +127,20 @@ impl MaintenanceService {
         is_published: bool,
         candidate: Candidate,
     ) -> Self {
-        let publish = (!is_published).then(|| maintenance.publish_eventually(client.clone()));
+        let publish =
+            || client.process().spawn_owned(maintenance.publish_eventually(client.clone()));
+        let _publisher = (!is_published).then(publish);
         let (stop, stopped) = watch::channel(false);
         let stats = Arc::new(watch::channel(MaintenanceStats::default()).0);
         let (client, seed) = (client.patient(), client.seed());
         let clock = HostClock::start();
         #[cfg(feature = "metrics")]
-        let _reporter = JoinSet::from_iter([measure::report(client.clone(), stats.subscribe())]);
+        let _reporter =
+            client.process().spawn_owned(measure::report(client.clone(), stats.subscribe()));
         let shared = Arc::new(Shared {
             policies: Mutex::new(policies(maintenance)),
             stored: Mutex::default(),
-            client: client.led_by(Some(candidate.leader())),
+            client: client.led_by(Some(candidate.leader)),
             maintenance,
             clock,
             blockers: Mutex::default(),
@@ -161,9 +164,9 @@ impl MaintenanceService {
         };
         Self {
             stop,
-            task: tokio::spawn(leader.run(stopped)),
+            task: client.process().spawn(leader.run(stopped)),
             stats,
-            _publisher: publish.into_iter().collect(),
+            _publisher,
             #[cfg(feature = "metrics")]
             _reporter,
         }
@@ -247,8 +250,8 @@ impl Leader {
             self.stand().await;
             while let Some(duty) = self.duties.poll(self.clock.now()) {
                 let shared = Arc::clone(&self.shared);
-                let task =
-                    self.working.spawn(async move { operate("a duty", shared.work(duty)).await });
+                let work = async move { operate("a duty", shared.work(duty)).await };
+                let task = self.shared.client.process().spawn_in(&mut self.working, work);
                 self.tasks.push((task.id(), duty));
             }
             if self.election.is_out() && self.duties.running() == 0 {
@@ -258,6 +261,7 @@ impl Leader {
             let wake = self.clock.at(wakes.into_iter().flatten().min());
             let frozen_after = wake.max(tokio::time::Instant::now()) + FROZEN;
             tokio::select! {
+                biased;
                 Some(done) = self.working.join_next_with_id() => match done {
                     Ok((task, done)) => self.done(task, done),
                     // A duty that panicked is repeated like any failed one.
@@ -418,7 +422,7 @@ impl Shared {
                 }
                 RingAction::Full { until, report: full, is_alarm } => {
                     if is_alarm {
-                        pruning::warn_full(ring, &full, self.client.sessions().sql());
+                        pruning::warn_full(ring, &full, self.client.sql());
                     }
                     report.next_due = Some(until.since(now));
                     break;

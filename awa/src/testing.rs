@@ -38,8 +38,8 @@
 //! ```
 //!
 //! The in-memory client runs the real operations against the model that Awa itself is tested with,
-//! so claims, retries, unique keys and counts behave as on PostgreSQL. It does not support caller
-//! transactions ([`Enqueue::tx`](crate::Enqueue::tx)) or [`Worker::start`]. The functions in this
+//! so claims, retries, unique keys and counts behave as on PostgreSQL. For caller transactions
+//! ([`Enqueue::tx`](crate::Enqueue::tx)) and [`Worker::start`], use [`driver`]. The functions in this
 //! module also accept a client connected to a real server.
 //!
 //! With `#[tokio::test(start_paused = true)]`, handlers that sleep finish instantly.
@@ -48,6 +48,8 @@
 //! the occurrences that are due. To test a schedule, drain, [`advance`] the clock, and drain again.
 
 mod database;
+mod drain;
+mod memory;
 
 use std::future::{Future, IntoFuture};
 use std::marker::PhantomData;
@@ -57,7 +59,9 @@ use std::time::Duration;
 use awa_driver::core::ask::{ListJobs, LoadJob};
 use awa_driver::core::{Field, JobFilter, JobRow, JobState, Kind, ListFilter, UserError};
 use awa_driver::{Error, Executor};
+pub use awa_model_tests::world::World;
 pub use database::Database;
+pub use memory::{Memory, MemoryTransaction};
 use serde::de::DeserializeOwned;
 
 use crate::client::Client;
@@ -72,13 +76,36 @@ const PAGE: u16 = 1_000;
 /// States of jobs that are still to run.
 const WAITING: [JobState; 3] = [JobState::Available, JobState::Scheduled, JobState::Retryable];
 
-/// Creates a client for a new in-memory installation with the given queues.
+/// Returns a driver for an in-memory database whose clock follows tokio's, so that workers run on it
+/// as on a server, and instantly if time is paused. Unlike [`client`], it declares no queues.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), awa::Error> {
+/// let database = awa::testing::driver(awa::testing::World::default());
+/// let client = awa::Client::with_driver(database.clone(), "awa").await?;
+/// client.declare_queue("default", 1).await?;
+///
+/// let mut transaction = database.transaction().await;
+/// client.enqueue(awa::Job::new("greet", &"ada")).tx(&mut transaction).await?;
+/// drop(transaction); // rolls back
+/// assert_eq!(client.counts("default").await?.available, 0);
+/// # Ok(())
+/// # }
+/// ```
+#[must_use]
+pub fn driver(world: World) -> Memory {
+    Memory::new(world, true)
+}
+
+/// Creates a client for a new in-memory installation with the queue `default` and the given queues.
+/// Its clock stands still, except for [`advance`].
 ///
 /// # Errors
 /// Fails if a queue name is invalid.
 pub async fn client(queues: &[&str]) -> Result<Client, Error> {
-    let client = Client::in_memory()?;
-    for queue in queues {
+    let client = Client::with_driver(Memory::new(World::default(), false), "awa").await?;
+    for queue in ["default"].iter().chain(queues) {
         client.declare_queue(queue, 1).await?;
     }
     Ok(client)
@@ -150,7 +177,7 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
     async fn list(&mut self, jobs: ListJobs) -> Result<Vec<JobRow>, Error> {
         let page = match &mut self.transaction {
             Some(transaction) => {
-                self.client.embedded()?.keeping_search_path().drive(transaction, jobs).await?
+                self.client.embedded().keeping_search_path().drive(transaction, jobs).await?
             }
             None => self.client.run_settled(jobs).await?,
         };
@@ -160,7 +187,7 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
     async fn load(&mut self, job: LoadJob) -> Result<Option<JobRow>, Error> {
         match &mut self.transaction {
             Some(transaction) => {
-                self.client.embedded()?.keeping_search_path().drive(transaction, job).await
+                self.client.embedded().keeping_search_path().drive(transaction, job).await
             }
             None => self.client.run_settled(job).await,
         }
@@ -214,9 +241,11 @@ pub fn cancel(attempt: &Attempt) {
 /// # Errors
 /// Fails on a database error.
 pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
-    if client.advance_clock(by) {
+    if let Some(memory) = client.driver_as::<Memory>() {
+        memory.with_world(|world| world.now = world.now.after(by.into()));
         return Ok(());
     }
+    *client.schedule_offset() += by;
     let now = client.database_time().await?;
     for state in [JobState::Scheduled, JobState::Retryable] {
         let mut after = None;

@@ -4,24 +4,22 @@
 mod blocking;
 pub(crate) mod cancels;
 mod claims;
-mod completions;
+pub(crate) mod completions;
 mod connections;
 mod copies;
 mod deadlines;
-#[cfg(feature = "testing")]
-mod drain;
 mod handlers;
 mod health;
-mod heartbeat;
-mod holdings;
+pub(crate) mod heartbeat;
+pub(crate) mod holdings;
 mod listen;
 mod measure;
 pub(crate) mod observer;
 mod restarts;
-mod run;
+pub(crate) mod run;
 mod running;
 #[cfg(feature = "cron")]
-mod schedules;
+pub(crate) mod schedules;
 mod stats;
 mod suspects;
 mod times;
@@ -36,7 +34,6 @@ use awa_driver::core::rules::UNSUPPORTED_LIMIT;
 use awa_driver::core::runtime::batcher::BatcherConfig;
 use awa_driver::core::runtime::scheduler::SchedulerConfig;
 use awa_driver::core::{Field, QueueName, Span, UserError, in_range, limits};
-use awa_driver::leadership::Candidate;
 use awa_driver::{Connector, Error};
 pub use health::Health;
 pub use running::{RunningWorker, ShutdownError};
@@ -47,7 +44,8 @@ use tokio::task::JoinSet;
 use crate::attempt::ProgressStore;
 use crate::client::Client;
 use crate::handler::Handlers;
-use crate::maintenance::{Maintenance, candidacy};
+use crate::maintenance::Maintenance;
+use crate::maintenance::candidacy::Candidate;
 use crate::worker::copies::Copies;
 use crate::worker::deadlines::Deadlines;
 
@@ -56,17 +54,17 @@ const WAKES_KEPT: usize = 16;
 
 /// A builder for a worker: its queues, concurrency and handlers.
 pub struct Worker {
-    client: Client,
-    queues: BTreeMap<QueueName, u32>,
-    handlers: Handlers,
+    pub(crate) client: Client,
+    pub(crate) queues: BTreeMap<QueueName, u32>,
+    pub(crate) handlers: Handlers,
     claim_rows: u16,
     claims_ahead: bool,
-    deadlines: Deadlines,
-    unsupported_limit: Span,
+    pub(crate) deadlines: Deadlines,
+    pub(crate) unsupported_limit: Span,
     maintenance: Option<Maintenance>,
     direct: Option<Result<Connector, Error>>,
     #[cfg(feature = "cron")]
-    schedules: schedules::Schedules,
+    pub(crate) schedules: schedules::Schedules,
     /// First invalid setting; `start` returns it.
     flaw: Option<UserError>,
 }
@@ -200,7 +198,8 @@ impl Worker {
         let dedicated = connections::reserve(&self.client, self.direct.take()).await?;
         let is_published = self.maintenance.unwrap_or_default().publish(&self.client).await;
         let (queues, kinds) = (self.queues.keys(), self.handlers.kinds());
-        let (heartbeats, lease) = heartbeat::start(&self.client, &dedicated, queues, kinds).await?;
+        let (heartbeats, lease) =
+            heartbeat::start(&self.client, &dedicated.driver, queues, kinds).await?;
         let maintenance = self.reserve_maintenance().await;
         #[cfg(feature = "cron")]
         let schedules =
@@ -229,16 +228,13 @@ impl Worker {
         };
         // Only now, so that these tasks don't compete with the start for the client's last connection.
         let (client, mut helpers) = (self.client.clone(), JoinSet::new());
-        helpers.spawn(copies.clone().watch(client.clone()));
-        helpers.spawn(listen::listen(
-            client.clone(),
-            queues.clone(),
-            dedicated,
-            wake,
-            heartbeats.cancels().clone(),
-        ));
+        let process = Arc::clone(client.process());
+        process.spawn_in(&mut helpers, copies.clone().watch(client.clone()));
+        let cancels = heartbeats.cancels().clone();
+        let listening = listen::listen(client.clone(), queues.clone(), dedicated, wake, cancels);
+        process.spawn_in(&mut helpers, listening);
         #[cfg(feature = "cron")]
-        helpers.spawn(schedules.run(client.clone(), copies));
+        process.spawn_in(&mut helpers, schedules.run(client.clone(), copies));
         Ok(RunningWorker {
             client,
             queues,
@@ -282,7 +278,7 @@ impl Worker {
 
     /// The maintenance settings, with a connected candidate for the leader election.
     async fn reserve_maintenance(&self) -> Option<(Maintenance, Candidate)> {
-        Some((self.maintenance?, candidacy::reserve(&self.client).await))
+        Some((self.maintenance?, Candidate::reserve(&self.client).await))
     }
 
     fn concurrency(&self) -> u32 {
@@ -299,7 +295,7 @@ impl Worker {
     }
 
     /// Refuses invalid settings, and those with which the worker would do nothing.
-    fn check(&self) -> Result<(), UserError> {
+    pub(crate) fn check(&self) -> Result<(), UserError> {
         if let Some(flaw) = &self.flaw {
             return Err(flaw.clone());
         }

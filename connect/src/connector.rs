@@ -1,7 +1,5 @@
 //! Connects to a server as `psql` would, with a time limit on every wait.
 
-mod direct;
-
 use std::error::Error as _;
 use std::fmt;
 use std::future::Future;

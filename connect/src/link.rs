@@ -170,15 +170,12 @@ impl Link {
 
     /// Runs a short exchange. If no answer has come within `limit`, the connection is closed, and
     /// the exchange fails as on a lost connection.
-    ///
-    /// # Errors
-    /// Those of `exchange`.
     #[doc(hidden)]
     pub async fn answered_within<T>(
         &self,
         limit: Duration,
-        exchange: impl Future<Output = Result<T, tokio_postgres::Error>>,
-    ) -> Result<T, tokio_postgres::Error> {
+        exchange: impl Future<Output = T>,
+    ) -> T {
         let mut exchange = pin!(exchange);
         match tokio::time::timeout(limit, &mut exchange).await {
             Ok(answered) => answered,

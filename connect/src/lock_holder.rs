@@ -19,9 +19,9 @@ pub struct LockHolder {
 impl LockHolder {
     /// Reads process id, role, application and seconds from the columns that start at `first`.
     #[doc(hidden)]
-    pub fn read(row: &impl TextRow, first: usize) -> Self {
-        let text = |n| row.text(first + n).map(str::to_owned);
-        let pid = row.text(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
+    pub fn read(row: &TextRow, first: usize) -> Self {
+        let text = |n| row.get(first + n).map(str::to_owned);
+        let pid = row.get(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
         let (role, application, held_s) = (text(1), text(2), text(3));
         Self { pid, role, application, held_s, transaction: None, ended: false }
     }

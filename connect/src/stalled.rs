@@ -13,14 +13,14 @@ use crate::rows::TextRow;
 
 /// A connection on which to look for stalled clients.
 pub trait Asker {
-    /// A row of a response.
-    type Row: TextRow;
     /// The error of a query, which is logged with `{:#}`.
     type Error: fmt::Display;
 
     /// Runs `query` outside any transaction and returns its rows.
-    fn rows(&self, query: &str)
-    -> impl Future<Output = Result<Vec<Self::Row>, Self::Error>> + Send;
+    fn rows(
+        &mut self,
+        query: &str,
+    ) -> impl Future<Output = Result<Vec<TextRow>, Self::Error>> + Send;
 }
 
 /// The locks that the caller failed to get. Sessions that block another session are always ended.
@@ -36,7 +36,7 @@ pub enum Refused {
 }
 
 /// Ends the sessions that have been stalled for `after`, and logs each.
-pub async fn end_stalled(asker: &impl Asker, sql: &Sql, after: Duration, refused: Refused) {
+pub async fn end_stalled(asker: &mut impl Asker, sql: &Sql, after: Duration, refused: Refused) {
     let (locks, tables) = (refused != Refused::Nothing, refused == Refused::Table);
     let query = sql.stalled_clients(after.as_secs().max(1), locks, tables);
     let stalled = match find(asker, &query, after).await {
@@ -46,7 +46,7 @@ pub async fn end_stalled(asker: &impl Asker, sql: &Sql, after: Duration, refused
         }
     };
     for row in stalled {
-        let (holder, Some(started)) = (LockHolder::read(&row, 0), row.text(4)) else { continue };
+        let (holder, Some(started)) = (LockHolder::read(&row, 0), row.get(4)) else { continue };
         match asker.rows(&Sql::end_stalled(holder.pid(), started)).await {
             Ok(ended) if ended.is_empty() => {}
             Ok(_) => tracing::warn!(holder = %holder.ended(), "a stalled client held locks"),
@@ -58,13 +58,17 @@ pub async fn end_stalled(asker: &impl Asker, sql: &Sql, after: Duration, refused
 }
 
 /// Looks twice, because a healthy session also waits for its client now and then.
-async fn find<A: Asker>(asker: &A, query: &str, after: Duration) -> Result<Vec<A::Row>, A::Error> {
+async fn find<A: Asker>(
+    asker: &mut A,
+    query: &str,
+    after: Duration,
+) -> Result<Vec<TextRow>, A::Error> {
     let first = asker.rows(query).await?;
     if first.is_empty() {
         return Ok(Vec::new());
     }
     tokio::time::sleep(after / 30).await;
-    let is_same = |a: &A::Row, b: &A::Row| [0, 4].iter().all(|&n| a.text(n) == b.text(n));
+    let is_same = |a: &TextRow, b: &TextRow| [0, 4].iter().all(|&n| a.get(n) == b.get(n));
     let mut still = asker.rows(query).await?;
     still.retain(|row| first.iter().any(|before| is_same(row, before)));
     Ok(still)

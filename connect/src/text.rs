@@ -7,6 +7,12 @@ use std::fmt;
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unusable(pub(crate) String);
 
+impl From<&str> for Unusable {
+    fn from(reason: &str) -> Self {
+        Self(reason.to_owned())
+    }
+}
+
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

@@ -12,15 +12,17 @@ use std::time::Duration;
 
 use awa_sqlgen::Sql;
 use tokio::time::{Instant, timeout};
-use tokio_postgres::SimpleQueryRow;
 
 use crate::backend::Backend;
 use crate::client_error::ClientError;
 use crate::connector::Connector;
 use crate::error::Error;
 use crate::link::{Closer, Link};
-use crate::rows::{first_row, rows};
+use crate::rows::{TextRow, first_row};
 use crate::stalled::{Asker, Refused, end_stalled};
+
+/// Multiples of `answer_within` without taking data, after which a client counts as frozen.
+pub const FROZEN_AFTER: u32 = 6;
 
 /// Watches the exchanges of one connection.
 pub struct Watch {
@@ -84,7 +86,7 @@ impl Watch {
     /// Time without taking data after which another client counts as frozen.
     #[must_use]
     pub fn frozen_after(&self) -> Duration {
-        self.answer_within * 6
+        self.answer_within * FROZEN_AFTER
     }
 
     /// Runs one exchange to its end; a lost connection fails it. `is_long`: it may take minutes, as
@@ -172,8 +174,8 @@ impl Watch {
             return Ok(Judged::Gone("another server is the primary now".to_owned()));
         }
         if let Some(sql) = installation {
-            let asker = Probe { link: &other, limit: self.answer_within };
-            Box::pin(end_stalled(&asker, sql, self.frozen_after(), Refused::Nothing)).await;
+            let mut asker = Probe { link: &other, limit: self.answer_within };
+            Box::pin(end_stalled(&mut asker, sql, self.frozen_after(), Refused::Nothing)).await;
         }
         if !self.backend.is_direct || !self.backend.is_on_the_server_of(other.backend()) {
             return Ok(Judged::Unseen);
@@ -198,11 +200,10 @@ struct Probe<'a> {
 }
 
 impl Asker for Probe<'_> {
-    type Row = SimpleQueryRow;
     type Error = Error;
 
-    async fn rows(&self, query: &str) -> Result<Vec<SimpleQueryRow>, Error> {
+    async fn rows(&mut self, query: &str) -> Result<Vec<TextRow>, Error> {
         let answer = self.link.answered_within(self.limit, self.link.simple_query(query)).await;
-        answer.map(rows).map_err(|error| Error::postgres("end stalled clients", error))
+        answer.map(TextRow::all).map_err(|error| Error::postgres("end stalled clients", error))
     }
 }

@@ -230,7 +230,7 @@ impl fmt::Display for UserError {
                 write!(f, "schema {schema:?} has no Awa installation: run `awa migrate` for it, or call awa::migrate")
             }
             Self::Schedule { name, why } => write!(f, "schedule {name:?}: {why}"),
-            Self::InMemory => f.write_str("this client's queue is in memory, where transactions and workers can't reach it: use testing::drain, or a client of a testing::Database"),
+            Self::InMemory => f.write_str("an in-memory queue runs no SQL and shares no transactions with PostgreSQL: use testing::Memory::transaction, or a client of a testing::Database"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
         }
     }

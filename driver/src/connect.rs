@@ -124,15 +124,6 @@ impl Connector {
     ) -> Result<T, Error> {
         self.0.with(work).await.map_err(Error::of_connect)?
     }
-
-    /// Checks that `direct` leads to the same database as this connector. Returns it, so that each of
-    /// the two rejects an old primary once either has seen the new one. Draw `nonce` at random.
-    ///
-    /// # Errors
-    /// Fails if either server is unreachable, or if the databases differ.
-    pub async fn pair(&self, direct: Self, nonce: u64) -> Result<Self, Error> {
-        self.0.pair(direct.0, nonce).await.map(Self).map_err(Error::of_connect)
-    }
 }
 
 impl From<Connector> for awa_connect::Connector {

@@ -1,81 +1,57 @@
-//! Copies of an installation: a database that was made from production's must not do production's work (H72).
+//! Copies of an installation, for programs that use a [`Session`] directly (H72).
 
-use awa_core::{Fault, Instant};
+use awa_core::Instant;
+use awa_core::ask::{AcceptCopy, ExpectCopies, ReadHome};
 use awa_sqlgen::Sql;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio_postgres::Client;
 
-use crate::connect::first_row;
+use crate::checkout::Checkout;
 use crate::error::Error;
-use crate::sequences::number;
-use crate::session::Session;
+use crate::session::{Session, borrow};
 
-const ASKING: &str = "ask whether the database is a copy";
-
-/// Whether an installation belongs to the database that it is in. No claim takes jobs of the last three.
+/// [`awa_core::Home`], as a type of this crate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "documented in `awa-core`")]
 pub enum Home {
-    /// It does.
     Own,
-    /// It belongs nowhere yet, because no worker has run.
     Free,
-    /// It is a copy, which may be accepted at once.
     Expected,
-    /// It was copied with its whole database on the same server, or the database has another name now.
     Renamed,
-    /// It is another copy: a dump that was restored, or a replica.
     Copy,
 }
 
+#[allow(clippy::missing_errors_doc, reason = "it fails on a database error")]
 impl Home {
-    fn read(answer: &[SimpleQueryMessage]) -> Result<Self, Error> {
-        match first_row(answer).and_then(|row| row.get(0)) {
-            Some("own") => Ok(Self::Own),
-            Some("free") => Ok(Self::Free),
-            Some("expected") => Ok(Self::Expected),
-            Some("renamed") => Ok(Self::Renamed),
-            Some("copy") => Ok(Self::Copy),
-            other => {
-                let (step, reply) = (ASKING.to_owned(), format!("{other:?}"));
-                Err(Error::fault(ASKING, Fault::UnexpectedReply { step, reply }))
-            }
-        }
+    /// Runs [`ReadHome`] on a connection that is not in a transaction.
+    pub async fn ask(client: &Client, sql: &Sql) -> Result<Self, Error> {
+        Self::read(borrow(client, sql)).await
     }
 
-    /// Asks on a connection of any client.
-    ///
-    /// # Errors
-    /// PostgreSQL's, for example if this role may not know.
-    pub async fn ask(client: &Client, sql: &Sql) -> Result<Self, Error> {
-        let answer = client.simple_query(&sql.home()).await;
-        Self::read(&answer.map_err(|error| Error::postgres(ASKING, error))?)
+    async fn read(mut connection: Checkout<'_>) -> Result<Self, Error> {
+        Ok(match connection.run_once(ReadHome).await? {
+            awa_core::Home::Own => Self::Own,
+            awa_core::Home::Free => Self::Free,
+            awa_core::Home::Expected => Self::Expected,
+            awa_core::Home::Renamed => Self::Renamed,
+            awa_core::Home::Copy => Self::Copy,
+        })
     }
 }
 
+#[allow(clippy::missing_errors_doc, reason = "each fails on a database error")]
 impl Session {
-    /// Whether the installation belongs to the database that it is in.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
+    /// Runs [`ReadHome`].
     pub async fn home(&self) -> Result<Home, Error> {
-        let answer = self.ask(&self.sql().home()).await;
-        Home::read(&answer.map_err(|error| Error::postgres(ASKING, error))?)
+        Home::read(self.shared()).await
     }
 
-    /// Has the installation belong to the database that it is in.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
+    /// Runs [`AcceptCopy`].
     pub async fn accept_copy(&self) -> Result<(), Error> {
-        self.rows_of("accept a copy", &self.sql().accept_copy(), 0).await.map(drop)
+        self.shared().run_once(AcceptCopy).await
     }
 
-    /// Has copies accepted for a day from now on. Gives its end; `None`: this is a copy itself.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
+    /// Runs [`ExpectCopies`].
     pub async fn expect_copies(&self) -> Result<Option<Instant>, Error> {
-        let doing = "accept copies in advance";
-        let rows = self.rows_of(doing, &self.sql().expect_copies(), 1).await?;
-        rows.first().map(|row| Ok(Instant::from_unix_us(number(row, 0)?))).transpose()
+        self.shared().run_once(ExpectCopies).await
     }
 }

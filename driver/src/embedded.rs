@@ -1,13 +1,14 @@
 //! Runs steps and operations inside a caller's transaction.
 
+use awa_core::ask::ObserveRing;
 use awa_core::ops::Lost;
-use awa_core::{Fault, Operation, Reply, Step, Transaction};
+use awa_core::{Operation, Reply, Ring, Step, Transaction, UserError};
 use awa_sqlgen::{Answer, Misshapen, Row, Sql, Statement, Timestamptz};
 
+use crate::checkout::{outcome, unexpected};
 use crate::error::Error;
 use crate::executor::Executor;
-use crate::flush::{Within, flush};
-use crate::session::outcome;
+use crate::flush::{Flush, Within, flush};
 
 /// Runs steps inside transactions that the caller owns: an enqueue is part of the caller's business
 /// transaction and commits or rolls back with it. The transaction may be of any client that is an
@@ -16,27 +17,47 @@ use crate::session::outcome;
 pub struct Embedded {
     pub(crate) sql: Sql,
     clears_path: bool,
+    is_postgres: bool,
 }
 
 impl Embedded {
     /// Creates one for the installation of `sql`.
     #[must_use]
     pub fn new(sql: Sql) -> Self {
-        Self { sql, clears_path: true }
+        Self { sql, clears_path: true, is_postgres: true }
+    }
+
+    /// Creates one that accepts only transactions of the same kind of database as `driver`.
+    #[must_use]
+    pub fn of(driver: &dyn crate::Driver, sql: Sql) -> Self {
+        Self { is_postgres: driver.is_postgres(), ..Self::new(sql) }
+    }
+
+    /// Rejects a PostgreSQL transaction for an installation in memory, and the reverse.
+    ///
+    /// # Errors
+    /// [`UserError::InMemory`].
+    pub fn admit(&self, transaction: &mut impl Executor) -> Result<(), UserError> {
+        let fits = transaction.as_model().is_none() == self.is_postgres;
+        if fits { Ok(()) } else { Err(UserError::InMemory) }
     }
 
     /// Returns a copy that runs every step under the caller's search path, so that a dropped call
     /// cannot leave the path changed. Functions in that path may shadow PostgreSQL's own (H85).
     #[must_use]
     pub fn keeping_search_path(&self) -> Self {
-        Self { sql: self.sql.clone(), clears_path: false }
+        Self { sql: self.sql.clone(), clears_path: false, ..*self }
     }
 
     /// Reads the server's clock on the caller's transaction.
     ///
     /// # Errors
     /// PostgreSQL's.
-    pub async fn clock(&self, transaction: impl Executor) -> Result<awa_core::Instant, Error> {
+    pub async fn clock(&self, mut transaction: impl Executor) -> Result<awa_core::Instant, Error> {
+        self.admit(&mut transaction)?;
+        if !self.is_postgres {
+            return Ok(self.drive(transaction, ObserveRing { ring: Ring::Queue }).await?.now);
+        }
         let doing = "ask for the clock";
         let row = ask(transaction, Sql::clock(), doing).await?;
         row.at::<Timestamptz>(0).map(|now| now.0).map_err(|e| misshapen(doing, e))
@@ -76,18 +97,11 @@ impl Embedded {
         mut transaction: impl Executor,
         steps: &[Step],
     ) -> Result<Vec<Reply>, Error> {
-        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !step.is_self_contained();
-        if let Some(step) = steps.iter().find(needs_check) {
-            fresh_snapshots(&mut transaction, step).await?;
-        }
-        let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
-        let within = Within::Callers { clears_path };
-        let is_plain_enqueue = matches!(steps, [Step::EnqueueReady { .. }]);
-        let calls =
-            (is_plain_enqueue && !transaction.prepares()).then(|| self.sql.through_functions());
-        let flushed =
-            flush(&mut transaction, calls.as_ref().unwrap_or(&self.sql), steps, within).await;
-        let replies = flushed.map_err(|broken| broken.into_error(&self.sql))?.replies;
+        self.admit(&mut transaction)?;
+        let replies = match transaction.as_model() {
+            Some(model) => model.flush(Flush::inside(&self.sql, steps)).await?.replies,
+            None => self.send(transaction, steps).await?,
+        };
         if let Some(Reply::Refused(refusal)) = replies.last() {
             let at = steps.get(replies.len() - 1).map_or_else(String::new, Step::to_string);
             return Err(Error::refused(at, *refusal));
@@ -98,6 +112,19 @@ impl Embedded {
             }
         }
         Ok(replies)
+    }
+
+    async fn send(&self, mut on: impl Executor, steps: &[Step]) -> Result<Vec<Reply>, Error> {
+        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !step.is_self_contained();
+        if let Some(step) = steps.iter().find(needs_check) {
+            fresh_snapshots(&mut on, step).await?;
+        }
+        let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
+        let is_plain_enqueue = matches!(steps, [Step::EnqueueReady { .. }]);
+        let calls = (is_plain_enqueue && !on.prepares()).then(|| self.sql.through_functions());
+        let (sql, within) = (calls.as_ref().unwrap_or(&self.sql), Within::Callers { clears_path });
+        let flushed = flush(&mut on, sql, steps, within).await;
+        Ok(flushed.map_err(|broken| broken.into_error(&self.sql))?.replies)
     }
 }
 
@@ -119,9 +146,7 @@ impl<E: Executor> Transaction for Embedding<'_, E> {
         let replies = match steps.iter().find(keeps_locks).filter(|_| !commits) {
             None => self.embedded.run(&mut self.transaction, &steps).await,
             Some(step) => {
-                let reply = "a caller's transaction takes one flush".to_owned();
-                let step = step.to_string();
-                Err(Error::fault("embed", Fault::UnexpectedReply { step, reply }))
+                Err(unexpected(&step.to_string(), "a caller's transaction takes one flush"))
             }
         };
         replies.map_err(|error| {
@@ -145,7 +170,7 @@ async fn ask<E: Executor>(mut executor: E, text: &str, doing: &str) -> Result<E:
 }
 
 fn misshapen(doing: &str, Misshapen { what }: Misshapen) -> Error {
-    Error::fault(doing, Fault::UnexpectedReply { step: doing.to_owned(), reply: what })
+    unexpected(doing, what)
 }
 
 /// Refuses `step` unless each statement of the transaction has a fresh snapshot (READ COMMITTED).

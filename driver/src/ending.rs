@@ -4,11 +4,11 @@ use awa_core::ops::Lost;
 use awa_core::{Operation, Refusal, Reply, Step, Transaction, UserError};
 use tokio_postgres::error::SqlState;
 
+use crate::checkout::outcome;
 use crate::embedded::Embedded;
 use crate::error::Error;
 use crate::executor::Executor;
-use crate::flush::{Broken, Within, flush};
-use crate::session::outcome;
+use crate::flush::{Broken, Flush, Within, flush};
 
 impl Embedded {
     /// Runs the last operation of a caller's transaction, after its deferred constraints are checked. Then the caller
@@ -51,6 +51,13 @@ impl<E: Executor> Transaction for Ending<'_, E> {
         }
         let within = Within::Ending { first: std::mem::replace(&mut self.first, false) };
         let sql = &self.embedded.sql;
+        if let Some(model) = self.transaction.as_model() {
+            let flushed = model.flush(Flush::inside(sql, &steps)).await;
+            return flushed.map(|flushed| flushed.replies).map_err(|error| {
+                self.error = Some(error);
+                Lost
+            });
+        }
         let flushed = flush(&mut self.transaction, sql, &steps, within).await;
         flushed.map(|flushed| flushed.replies).map_err(|broken| {
             self.error = Some(match broken {

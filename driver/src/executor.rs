@@ -17,6 +17,7 @@ use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, GenericClient, ToStatement};
 
 use crate::error::ClientError;
+use crate::interface::Connection;
 
 /// Bytes of a COPY's data that are sent as one message.
 const COPY_BYTES: usize = 1 << 20;
@@ -43,6 +44,11 @@ pub trait Executor: Send {
     fn prepares(&self) -> bool {
         true
     }
+
+    /// The connection of a transaction in a model of the database, which runs steps instead of SQL.
+    fn as_model(&mut self) -> Option<&mut dyn Connection> {
+        None
+    }
 }
 
 impl<E: Executor> Executor for &mut E {
@@ -57,6 +63,10 @@ impl<E: Executor> Executor for &mut E {
 
     fn prepares(&self) -> bool {
         (**self).prepares()
+    }
+
+    fn as_model(&mut self) -> Option<&mut dyn Connection> {
+        (**self).as_model()
     }
 }
 

@@ -1,17 +1,24 @@
 //! Sends steps as one flush, with BEGIN and COMMIT around them, and reads their replies.
 
+mod request;
+
 use awa_core::{Refusal, Reply, Step};
 use awa_sqlgen::{Answer, Misshapen, Mode, Row, Sql, Statement, read};
 use tokio_postgres::error::SqlState;
 
-use crate::error::ClientError;
+use crate::checkout::unexpected;
+use crate::error::{ClientError, Damage, Error, Mismatch};
 use crate::executor::{Answers, Executor};
+pub(crate) use request::{Close, Traits};
+pub use request::{Flush, Flushed};
 
 /// The transaction that a flush is a part of.
 #[derive(Clone, Copy)]
 pub(crate) enum Within {
     /// One of the engine's own. The flush sends BEGIN and COMMIT if asked to.
     Own { begin: bool, commit: bool },
+    /// Likewise, and the flush begins it as READ ONLY.
+    Reading { commit: bool },
     /// None: a self-contained step is a transaction by itself, at the session's default isolation level.
     Alone,
     /// One of the caller's, whose search path is emptied for the flush if asked to.
@@ -21,7 +28,7 @@ pub(crate) enum Within {
 }
 
 /// The result of a flush.
-pub(crate) struct Flushed {
+pub(crate) struct Replies {
     /// One reply per step, up to the first refusal.
     pub(crate) replies: Vec<Reply>,
     /// Whether the transaction has failed: it can only be rolled back.
@@ -40,13 +47,27 @@ pub(crate) enum Broken {
     Misshapen { step: String, what: String },
 }
 
+impl Broken {
+    pub(crate) fn into_error(self, sql: &Sql) -> Error {
+        match self {
+            Self::NoOpenSlot => {
+                let (schema, damage) = (sql.schema().as_str().to_owned(), Damage::NoOpenSlot);
+                Error::installation(Mismatch::Damaged { schema, damage })
+            }
+            Self::Client { at, source } => Error::postgres(at, source),
+            Self::Unknown { at, source } => Error::unknown(at, source),
+            Self::Misshapen { step, what } => unexpected(&step, what),
+        }
+    }
+}
+
 /// Sends `steps`, with BEGIN and COMMIT around them if asked to, and reads all answers.
 pub(crate) async fn flush<E: Executor>(
     executor: &mut E,
     sql: &Sql,
     steps: &[Step],
     within: Within,
-) -> Result<Flushed, Broken> {
+) -> Result<Replies, Broken> {
     if let Within::Callers { .. } = within
         && let [Step::EnqueueReady { jobs: ready }, Step::EnqueueDeferred { jobs: deferred }] =
             steps
@@ -75,6 +96,9 @@ pub(crate) async fn flush<E: Executor>(
         Within::Own { begin, commit } => {
             (begin.then(|| Sql::begin_for(steps)), commit.then_some("commit"))
         }
+        Within::Reading { commit } => {
+            (Some(Sql::begin_read_only().into()), commit.then_some("commit"))
+        }
         Within::Ending { first } => (first.then(|| Sql::end_own().into()), None),
         Within::Alone | Within::Callers { clears_path: false } => (None, None),
         Within::Callers { clears_path: true } => {
@@ -82,7 +106,10 @@ pub(crate) async fn flush<E: Executor>(
         }
     };
     let begins = opening.is_some();
-    let commits = matches!(within, Within::Own { commit: true, .. } | Within::Alone);
+    let commits = matches!(
+        within,
+        Within::Own { commit: true, .. } | Within::Reading { commit: true } | Within::Alone
+    );
     if let Some(text) = opening {
         statements.insert(0, Statement::script(&*text));
     }
@@ -114,7 +141,7 @@ fn read_answers<R: Row>(
     answers: Answers<R>,
     begins: bool,
     committing: Option<usize>,
-) -> Result<Flushed, Broken> {
+) -> Result<Replies, Broken> {
     let begun = usize::from(begins);
     let mut replies = Vec::with_capacity(steps.len());
     for (step, answer) in steps.iter().zip(answers.given.into_iter().skip(begun)) {
@@ -127,12 +154,12 @@ fn read_answers<R: Row>(
                 .map_err(|Misshapen { what }| Broken::Misshapen { step: step.to_string(), what })?,
         );
     }
-    let Some((at, source)) = answers.failed else { return Ok(Flushed { replies, aborted: false }) };
+    let Some((at, source)) = answers.failed else { return Ok(Replies { replies, aborted: false }) };
     if let Some(refusal) = refusal(&source) {
         // If COMMIT was refused, nothing was committed: the refusal replaces the last reply.
         replies.truncate(steps.len().saturating_sub(1));
         replies.push(Reply::Refused(refusal));
-        return Ok(Flushed { replies, aborted: true });
+        return Ok(Replies { replies, aborted: true });
     }
     if lacks_open_slot(&source) {
         return Err(Broken::NoOpenSlot);

@@ -1,43 +1,44 @@
-//! Runs the state machines of `awa-core` over tokio-postgres: sends steps, decodes replies, and
-//! makes no decisions. Any code that turns a step into a reply can replace this driver.
+//! The [`Driver`] interface, which sends the steps of `awa-core`'s operations and decodes their
+//! replies, and its implementation on tokio-postgres, [`Sessions`].
 
 mod begin;
+mod checkout;
 mod compat;
 mod connect;
 pub mod copies;
-mod doctor;
+mod diagnostics;
 mod embedded;
 mod ending;
 mod error;
 mod executor;
-mod failed_prunes;
 mod flush;
 pub mod hold;
+mod interface;
 pub mod leadership;
 pub mod listen;
 mod lock_holder;
 mod migrate;
 mod pool;
-mod reads;
 mod schema_lock;
 pub mod sequences;
 mod session;
-mod stalled;
-mod watch;
 
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement};
 pub use begin::{Begin, Begun, PostgresTransaction};
+pub use checkout::Checkout;
 pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use embedded::Embedded;
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};
+pub use flush::{Flush, Flushed};
+pub use interface::{BoxFuture, Connection, Driver, Era, Need, Subscription, TextRow};
 pub use lock_holder::LockHolder;
 pub use migrate::{
     Migrated, MigrationScript, UnknownVersion, check, drop_installation, migrate, migrate_within,
 };
-pub use pool::{Era, SessionOptions, Sessions, Starvation, Taken};
+pub use pool::{SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Session, Statements};
 pub use tokio_postgres;

@@ -7,6 +7,8 @@ use awa_sqlgen::Sql;
 
 use crate::connect::{Connector, Link};
 use crate::error::Error;
+use crate::interface::{BoxFuture, Subscription};
+use crate::pool::SessionOptions;
 
 /// A connection that listens until it is dropped or lost.
 pub struct Listener {
@@ -39,6 +41,22 @@ pub struct Notification {
     pub notified: Notified,
     /// Whether jobs that follow within 50 ms may get no notification of their own.
     pub is_throttled: bool,
+}
+
+impl Notification {
+    /// Parses the payload of a PostgreSQL notification.
+    #[must_use]
+    pub fn parse(payload: &str) -> Self {
+        let lanes = || Notified::Lanes(Sql::woken_lanes(payload));
+        let notified = Sql::asked_worker(payload).map_or_else(lanes, Notified::Cancel);
+        Self { notified, is_throttled: Sql::is_throttled(payload) }
+    }
+}
+
+impl From<Notified> for Notification {
+    fn from(notified: Notified) -> Self {
+        Self { notified, is_throttled: false }
+    }
 }
 
 impl Listener {
@@ -105,14 +123,41 @@ impl Listener {
         loop {
             let notified = tokio::time::timeout(self.check_every, self.link.notification()).await;
             if let Ok(Some(notification)) = notified {
-                let payload = notification.payload();
-                let lanes = || Notified::Lanes(Sql::woken_lanes(payload));
-                let notified = Sql::asked_worker(payload).map_or_else(lanes, Notified::Cancel);
-                return Ok(Notification { notified, is_throttled: Sql::is_throttled(payload) });
+                return Ok(Notification::parse(notification.payload()));
             }
             // No notification, or the connection has ended: the check finds out which, and why.
             let checked = self.link.answered_within(self.check_every, self.link.check_connection());
             checked.await.map_err(|e| Error::postgres("listen for new jobs", e))?;
         }
+    }
+}
+
+pub(crate) async fn subscribe(
+    connector: &Connector,
+    sql: &Sql,
+    options: SessionOptions,
+) -> Result<Option<Box<dyn Subscription>>, Error> {
+    if options.behind_pooler {
+        return Ok(None);
+    }
+    Ok(match Listener::start(connector, sql, options.answer_within).await? {
+        Listening::Started(listener) => Some(Box::new(Subscribed(listener, sql.clone()))),
+        Listening::Pooled => None,
+    })
+}
+
+struct Subscribed(Listener, Sql);
+
+impl Subscription for Subscribed {
+    fn receive(&mut self) -> BoxFuture<'_, Result<Notification, Error>> {
+        Box::pin(self.0.receive())
+    }
+
+    fn set_listening(&mut self, listens: bool) -> BoxFuture<'_, Result<(), Error>> {
+        if listens { Box::pin(self.0.resume(&self.1)) } else { Box::pin(self.0.pause()) }
+    }
+
+    fn has_missed(&self) -> bool {
+        self.0.has_missed()
     }
 }

@@ -1,89 +1,97 @@
 //! Finds sessions that hold a lock for which Awa waits. Every role of the database can take advisory locks.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use awa_connect::LockHolder;
+use awa_connect::TextRow;
+use awa_connect::stalled::{Asker, Refused, end_stalled};
 use awa_core::{BatchId, LaneId, Slot};
 use awa_sqlgen::Sql;
-use tokio_postgres::SimpleQueryMessage;
 
-use crate::connect::first_row;
+use crate::checkout::Checkout;
 use crate::error::Error;
-use crate::session::Session;
 
-impl Session {
+#[allow(clippy::missing_errors_doc, reason = "each fails on a database error")]
+impl Checkout<'_> {
     /// Finds the session that holds `lane`, after a claim had to wait for the lane for too long.
     /// Ends a session whose client has taken no data for a while: a frozen client would keep the
     /// lane for ever. That undoes its claim, so that the jobs are available again.
-    ///
-    /// # Errors
-    /// PostgreSQL's, for example if this role may not end the other session.
-    pub async fn end_frozen_holder(&self, lane: LaneId) -> Result<Option<LockHolder>, Error> {
-        let failed = |e| Error::postgres(format!("ask who holds {lane}"), e);
+    pub async fn end_frozen_holder(&mut self, lane: LaneId) -> Result<Option<LockHolder>, Error> {
         let question = self.sql().lane_holder(lane, self.frozen_after().as_secs());
-        let answer = self.ask(&question).await.map_err(failed)?;
-        let Some(row) = first_row(&answer) else { return Ok(None) };
-        let mut holder = LockHolder::read(row, 0);
-        if row.get(4) == Some("t") {
-            let done = self.ask(&Sql::end_backend(holder.pid())).await;
-            let failed = |e| Error::postgres(format!("end the frozen session {}", holder.pid()), e);
-            done.map_err(failed)?;
-            holder = holder.ended();
+        let rows = self.find(&format!("ask who holds {lane}"), &question).await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let holder = LockHolder::read(row, 0);
+        if !row.is_true(4) {
+            return Ok(Some(holder));
         }
-        Ok(Some(holder))
+        let pid = holder.pid();
+        self.query(&format!("end the frozen session {pid}"), &Sql::end_backend(pid)).await?;
+        Ok(Some(holder.ended()))
     }
 
     /// Finds the session that has locked tables of a slot for longest, or with `None` any table
     /// against writers.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
-    pub async fn table_holder(&self, slot: Option<Slot>) -> Result<Option<LockHolder>, Error> {
-        self.ask_for_table_holder(&self.sql().table_holder(slot)).await
+    pub async fn table_holder(&mut self, slot: Option<Slot>) -> Result<Option<LockHolder>, Error> {
+        self.find_table_holder(&self.sql().table_holder(slot)).await
     }
 
     /// Finds `holder` again if the same transaction still holds tables of the slot.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
     pub async fn still_holding(
-        &self,
+        &mut self,
         slot: Slot,
         holder: &LockHolder,
     ) -> Result<Option<LockHolder>, Error> {
         let Some(transaction) = holder.transaction() else { return Ok(None) };
         let question = self.sql().table_holder_preferring(Some(slot), transaction);
-        let found = self.ask_for_table_holder(&question).await?;
-        Ok(found.filter(|found| {
-            (found.pid(), found.transaction()) == (holder.pid(), Some(transaction))
-        }))
-    }
-
-    async fn ask_for_table_holder(&self, question: &str) -> Result<Option<LockHolder>, Error> {
-        let answer = self.ask(question).await;
-        let answer = answer.map_err(|e| Error::postgres("ask who holds tables", e))?;
-        Ok(first_row(&answer).map(|row| LockHolder::read(row, 0).with_transaction(row.get(4))))
+        let found = self.find_table_holder(&question).await?;
+        Ok(found.filter(|h| (h.pid(), h.transaction()) == (holder.pid(), Some(transaction))))
     }
 
     /// Finds the other sessions that have held the fences of these claims for a while.
-    ///
-    /// # Errors
-    /// PostgreSQL's.
     pub async fn fence_holders(
-        &self,
+        &mut self,
         claims: &[BatchId],
     ) -> Result<BTreeMap<BatchId, LockHolder>, Error> {
-        let answer = self.ask(&self.sql().fence_holders(claims)).await;
-        let answer = answer.map_err(|e| Error::postgres("ask who holds claims' fences", e))?;
-        let mut by_key = BTreeMap::new();
-        for message in &answer {
-            if let SimpleQueryMessage::Row(row) = message
-                && let Some(key) = row.get(0).and_then(|key| key.parse::<u32>().ok())
-            {
-                by_key.insert(key, LockHolder::read(row, 1));
-            }
-        }
+        let question = self.sql().fence_holders(claims);
+        let rows = self.find("ask who holds claims' fences", &question).await?;
+        let keyed = |row: &TextRow| Some((row.get(0)?.parse().ok()?, LockHolder::read(row, 1)));
+        let by_key: BTreeMap<u32, _> = rows.iter().filter_map(keyed).collect();
         let holder = |claim: &BatchId| by_key.get(&Sql::fence_number(*claim)).cloned();
         Ok(claims.iter().filter_map(|claim| Some((*claim, holder(claim)?))).collect())
+    }
+
+    /// Ends other sessions that hold a lane, a fence or a ring while their client is frozen or gone,
+    /// which rolls back their transactions. Logs each, also if this role may not end it.
+    pub async fn end_stalled_clients(&mut self) {
+        self.end_stalled(Refused::Lock).await;
+    }
+
+    pub(crate) async fn end_stalled(&mut self, refused: Refused) {
+        let (sql, after) = (self.sql().clone(), self.frozen_after());
+        end_stalled(self, &sql, after, refused).await;
+    }
+
+    async fn find_table_holder(&mut self, question: &str) -> Result<Option<LockHolder>, Error> {
+        let rows = self.find("ask who holds tables", question).await?;
+        Ok(rows.first().map(|row| LockHolder::read(row, 0).with_transaction(row.get(4))))
+    }
+
+    /// A model has no sessions to name.
+    async fn find(&mut self, doing: &str, question: &str) -> Result<Vec<TextRow>, Error> {
+        if self.is_postgres() { self.query(doing, question).await } else { Ok(Vec::new()) }
+    }
+
+    /// Time without taking data after which another client counts as frozen.
+    fn frozen_after(&self) -> Duration {
+        self.answer_within * awa_connect::FROZEN_AFTER
+    }
+}
+
+impl Asker for Checkout<'_> {
+    type Error = Error;
+
+    async fn rows(&mut self, query: &str) -> Result<Vec<TextRow>, Error> {
+        self.find("end stalled clients", query).await
     }
 }

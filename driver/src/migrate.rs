@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
-use found::Found;
+pub(crate) use found::Found;
 pub use script::{MigrationScript, UnknownVersion};
 use tokio_postgres::{Client, IsolationLevel, Transaction, TransactionBuilder};
 
@@ -151,7 +151,7 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
     let doing = |e| Error::postgres(format!("migrate schema {name:?}"), e);
     let run = async |sql: &str| transaction.batch_execute(sql).await.map_err(doing);
     run(migrations::short_waits()).await?;
-    let mut found = Found::observe(transaction, schema).await?;
+    let mut found = observe(transaction.client(), schema).await?;
     let mut done = Migrated {
         from: found.is_installed.then_some(found.version),
         to: found.version,
@@ -210,7 +210,7 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
             .extend(missing.iter().map(|row| format!("the rows of {}", row.get::<_, &str>(0))));
     }
     run(&migrations::default_queue(name)).await?;
-    Found::observe(transaction, schema).await?.check(schema)?;
+    observe(transaction.client(), schema).await?.check(schema)?;
     Ok(done)
 }
 
@@ -230,13 +230,17 @@ async fn list_anew(transaction: &Transaction<'_>, schema: &SchemaName) -> Result
     Ok(newest)
 }
 
+async fn observe(client: &Client, schema: &SchemaName) -> Result<Found, Error> {
+    Found::observe(&mut crate::session::borrow(client, &crate::Sql::new(schema.clone()))).await
+}
+
 /// Checks that this build can work on `schema`, without writing or locking.
 ///
 /// # Errors
 /// [`Error::as_user_error`]: there is no installation; [`Error::as_mismatch`]: it doesn't fit, or is damaged.
 pub async fn check(client: &Client, schema: &SchemaName) -> Result<(), Error> {
     // Not in a transaction: a client that freezes between the queries holds no locks.
-    Found::observe(client, schema).await?.check(schema)
+    observe(client, schema).await?.check(schema)
 }
 
 /// Drops the installation in `schema` and the schema with all else that is in it: for tests and

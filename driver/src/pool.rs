@@ -1,5 +1,6 @@
 //! A connection pool for one installation.
 
+mod bypass;
 mod shortage;
 
 use std::ops::{Deref, DerefMut};
@@ -17,7 +18,9 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::connect::Connector;
 use crate::error::Error;
-use crate::session::Session;
+use crate::interface::{BoxFuture, Connection, Driver, Era, Need, Subscription};
+use crate::listen;
+use crate::session::{Exclusive, Session};
 use shortage::Shortage;
 pub use shortage::Starvation;
 
@@ -47,9 +50,12 @@ pub struct Sessions {
     permits: Arc<Semaphore>,
     shortage: Shortage,
     starvation: Starvation,
+    /// Connections made outside the pool.
+    dedicated: AtomicU64,
 }
 
-/// What a session is taken for. One that has served claims keeps that purpose.
+/// What a session is taken for. One that has served claims keeps that purpose, because each
+/// connection must plan their statements.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Purpose {
     Other,
@@ -127,7 +133,8 @@ impl Sessions {
         in_range(Field::Connections, asked, 1, CONNECTIONS_MAX.into())?;
         let permits = Arc::new(Semaphore::new(options.connections));
         let (shortage, starvation) = (Shortage::default(), Starvation::default());
-        Ok(Self { connector, sql, options, shared: Arc::default(), permits, shortage, starvation })
+        let (shared, dedicated) = Default::default();
+        Ok(Self { connector, sql, options, shared, permits, shortage, starvation, dedicated })
     }
 
     /// The statements of the installation.
@@ -155,37 +162,28 @@ impl Sessions {
         self.take_for(Purpose::Other, patience).await
     }
 
-    /// As [`Sessions::take`], for claims and polls. It prefers a session that has run them before,
-    /// because each connection must plan their statements. Other callers prefer other sessions.
-    ///
-    /// # Errors
-    /// As for [`Sessions::take`].
-    pub async fn take_for_claims(&self, patience: Duration) -> Result<Taken<'_>, Error> {
-        self.take_for(Purpose::Claims, patience).await
-    }
-
     async fn take_for(&self, purpose: Purpose, patience: Duration) -> Result<Taken<'_>, Error> {
         let deadline = Instant::now() + FREE_WITHIN;
-        let ((session, served), permit) = loop {
+        let ((mut session, served), permit) = loop {
             let permit = timeout_at(deadline, Arc::clone(&self.permits).acquire_owned()).await;
             let mut permit =
                 permit.map_err(|_| Error::overdue("wait for a free connection", FREE_WITHIN))?.ok();
             if let Some(idle) = self.idle_within(purpose, patience).await {
                 break (idle, permit);
             }
-            match self.connect(&mut permit).await {
+            match self.grow(&mut permit).await {
                 Ok(session) => break ((session, purpose), permit),
                 Err(error) if error.is_connection_limit() => self.shrink(permit, error)?,
                 Err(error) => return Err(error),
             }
         };
         self.starvation.set(false);
-        let era = session.is_direct().then(|| Era(self.shared.made.load(Ordering::Acquire)));
-        Ok(Taken { home: self, session: Some(session), purpose: purpose.max(served), era, permit })
+        session.era = session.era.map(|_| Era::new(self.shared.made.load(Ordering::Acquire)));
+        Ok(Taken { home: self, session: Some(session), purpose: purpose.max(served), permit })
     }
 
     /// Opens a session. If the future is dropped, the attempt takes the permit with it.
-    async fn connect(&self, permit: &mut Permit) -> Result<Session, Error> {
+    async fn grow(&self, permit: &mut Permit) -> Result<Session, Error> {
         let (connector, sql, options) = (self.connector.clone(), self.sql.clone(), self.options);
         let shared = Arc::clone(&self.shared);
         let mut attempt = Attempt { shared: &self.shared, connecting: None, permit };
@@ -234,24 +232,55 @@ impl Sessions {
     }
 }
 
+impl Driver for Sessions {
+    fn acquire(&self, need: Need) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
+        let purpose = if need.is_for_claims { Purpose::Claims } else { Purpose::Other };
+        Box::pin(async move {
+            Ok(Box::new(Exclusive(self.take_for(purpose, need.patience).await?)) as _)
+        })
+    }
+
+    /// At a connection limit, a spare connection of the pool makes way, and failing that the listener.
+    fn connect(
+        &self,
+        answer_within: Duration,
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
+        Box::pin(async move {
+            let mut link = self.connector.connect().await;
+            if link.as_ref().is_err_and(Error::is_connection_limit) && self.close_spare().await {
+                link = self.connector.connect().await;
+            }
+            if link.as_ref().is_err_and(Error::is_connection_limit) {
+                self.connector.request_room();
+            }
+            let (connector, sql) = (self.connector.clone(), self.sql.clone());
+            let options = SessionOptions { answer_within, ..self.options };
+            let mut session = Session::watched(link?, connector, sql, options).await?;
+            let era = Era::new(self.dedicated.fetch_add(1, Ordering::Relaxed));
+            (session.era, session.is_dedicated) = (session.era.and(Some(era)), true);
+            Ok(Box::new(Exclusive(Box::new(session))) as _)
+        })
+    }
+
+    fn listen<'a>(
+        &'a self,
+        sql: &'a Sql,
+    ) -> BoxFuture<'a, Result<Option<Box<dyn Subscription>>, Error>> {
+        Box::pin(listen::subscribe(&self.connector, sql, self.options))
+    }
+}
+
 impl std::fmt::Debug for Sessions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Sessions").field("schema", self.sql.schema()).finish_non_exhaustive()
     }
 }
 
-/// A period in which no new connection was made. An open connection spans no failover and no
-/// restore, so two sessions of one era saw the same history; a new connection may lead to another
-/// history, in which the sequence has gone back (`docs/VISIBILITY.md`, B12).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Era(u64);
-
 /// A session that returns to the pool when it is dropped.
 pub struct Taken<'a> {
     home: &'a Sessions,
     session: Option<Session>,
     purpose: Purpose,
-    era: Option<Era>,
     permit: Permit,
 }
 
@@ -260,7 +289,7 @@ impl Taken<'_> {
     /// told apart there, so nothing may be remembered from one transaction to the next.
     #[must_use]
     pub fn era(&self) -> Option<Era> {
-        self.era
+        self.session.as_ref()?.era
     }
 }
 
@@ -282,7 +311,7 @@ impl DerefMut for Taken<'_> {
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
         let Some(session) = self.session.take() else { return };
-        if session.is_read_only() {
+        if session.is_read_only {
             // The other idle connections lead to the same server.
             self.home.shared.idle().clear();
         }

@@ -9,11 +9,11 @@ use std::fmt;
 
 use awa_core::{Fault, JobId, LaneId, Slot, limits};
 use awa_sqlgen::Sql;
-use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres::Client;
 
-use crate::connect::first_row;
+use crate::checkout::{Checkout, number};
 use crate::error::Error;
-use crate::session::Session;
+use crate::interface::TextRow;
 
 /// A sequence whose last value is smaller than the largest in a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,34 +72,11 @@ pub struct Witness(u64);
 /// set back. Takes no lock and changes nothing: the worker that does the maintenance repairs them.
 /// If the role may not read the tables, nothing is reported, which is no error.
 pub async fn report_behind(client: &Client, sql: &Sql) {
-    match client.simple_query(&sql.sequences_look_reset()).await {
-        Ok(look) if first_row(&look).and_then(|row| row.get(0)) == Some("t") => {}
-        Ok(_) => return,
-        Err(error) => {
-            return tracing::debug!(%error, "sequences can't be looked at");
-        }
-    }
-    match client.simple_query(&sql.sequences_behind()).await {
-        Ok(answer) => {
-            for behind in rows(answer, 3).iter().map(Behind::read) {
-                match behind {
-                    Ok(behind) => behind.log(),
-                    Err(error) => {
-                        tracing::debug!(%error, "a sequence can't be compared with its rows")
-                    }
-                }
-            }
-        }
-        Err(error) => {
-            tracing::debug!(%error, "sequences can't be compared with their rows");
-            // On a lost connection this fails as well.
-            let _ = client.batch_execute("rollback").await;
-        }
-    }
+    crate::session::borrow(client, sql).report_sequences_behind().await;
 }
 
 impl Behind {
-    fn read(row: &SimpleQueryRow) -> Result<Self, Error> {
+    fn read(row: &TextRow) -> Result<Self, Error> {
         let name = row.get(0).unwrap_or_default().to_owned();
         Ok(Self { name, last: number(row, 1)?, needed: number(row, 2)? })
     }
@@ -115,12 +92,12 @@ impl Behind {
     }
 }
 
-impl Session {
+impl Checkout<'_> {
     /// Finds the sequences that are behind their rows. Takes no lock and changes nothing.
     ///
     /// # Errors
     /// PostgreSQL's, for example if this role may not read the tables.
-    pub async fn sequences_behind(&self) -> Result<Vec<Behind>, Error> {
+    pub async fn sequences_behind(&mut self) -> Result<Vec<Behind>, Error> {
         let doing = "compare sequences with their rows";
         let rows = self.rows_of(doing, &self.sql().sequences_behind(), 3).await?;
         rows.iter().map(Behind::read).collect()
@@ -130,7 +107,7 @@ impl Session {
     ///
     /// # Errors
     /// PostgreSQL's.
-    pub async fn is_passed_over(&self, slot: Slot, position: i64) -> Result<bool, Error> {
+    pub async fn is_passed_over(&mut self, slot: Slot, position: i64) -> Result<bool, Error> {
         let doing = "look for a job that was passed over";
         let rows = self.rows_of(doing, &self.sql().is_passed_over(slot, position), 1).await?;
         Ok(rows.first().is_some_and(|row| row.get(0) == Some("t")))
@@ -141,7 +118,7 @@ impl Session {
     ///
     /// # Errors
     /// PostgreSQL's, for example if a lock was not free within 5 s. Finished parts are kept: repeat the call.
-    pub async fn repair_sequences(&self, witness: Option<Witness>) -> Result<Repaired, Error> {
+    pub async fn repair_sequences(&mut self, witness: Option<Witness>) -> Result<Repaired, Error> {
         let advanced =
             self.rows_of("move sequences forwards", &self.sql().advance_sequences(), 4).await?;
         let advanced = advanced.iter().map(Behind::read).collect::<Result<_, _>>()?;
@@ -150,7 +127,7 @@ impl Session {
             None => {
                 let drawn = self.rows_of("draw a transaction id", &Sql::witness(), 1).await?;
                 let row = drawn.first().ok_or_else(|| unexpected("no row".to_owned()))?;
-                Witness(number(row, 0)?.cast_unsigned())
+                Witness(number(row, 0)?)
             }
         };
         // Asked before the search for jobs, so that the search sees all jobs of transactions that have ended.
@@ -165,7 +142,7 @@ impl Session {
         Ok(repaired)
     }
 
-    async fn requeue(&self, slot: Slot, repaired: &mut Repaired) -> Result<(), Error> {
+    async fn requeue(&mut self, slot: Slot, repaired: &mut Repaired) -> Result<(), Error> {
         let doing = "look for jobs that were passed over";
         for found in self.rows_of(doing, &self.sql().passed_over(slot), 2).await? {
             let (lane, jobs) = (LaneId(number(&found, 0)?), number(&found, 1)?);
@@ -183,44 +160,52 @@ impl Session {
         Ok(())
     }
 
-    async fn has_passed_over(&self, slot: Slot, lane: LaneId) -> Result<bool, Error> {
+    async fn has_passed_over(&mut self, slot: Slot, lane: LaneId) -> Result<bool, Error> {
         let doing = "look for jobs that were passed over";
         let found = self.rows_of(doing, &self.sql().passed_over(slot), 2).await?;
-        let lanes: Result<Vec<_>, _> = found.iter().map(|row| number(row, 0)).collect();
+        let lanes: Result<Vec<i64>, _> = found.iter().map(|row| number(row, 0)).collect();
         Ok(lanes?.contains(&lane.0))
     }
 
-    /// Runs a script, and returns only rows with this number of columns: rows of lock statements have others.
-    pub(crate) async fn rows_of(
-        &self,
+    async fn rows_of(
+        &mut self,
         doing: &str,
         text: &str,
         columns: usize,
-    ) -> Result<Vec<SimpleQueryRow>, Error> {
-        match self.ask(text).await {
-            Ok(answer) => Ok(rows(answer, columns)),
-            Err(error) => {
-                self.undo().await;
-                Err(Error::postgres(doing, error))
-            }
+    ) -> Result<Vec<TextRow>, Error> {
+        let mut rows = self.query(doing, text).await?;
+        rows.retain(|row| row.width() == columns);
+        Ok(rows)
+    }
+
+    /// Logs sequences that are behind.
+    pub async fn report_sequences_behind(&mut self) {
+        let look = self.query("look", &self.sql().sequences_look_reset()).await;
+        if look.is_ok_and(|rows| rows.first().is_some_and(|row| row.is_true(0))) {
+            self.sequences_behind().await.iter().flatten().for_each(Behind::log);
         }
     }
-}
-
-fn rows(answer: Vec<SimpleQueryMessage>, columns: usize) -> Vec<SimpleQueryRow> {
-    let row = |message| match message {
-        SimpleQueryMessage::Row(row) if row.len() == columns => Some(row),
-        _ => None,
-    };
-    answer.into_iter().filter_map(row).collect()
-}
-
-pub(crate) fn number(row: &SimpleQueryRow, column: usize) -> Result<i64, Error> {
-    let text = row.get(column).unwrap_or_default();
-    text.parse().map_err(|_| unexpected(format!("{text:?} is no number")))
 }
 
 fn unexpected(reply: String) -> Error {
     let step = "repair sequences".to_owned();
     Error::fault(step.clone(), Fault::UnexpectedReply { step, reply })
+}
+
+#[allow(clippy::missing_errors_doc, reason = "documented on `Checkout`")]
+impl crate::Session {
+    /// See [`Checkout::sequences_behind`].
+    pub async fn sequences_behind(&self) -> Result<Vec<Behind>, Error> {
+        self.shared().sequences_behind().await
+    }
+
+    /// See [`Checkout::is_passed_over`].
+    pub async fn is_passed_over(&self, slot: Slot, position: i64) -> Result<bool, Error> {
+        self.shared().is_passed_over(slot, position).await
+    }
+
+    /// See [`Checkout::repair_sequences`].
+    pub async fn repair_sequences(&self, witness: Option<Witness>) -> Result<Repaired, Error> {
+        self.shared().repair_sequences(witness).await
+    }
 }

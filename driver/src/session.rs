@@ -1,27 +1,26 @@
-//! Runs operations on one connection, one after another.
+//! A tokio-postgres connection, as a [`Connection`].
 
-mod finish;
-mod guarded;
-mod interrupted;
+mod direct;
 mod pooled;
 
-use std::future::Future;
-use std::time::{Duration, Instant};
+use std::ops::DerefMut;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use awa_core::ops::{End, Ended, Lost, Stop};
-use awa_core::{Fault, Operation, Refusal, Reply, Step, Transaction, UniqueEnqueue};
+use awa_connect::Watch;
+use awa_connect::stalled::Refused;
+use awa_core::{Reply, Step, UniqueEnqueue};
 use awa_sqlgen::Sql;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio::time::Instant;
+use tokio_postgres::Client;
 
 use crate::connect::{Connector, Link};
-use crate::error::{Damage, Error, Mismatch};
+use crate::error::{ClientError, Error};
 use crate::executor::{Pipeline, Prepared};
-use crate::flush::{Broken, Flushed, Within, flush};
+use crate::flush::{Close, Flush, Flushed, Replies, Within, flush};
+use crate::interface::{BoxFuture, Connection, Era, TextRow};
 use crate::pool::SessionOptions;
-use crate::reads::only_reads;
-use crate::stalled::Refused;
-use crate::watch::Watch;
-use interrupted::Exchanges;
+pub(crate) use direct::borrow;
 
 /// Time after a refusal in which further locks are likely to be refused.
 const CONTENDED_FOR: Duration = Duration::from_secs(60);
@@ -39,46 +38,49 @@ pub enum Statements {
 pub struct Session {
     client: Client,
     sql: Sql,
-    /// The statements to send instead of `sql`, if the session calls functions.
-    calls: Option<Sql>,
+    /// Whether the most frequent steps are sent as function calls.
+    calls_functions: bool,
     statements: Statements,
-    is_direct: bool,
+    /// `None` behind a pooler.
+    pub(crate) era: Option<Era>,
     /// The default isolation level is known to be stricter than READ COMMITTED.
     is_strict: bool,
     named: Prepared,
     /// `None`: the caller watches the connection.
     watch: Option<Watch>,
     /// The server has become a standby: another one takes the writes.
-    is_read_only: bool,
+    pub(crate) is_read_only: bool,
     /// When the server last refused a step for a lock that others held.
     refused_at: Option<Instant>,
+    /// What the current transaction was refused, if it writes.
+    refused: Option<Refused>,
     /// When this session last looked for stalled clients after a refusal.
     swept_at: Option<Instant>,
-    /// An operation is running. Still set after one was dropped half-way: its transaction may be open.
-    under_way: bool,
-    exchanges: Exchanges,
+    /// A call was dropped, so its transaction may be open.
+    is_interrupted: AtomicBool,
+    /// It belongs to no pool, which would close it gracefully after an interruption.
+    pub(crate) is_dedicated: bool,
 }
 
 impl Session {
     /// Creates a session on the caller's connection, which waits for answers without a time limit.
     #[must_use]
     pub fn new(client: impl Into<Client>, sql: Sql, statements: Statements) -> Self {
-        let (client, named, watch, refused_at) = (client.into(), Prepared::default(), None, None);
-        let (is_read_only, under_way, exchanges) = (false, false, Exchanges::default());
         Self {
-            client,
+            client: client.into(),
             sql,
-            calls: None,
+            calls_functions: false,
             statements,
-            is_direct: statements == Statements::Named,
+            era: (statements == Statements::Named).then(Era::default),
             is_strict: false,
-            named,
-            watch,
-            is_read_only,
-            refused_at,
+            named: Prepared::default(),
+            watch: None,
+            is_read_only: false,
+            refused_at: None,
+            refused: None,
             swept_at: None,
-            under_way,
-            exchanges,
+            is_interrupted: AtomicBool::new(false),
+            is_dedicated: false,
         }
     }
 
@@ -105,7 +107,7 @@ impl Session {
     /// their plans even with [`Statements::Unnamed`]. The role must be allowed to execute them.
     #[must_use]
     pub fn through_functions(self) -> Self {
-        Self { calls: Some(self.sql.through_functions()), ..self }
+        Self { calls_functions: true, ..self }
     }
 
     /// The client. Statements sent on it run between operations.
@@ -123,12 +125,7 @@ impl Session {
     /// Whether each transaction is known to run on the same server connection.
     #[must_use]
     pub fn is_direct(&self) -> bool {
-        self.is_direct
-    }
-
-    /// Whether a write was refused because the server is a standby.
-    pub(crate) fn is_read_only(&self) -> bool {
-        self.is_read_only
+        self.era.is_some()
     }
 
     /// Whether the session can be reused: the connection is open, its server takes writes and has
@@ -139,94 +136,111 @@ impl Session {
         !self.is_interrupted() && !self.is_read_only && !superseded && !self.client.is_closed()
     }
 
-    /// Runs an operation to its end in its own transaction. A refusal rolled it back: it can be tried again.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Closes the session, and waits until the server has ended it or the connection is lost.
     ///
-    /// # Errors
-    /// PostgreSQL's error; [`Error::is_outcome_unknown`] if the connection was lost in COMMIT;
-    /// [`Error::as_fault`] if an invariant is violated. In all but the unknown case nothing changed.
-    pub async fn run<O: Operation>(
-        &mut self,
-        operation: O,
-    ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        self.begin_run().await?;
-        let ran = self.drive(operation, Progress::Fresh).await;
-        self.end_run(ran)
-    }
-
-    async fn begin_run(&mut self) -> Result<(), Error> {
-        if self.is_interrupted() {
-            // The last operation's future was dropped before its end: its transaction may still be open.
-            self.rollback(Progress::Open).await?;
-            self.exchanges = Exchanges::default();
+    /// Behind a pooler, a running statement is left to finish. The pooler would replace an
+    /// interrupted server connection while its backend still runs.
+    pub(crate) async fn close(self) {
+        let interrupts = self.is_direct();
+        if let Some(watch) = self.watch {
+            watch.answered(false, watch.closer.retire(self.client, interrupts)).await;
         }
-        self.under_way = true;
-        Ok(())
-    }
-
-    fn end_run<O>(&mut self, ran: Result<O, Error>) -> Result<O, Error> {
-        self.under_way = false;
-        if let Err(error) = &ran {
-            self.is_read_only |= error.is_read_only();
-            self.stop_caching_after(error);
-        }
-        ran
-    }
-
-    /// Sends a query that is not a step, and returns the answer's rows.
-    pub(crate) async fn ask(
-        &self,
-        text: &str,
-    ) -> Result<Vec<SimpleQueryMessage>, tokio_postgres::Error> {
-        self.answered(false, self.client.simple_query(text)).await
-    }
-
-    /// Time without taking data after which a client counts as frozen.
-    pub(crate) fn frozen_after(&self) -> Duration {
-        self.watch.as_ref().map_or(Duration::from_secs(30), Watch::frozen_after)
     }
 
     /// Waits for an answer for as long as the server works on it.
-    pub(crate) async fn answered<T>(&self, is_long: bool, exchange: impl Future<Output = T>) -> T {
-        self.exchanges.begin();
-        let answer = match &self.watch {
+    async fn answered<T>(&self, is_long: bool, exchange: impl Future<Output = T>) -> T {
+        match &self.watch {
             Some(watch) => watch.answered(is_long, exchange).await,
             None => exchange.await,
-        };
-        self.exchanges.end();
-        answer
+        }
     }
 
-    async fn drive<O: Operation>(
-        &mut self,
-        operation: O,
-        state: Progress,
-    ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        let at = String::from("begin");
-        let refused_before = self.refused_at;
-        let mut running = Running {
-            session: self,
-            state,
-            is_long: false,
-            may_write: false,
-            wanted: Refused::Lock,
-            at,
-            broken: None,
-        };
-        // Boxed, since it would add several kilobytes to the future of every caller.
-        let ended = Box::pin(operation.run(&mut running)).await;
-        let Running { state, may_write, wanted, at, broken, .. } = running;
-        if let Some(broken) = broken {
-            return Err(self.give_up(broken, may_write).await);
-        }
-        if ended.is_ok() {
-            self.commit(state, may_write).await?;
+    async fn ask(&self, script: &str) -> Result<Vec<TextRow>, tokio_postgres::Error> {
+        self.answered(false, self.client.simple_query(script)).await.map(TextRow::all)
+    }
+
+    async fn flush(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {
+        let flushed = if flush.steps.is_empty() {
+            self.answered(false, flush.send(&self.client)).await
         } else {
-            self.rollback(state).await?;
+            self.flush_steps(flush).await
+        };
+        match &flushed {
+            Ok(Flushed { is_open: true, .. }) => {}
+            Ok(Flushed { is_open: false, .. }) => {
+                if let Some(refused) = self.refused.take() {
+                    Box::pin(self.sweep(refused)).await;
+                }
+            }
+            Err(error) => {
+                // A READ ONLY transaction rejects writes on a primary, too.
+                self.is_read_only |= error.is_read_only() && !flush.is_read_only();
+                self.stop_caching_after(error);
+            }
         }
-        if may_write && self.refused_at != refused_before {
-            Box::pin(self.sweep(wanted)).await;
+        flushed
+    }
+
+    /// Statements after a lock that is likely to be refused are sent only once the lock is taken: otherwise each would
+    /// leave an error in the server's log. Such locks are those on tables, and for a while after a refusal all others.
+    async fn flush_steps(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {
+        let is_contended = self.refused_at.is_some_and(|at| at.elapsed() < CONTENDED_FOR);
+        let is_likely_refused = |step: &Step| step.locks_tables() || (is_contended && step.waits());
+        let mut replies = Vec::with_capacity(flush.steps.len());
+        let mut pieces = flush.steps.split_inclusive(is_likely_refused).peekable();
+        let mut close = Close::Later;
+        while let Some(steps) = pieces.next() {
+            close = if pieces.peek().is_none() { flush.close } else { Close::Later };
+            let begins = flush.begins && replies.is_empty();
+            let piece = self.flush_piece(Flush { steps, begins, close, ..flush }).await?;
+            replies.extend(piece.replies);
+            if piece.aborted {
+                self.refused_at = Some(Instant::now());
+                let refused =
+                    if flush.traits.locks_tables { Refused::Table } else { Refused::Lock };
+                self.refused = flush.traits.may_write.then_some(refused);
+                break;
+            }
         }
-        outcome(ended, &at)
+        // A pipelined COMMIT also ends a transaction that has failed.
+        Ok(Flushed::new(replies, close == Close::Later))
+    }
+
+    async fn flush_piece(&mut self, piece: Flush<'_>) -> Result<Replies, Error> {
+        let is_whole = piece.begins && piece.commits() && !piece.is_read_only();
+        if is_whole && !self.is_strict && matches!(piece.steps, [step] if step.is_self_contained())
+        {
+            // At a stricter isolation level, the step does nothing and says so.
+            let alone = self.send(piece, Within::Alone).await?;
+            self.is_strict = matches!(
+                alone.replies[..],
+                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))]
+            );
+            if !self.is_strict {
+                return Ok(alone);
+            }
+        }
+        self.send(piece, piece.within()).await
+    }
+
+    async fn send(&mut self, piece: Flush<'_>, within: Within) -> Result<Replies, Error> {
+        let named = (self.statements == Statements::Named).then_some(&mut self.named);
+        let mut pipeline = Pipeline { client: &self.client, named };
+        let calls = self.calls_functions.then(|| piece.sql.through_functions());
+        let exchange =
+            flush(&mut pipeline, calls.as_ref().unwrap_or(piece.sql), piece.steps, within);
+        let sent = match &self.watch {
+            Some(watch) => {
+                let installation = (!piece.steps.iter().all(Step::is_read)).then_some(piece.sql);
+                watch.answered_unblocking(piece.traits.is_long, installation, exchange).await
+            }
+            None => exchange.await,
+        };
+        sent.map_err(|broken| piece.error(broken))
     }
 
     /// Ends stalled clients after a lock was refused, unless it has just looked for them.
@@ -234,168 +248,41 @@ impl Session {
         let Some(watch) = &self.watch else { return };
         if self.swept_at.is_none_or(|at| at.elapsed() >= watch.answer_within) {
             self.swept_at = Some(Instant::now());
-            self.end_stalled_after(refused).await;
-        }
-    }
-
-    /// Whether COMMIT is sent only after the answers. Behind a pooler this is so for claims: a busy pooler
-    /// may run a claim long after the client has given up, and its jobs would then wait for their deadline.
-    fn answers_first(&self, steps: &[Step]) -> bool {
-        !self.is_direct() && steps.iter().any(|step| matches!(step, Step::ClaimReady { .. }))
-    }
-
-    /// Sends `steps`, reads their answers, and returns the transaction's state. Statements after a lock that
-    /// is likely to be refused are sent only once the lock is taken: otherwise each would leave an error in
-    /// the server's log. Such locks are those on tables, and for a while after a refusal all others.
-    async fn flush(
-        &mut self,
-        steps: &[Step],
-        begin: bool,
-        commit: bool,
-        is_long: bool,
-    ) -> Result<(Vec<Reply>, Progress), Broken> {
-        let is_contended = self.refused_at.is_some_and(|at| at.elapsed() < CONTENDED_FOR);
-        let is_likely_refused = |step: &Step| step.locks_tables() || (is_contended && step.waits());
-        let mut replies = Vec::with_capacity(steps.len());
-        let mut pieces = steps.split_inclusive(is_likely_refused).peekable();
-        while let Some(piece) = pieces.next() {
-            let (begin, commit) = (begin && replies.is_empty(), commit && pieces.peek().is_none());
-            let flushed = self.flush_piece(piece, begin, commit, is_long).await?;
-            replies.extend(flushed.replies);
-            if flushed.aborted {
-                self.refused_at = Some(Instant::now());
-            }
-            if commit {
-                return Ok((replies, Progress::Ended));
-            }
-            if flushed.aborted {
-                return Ok((replies, Progress::Aborted));
-            }
-        }
-        Ok((replies, Progress::Open))
-    }
-
-    async fn flush_piece(
-        &mut self,
-        steps: &[Step],
-        begin: bool,
-        commit: bool,
-        is_long: bool,
-    ) -> Result<Flushed, Broken> {
-        if begin && commit && !self.is_strict && matches!(steps, [step] if step.is_self_contained())
-        {
-            // At a stricter isolation level, the step does nothing and says so.
-            let flushed = self.send(steps, Within::Alone, is_long).await?;
-            self.is_strict = matches!(
-                flushed.replies[..],
-                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))]
-            );
-            if !self.is_strict {
-                return Ok(flushed);
-            }
-        }
-        self.send(steps, Within::Own { begin, commit }, is_long).await
-    }
-
-    async fn send(
-        &mut self,
-        steps: &[Step],
-        within: Within,
-        is_long: bool,
-    ) -> Result<Flushed, Broken> {
-        let named = match self.statements {
-            Statements::Named => Some(&mut self.named),
-            Statements::Unnamed => None,
-        };
-        let mut pipeline = Pipeline { client: &self.client, named };
-        let sql = self.calls.as_ref().unwrap_or(&self.sql);
-        let exchange = flush(&mut pipeline, sql, steps, within);
-        match &self.watch {
-            Some(watch) => {
-                let installation = (!only_reads(steps)).then_some(&self.sql);
-                watch.answered_unblocking(is_long, installation, exchange).await
-            }
-            None => exchange.await,
+            self.shared().end_stalled(refused).await;
         }
     }
 }
 
-/// The transaction of an operation that runs on a session.
-struct Running<'a> {
-    session: &'a mut Session,
-    state: Progress,
-    is_long: bool,
-    /// Whether a step that is not a read was sent.
-    may_write: bool,
-    /// What a refusal would be about.
-    wanted: Refused,
-    /// The last step that was sent.
-    at: String,
-    /// Why there were no replies.
-    broken: Option<Broken>,
-}
+/// A session, however it is owned.
+pub(crate) struct Exclusive<S>(pub(crate) S);
 
-impl Transaction for Running<'_> {
-    async fn flush(&mut self, steps: Vec<Step>, commits: bool) -> Result<Vec<Reply>, Lost> {
-        let (begin, commit) =
-            (self.state == Progress::Fresh, commits && !self.session.answers_first(&steps));
-        if let Some(step) = steps.last() {
-            self.at = step.to_string();
-        }
-        tracing::trace!(begin, commit, steps = steps.len(), last = self.at, "flush");
-        self.may_write |= !only_reads(&steps);
-        if steps.iter().any(Step::locks_tables) {
-            self.wanted = Refused::Table;
-        }
-        self.is_long |= steps.iter().any(Step::begins_long_work);
-        match self.session.flush(&steps, begin, commit, self.is_long).await {
-            Ok((replies, state)) => {
-                self.state = state;
-                Ok(replies)
-            }
-            Err(broken) => {
-                self.broken = Some(broken);
-                Err(Lost)
-            }
-        }
+impl<S: DerefMut<Target = Session> + Send> Connection for Exclusive<S> {
+    fn flush<'a>(&'a mut self, flush: Flush<'a>) -> BoxFuture<'a, Result<Flushed, Error>> {
+        Box::pin(Session::flush(&mut self.0, flush))
     }
-}
 
-/// The outcome of an operation whose last step was `at`.
-pub(crate) fn outcome<O>(ended: Ended<O>, at: &str) -> Result<Result<O, Refusal>, Error> {
-    let fault = match ended {
-        Ok(outcome) | Err(End::With(outcome)) => return Ok(Ok(outcome)),
-        Err(End::Stop(Stop::Refused(refusal))) => return Ok(Err(refusal)),
-        Err(End::Stop(Stop::Fault(fault))) => fault,
-        Err(End::Stop(Stop::Lost)) => {
-            Fault::UnexpectedReply { step: at.to_owned(), reply: "nothing".to_owned() }
-        }
-    };
-    tracing::error!(%fault, after = at, "the books don't balance");
-    Err(Error::fault(at, fault))
-}
+    fn query<'a>(
+        &'a mut self,
+        script: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
+        let session: &Session = &self.0;
+        Box::pin(async move { Ok(session.ask(script).await?) })
+    }
 
-/// The state of an operation's transaction.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
-    Fresh,
-    Open,
-    Aborted,
-    Ended,
-}
+    fn discard(&mut self) {
+        self.0.is_interrupted.store(true, Ordering::Relaxed);
+        self.0.watch.as_ref().filter(|_| self.0.is_dedicated).inspect(|w| w.closer.close());
+    }
 
-impl Broken {
-    pub(crate) fn into_error(self, sql: &Sql) -> Error {
-        match self {
-            Self::NoOpenSlot => {
-                let (schema, damage) = (sql.schema().as_str().to_owned(), Damage::NoOpenSlot);
-                Error::installation(Mismatch::Damaged { schema, damage })
-            }
-            Self::Client { at, source } => Error::postgres(at, source),
-            Self::Unknown { at, source } => Error::unknown(at, source),
-            Self::Misshapen { step, what } => {
-                Error::fault(step.clone(), Fault::UnexpectedReply { step, reply: what })
-            }
-        }
+    fn era(&self) -> Option<Era> {
+        self.0.era
+    }
+
+    fn is_reusable(&self) -> bool {
+        self.0.is_reusable()
+    }
+
+    fn is_watched(&self) -> bool {
+        true
     }
 }

@@ -11,7 +11,6 @@ use awa_driver::core::{AttemptId, Field, JobId, JobState, UserError, WorkerId, j
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use tokio::runtime::Handle;
 
 use crate::catch_panic::operate;
 use crate::client::Client;
@@ -78,11 +77,8 @@ impl ProgressStore {
         let is_stored = kept.of.get(&attempt).is_some_and(|value| value.is_stored);
         kept.of.insert(attempt, Value { text, is_new: true, is_stored });
         // Without a runtime, values are stored with the attempts' ends alone.
-        if !kept.has_task
-            && let Ok(runtime) = Handle::try_current()
-        {
-            kept.has_task = true;
-            runtime.spawn(Arc::clone(self).store_each_second());
+        if !kept.has_task {
+            kept.has_task = self.client.process().try_spawn(Arc::clone(self).store_each_second());
         }
     }
 

@@ -77,6 +77,7 @@ impl Attempt {
                     return reason;
                 }
                 tokio::select! {
+                    biased;
                     () = recorded => {}
                     () = attempt.cancelled() => return attempt.stop(StopReason::Cancelled),
                 }

@@ -5,7 +5,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use awa_driver::core::runtime::commit_watch::{Asked, CommitWatch};
 use awa_driver::core::{LaneId, Xid};
-use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -85,6 +84,7 @@ impl Asking {
                 Some(Err(due)) => {
                     drop(asking);
                     tokio::select! {
+                        biased;
                         () = sleep_until(due) => {}
                         () = commits.added.notified() => {}
                     }
@@ -112,9 +112,7 @@ impl Client {
         if self.commits().add(xid, lanes) {
             let asking = Asking { client: self.led_by(None), has_ended: false };
             // Outside a runtime the task is dropped here: workers find the jobs by polling.
-            if let Ok(runtime) = Handle::try_current() {
-                runtime.spawn(asking.ask_all());
-            }
+            self.process().try_spawn(asking.ask_all());
         }
     }
 

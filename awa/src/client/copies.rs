@@ -1,8 +1,8 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
 use awa_driver::core::ask::{AcceptCopy, ExpectCopies, ReadHome, Wake};
-use awa_driver::core::{Home, HomeAction, Instant};
-use awa_driver::{Error, Inspection, copies};
+use awa_driver::core::{HomeAction, Instant};
+use awa_driver::{Error, Inspection};
 
 use crate::client::Client;
 
@@ -33,8 +33,6 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn is_incomplete_copy(&self) -> Result<bool, Error> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
         self.is_incomplete().await
     }
 
@@ -70,11 +68,11 @@ impl Client {
     }
 
     async fn is_incomplete(&self) -> Result<bool, Error> {
-        Ok(!self.session().await?.inspect(Inspection::IncompleteCopy).await?.is_empty())
+        Ok(!self.checkout().await?.inspect(Inspection::IncompleteCopy).await?.is_empty())
     }
 
     async fn accept(&self) -> Result<(), Error> {
-        if self.is_incomplete().await? {
+        if self.driver().is_postgres() && self.is_incomplete().await? {
             tracing::error!(
                 "this copy was restored from a dump during which Awa pruned: jobs may be missing"
             );
@@ -83,9 +81,10 @@ impl Client {
     }
 
     /// Accepts a copy if the server made it and it has no unfinished jobs, such as a database for a test. Not a replica: its jobs may still come.
-    pub(super) async fn accept_for_test(&self, home: Result<copies::Home, Error>) {
+    pub(super) async fn accept_for_test(&self) {
         let accept = async {
-            if core_home(home?).is_accepted_when_empty() && self.unfinished().await? == 0 {
+            let home = self.run_settled(ReadHome).await?;
+            if home.is_accepted_when_empty() && self.unfinished().await? == 0 {
                 self.run_settled(AcceptCopy).await?;
             }
             Ok::<_, Error>(())
@@ -107,7 +106,7 @@ impl Client {
 
     /// Logs that this is a copy, and which command lets it run its jobs.
     pub(crate) async fn log_copy(&self) {
-        let schema = self.sessions().sql().schema();
+        let schema = self.sql().schema();
         match self.unfinished().await {
             Ok(jobs) => tracing::error!(
                 %schema, jobs,
@@ -115,15 +114,5 @@ impl Client {
             ),
             Err(error) => self.log_failed("counting the jobs of a copy, which don't run", &error),
         }
-    }
-}
-
-const fn core_home(home: copies::Home) -> Home {
-    match home {
-        copies::Home::Own => Home::Own,
-        copies::Home::Free => Home::Free,
-        copies::Home::Expected => Home::Expected,
-        copies::Home::Renamed => Home::Renamed,
-        copies::Home::Copy => Home::Copy,
     }
 }

@@ -122,7 +122,7 @@ impl Client {
         transaction: &mut impl Executor,
         enqueue: O,
     ) -> Result<O::Outcome, Error> {
-        let done = self.embedded()?.drive(transaction, enqueue).await;
+        let done = self.embedded().drive(transaction, enqueue).await;
         if done.as_ref().is_err_and(has_lost_lanes) {
             // The caller's transaction is lost. The next one uses the lanes that exist now.
             if let Err(error) = self.renew_lanes().await {
@@ -184,7 +184,7 @@ impl Client {
     ) -> Result<Option<Instant>, Error> {
         let waits = jobs.iter().any(|job| job.due != Due::Now);
         Ok(match within {
-            Some(transaction) if waits => Some(self.embedded()?.clock(transaction).await?),
+            Some(transaction) if waits => Some(self.embedded().clock(transaction).await?),
             None if waits => Some(self.database_time().await?),
             Some(_) | None => None,
         })
@@ -221,7 +221,7 @@ impl Client {
         }
         if let Some(transaction) = within {
             let find = FindLanes { queue: job.queue.clone() };
-            let found = self.embedded()?.drive(transaction, find).await?;
+            let found = self.embedded().drive(transaction, find).await?;
             if let Ok(lane) = lane(&self.remember(job.queue.clone(), found)) {
                 return Ok(lane);
             }

@@ -13,8 +13,6 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn failed_prunes(&self) -> Result<Option<(Slot, i64)>, Error> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
-        self.session().await?.failed_prunes().await
+        self.checkout().await?.failed_prunes().await
     }
 }

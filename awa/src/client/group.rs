@@ -14,7 +14,6 @@ use awa_driver::core::runtime::enqueue_groups::{
 };
 use awa_driver::core::{JobId, NewJob};
 use awa_driver::{ClientError, Error};
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -74,9 +73,7 @@ impl Drop for Kept {
         }
         let task = GroupTask { client: client.led_by(None), place: *place, has_ended: false };
         // Outside a runtime the task is dropped here.
-        if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(task.run());
-        }
+        client.process().try_spawn(task.run());
     }
 }
 

@@ -72,17 +72,16 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn hold_pruning(&self, limit: Duration) -> Result<PruningHold, Error> {
-        #[cfg(feature = "testing")]
-        self.check_is_on_server()?;
-        let hold = Hold::begin(self.sessions().connector(), self.sessions().sql()).await?;
+        let hold = Hold::begin(&**self.driver(), self.sql()).await?;
         let ((held, released), (report, ended)) = (oneshot::channel(), watch::channel(None));
-        tokio::spawn(async move { report.send_replace(Some(keep(hold, limit, released).await)) });
+        self.process()
+            .spawn(async move { report.send_replace(Some(keep(hold, limit, released).await)) });
         Ok(PruningHold { client: self.clone(), held, ended })
     }
 }
 
 async fn keep(
-    hold: Hold,
+    mut hold: Hold,
     limit: Duration,
     mut released: oneshot::Receiver<()>,
 ) -> Result<(), HoldLost> {
@@ -120,7 +119,7 @@ impl PruningHold {
     ) -> Result<(), Error> {
         let connector = super::connector(standby)?;
         let replayed = async {
-            let barrier = self.client.session().await?.replay_barrier().await?;
+            let barrier = self.client.checkout().await?.replay_barrier().await?;
             let standby = connector.connect().await?;
             while !has_replayed(&standby, barrier).await? {
                 sleep(REPLAY_POLL).await;

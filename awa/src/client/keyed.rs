@@ -1,6 +1,6 @@
 //! Enqueues jobs with unique keys.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use awa_driver::core::ask::{FindHolders, FreeKeys};
 use awa_driver::core::ops::{CancelOutcome, EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed};
@@ -8,6 +8,7 @@ use awa_driver::core::{
     Field, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, Refusal, UserError, check_name, limits,
 };
 use awa_driver::{Error, Executor};
+use tokio::time::Instant;
 
 use super::Client;
 use super::enqueue::{OwnTransaction, has_lost_lanes};
@@ -181,7 +182,7 @@ impl Client {
         let names = named(token, &jobs);
         let token = token.map(|token| token_of(token, &jobs)).transpose()?;
         let enqueue = self.keyed(token, jobs, Some(&mut *transaction), WAIT_WITHIN_MS).await?;
-        let done = self.embedded()?.drive(&mut *transaction, enqueue).await;
+        let done = self.embedded().drive(&mut *transaction, enqueue).await;
         if done.as_ref().is_err_and(has_lost_lanes) {
             // The caller's transaction is lost. The next one uses the lanes that exist now.
             if let Err(error) = self.renew_lanes().await {

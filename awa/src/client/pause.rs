@@ -40,11 +40,11 @@ impl<Out> OnQueue<'_, Out> {
         let Self { client, queue, pause, alone: _ } = self;
         let queue = client.declared(queue).await?;
         let Some((by, reason, until)) = pause else {
-            return client.embedded()?.drive(transaction, ResumeQueue { queue }).await.map(drop);
+            return client.embedded().drive(transaction, ResumeQueue { queue }).await.map(drop);
         };
         let until = until.map(instant).transpose()?;
         let pause = BeginPause::new(queue, until, by, reason)?;
-        client.embedded()?.drive(transaction, pause.into_write()).await
+        client.embedded().drive(transaction, pause.into_write()).await
     }
 }
 

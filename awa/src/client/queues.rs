@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::ReadManyCounts;
 use awa_driver::core::ops::SurveyQueues;
 use awa_driver::core::{JobId, JobTimes, Pause, QueueCounts, QueueName, UserError, WrongCounts};
+use tokio::time::Instant;
 
 use crate::client::Client;
 

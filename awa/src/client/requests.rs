@@ -57,7 +57,7 @@ impl<'a, Out> OnJobs<'a, Out> {
     /// Fails on a database error, after which the transaction must be rolled back.
     pub async fn tx(self, transaction: impl Executor) -> Result<Vec<RequestId>, Error> {
         let Self { client, asked, alone: _ } = self;
-        client.embedded()?.drive(transaction, AppendRequests { asked }).await
+        client.embedded().drive(transaction, AppendRequests { asked }).await
     }
 }
 

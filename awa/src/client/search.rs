@@ -1,12 +1,13 @@
 //! Searches for jobs in short turns.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{LimitTime, ListJobs, ReadLastId};
 use awa_driver::core::runtime::search::SearchRanges;
 use awa_driver::core::{JobId, JobRow, ListFilter, UnreadableJob};
 use awa_driver::tokio_postgres::error::SqlState;
+use tokio::time::Instant;
 
 use crate::client::Client;
 

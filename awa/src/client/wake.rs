@@ -98,7 +98,7 @@ impl Client {
     pub(crate) fn wake(&self, lanes: Vec<LaneId>) {
         if self.wakes().add(lanes) {
             let client = Self { patience: Duration::ZERO, ..self.led_by(None) };
-            tokio::spawn(Sending { client, told_all: false }.tell_all());
+            self.process().spawn(Sending { client, told_all: false }.tell_all());
         }
     }
 

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use awa_driver::core::{Instant, Span, UserError};
-use awa_driver::{Error, Inspection, Look, Mend, Mismatch, Session};
+use awa_driver::{Checkout, Error, Inspection, Look, Mend, Mismatch};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -41,11 +41,13 @@ const NEVER_EXPIRES: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
 /// An examination under way.
 struct Examination<'a> {
-    session: &'a Session,
+    session: Checkout<'a>,
     scene: Scene<'a>,
     found: Vec<Finding>,
     /// Parts that this role may not read.
     denied: Vec<String>,
+    /// Whether the connection is known to go through a pooler.
+    is_pooled: bool,
 }
 
 /// Examines the installation. `silent_us`: the time after which a worker is silent, in microseconds.
@@ -53,18 +55,20 @@ struct Examination<'a> {
 /// # Errors
 /// The server can't be reached.
 pub(super) async fn examine(
-    session: &Session,
+    mut session: Checkout<'_>,
     options: DiagnoseOptions,
     silent_us: i64,
+    has_own_pool: bool,
 ) -> Result<Vec<Finding>, Error> {
-    let answer = session.look(Look::Server).await?;
+    let answer = session.inspect(Look::Server.into()).await?;
     let Some(Server { now_us, role, sees_sessions }) = read(Look::Server, &answer)?.pop() else {
         return Err(unreadable(Look::Server, "no row"));
     };
-    let (now, schema) = (Instant::from_unix_us(now_us), session.sql().schema());
-    let scene = Scene { now, role, schema, options };
+    let (now, schema) = (Instant::from_unix_us(now_us), session.sql().schema().clone());
+    let scene = Scene { now, role, schema: &schema, options };
     let (found, denied) = (Vec::new(), Vec::new());
-    let mut examination = Examination { session, scene, found, denied };
+    let is_pooled = has_own_pool && session.era().is_none();
+    let mut examination = Examination { session, scene, found, denied, is_pooled };
     if examination.schema_fits().await? {
         examination.jobs(silent_us).await?;
         examination.ring().await?;
@@ -76,7 +80,7 @@ pub(super) async fn examine(
 impl Examination<'_> {
     /// Whether this program can work on the installation. If not, its tables may be others than those that are asked for.
     async fn schema_fits(&mut self) -> Result<bool, Error> {
-        let Err(error) = self.session.check().await else { return Ok(true) };
+        let Err(error) = self.session.check_briefly().await else { return Ok(true) };
         let is_unknown = matches!(error.as_user_error(), Some(UserError::UnknownSchema { .. }));
         let Some(sentence) = (is_unknown || error.as_mismatch().is_some()).then(|| said(&error))
         else {
@@ -214,7 +218,7 @@ impl Examination<'_> {
             let found = not_seen(Severity::Note, sentence);
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
-        if !self.session.is_to_the_server() {
+        if self.is_pooled {
             let sentence = "This connection goes through a transaction pooler. Workers behind it poll for new jobs every 2 s instead of being notified, and handlers can starve their heartbeats. Give workers a direct URL (`--direct-url`) if you can.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());

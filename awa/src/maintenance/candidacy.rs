@@ -4,37 +4,72 @@ use std::sync::Arc;
 
 use awa_driver::Error;
 use awa_driver::core::Span;
+use awa_driver::core::ops::AskLease;
 use awa_driver::core::runtime::leader::Lease;
-use awa_driver::leadership::Candidate;
+use awa_driver::leadership;
 use awa_driver::tokio_postgres::error::SqlState;
+use tokio::time::timeout;
 
 use super::{LEASE_WITHIN, Leader};
-use crate::client::Client;
+use crate::client::{Client, Dedicated};
 
-pub(super) fn candidate(client: &Client) -> Candidate {
-    let sessions = client.sessions();
-    Candidate::new(sessions.connector(), sessions.sql(), client.seed())
+const ASKING: &str = "ask for the lease of leadership";
+
+/// A process that wants to lead. Its own connection renews the lease even while the pool is busy.
+pub(crate) struct Candidate {
+    client: Client,
+    pub(super) leader: leadership::Leader,
+    own: Dedicated,
 }
 
-/// Creates a candidate and connects it now, before optional connections use up the server's limit.
-pub(crate) async fn reserve(client: &Client) -> Candidate {
-    let mut candidate = candidate(client);
-    if let Err(error) = candidate.reserve(client.sessions()).await {
-        client.log_failed("connecting for the leader election", &error);
+impl Candidate {
+    pub(super) fn new(client: &Client) -> Self {
+        let own = Dedicated::new(client.driver(), client.sql(), client.options().answer_within);
+        Self { client: client.clone(), leader: leadership::Leader::new(client.seed()), own }
     }
-    candidate
+
+    /// Creates a candidate and connects it now, before optional connections use up the server's limit.
+    pub(crate) async fn reserve(client: &Client) -> Self {
+        let mut candidate = Self::new(client);
+        if let Err(error) = candidate.own.connection().await {
+            client.log_failed("connecting for the leader election", &error);
+        }
+        candidate
+    }
+
+    /// Takes or renews the lease; zero gives it back. Borrows a pooled connection if the server has none to spare.
+    async fn ask(&mut self, lease: Span) -> Result<Lease, Error> {
+        // Connecting has no time limit here: each address has its own, since the first may be dead and the next alive.
+        let own = if self.client.sessions().is_some_and(|pool| pool.starvation().is_starved()) {
+            self.own.close();
+            None
+        } else {
+            self.own.connection().await?
+        };
+        let operation = AskLease::new(self.leader.holder(), lease);
+        let ask = async {
+            match own {
+                Some(own) => own.run(operation).await,
+                None => self.client.checkout().await?.run(operation).await,
+            }
+        };
+        let asked = timeout(LEASE_WITHIN, ask).await;
+        let asked = asked.unwrap_or_else(|_| Err(Error::overdue(ASKING, LEASE_WITHIN)));
+        self.own.note(&asked);
+        asked?.map_err(|refusal| Error::refused(ASKING, refusal))
+    }
 }
 
 impl Leader {
     pub(super) async fn ask_for(&mut self, lease: Span) -> Result<Lease, Error> {
-        self.candidate.ask_or_borrow(self.shared.client.sessions(), lease, LEASE_WITHIN).await
+        self.candidate.ask(lease).await
     }
 
     pub(super) async fn ask_to_lead(&mut self) {
-        let connected = self.candidate.connected();
+        let connected = self.candidate.own.connects;
         let asked = self.ask_for(self.election.lease()).await;
         let is_leading = self.shared.stats.borrow().leading;
-        if !is_leading && (asked.is_err() || self.candidate.connected() != connected) {
+        if !is_leading && (asked.is_err() || self.candidate.own.connects != connected) {
             // It may be another server, which has not recorded the last heartbeats.
             self.shared.silence().clear();
         }
@@ -45,7 +80,8 @@ impl Leader {
                 if let Lease::HeldByOther { .. } = answer
                     && self.watching.is_empty()
                 {
-                    self.watching.spawn(Arc::clone(&self.shared).watch_silent());
+                    let watch = Arc::clone(&self.shared).watch_silent();
+                    self.shared.client.process().spawn_in(&mut self.watching, watch);
                 }
             }
             Err(error) => {
@@ -69,7 +105,7 @@ impl Leader {
     /// This process leads, and its duties look for silent workers. It goes on with what it has watched.
     pub(super) fn stop_watching(&mut self) {
         self.watching.abort_all();
-        if !self.candidate.is_direct() {
+        if !self.candidate.own.is_direct() {
             // A pooler keeps the connection when it goes over to another server.
             self.shared.silence().clear();
         }

@@ -120,7 +120,7 @@ impl Shared {
         else {
             return Ok(None);
         };
-        let holder = self.client.session().await?.still_holding(slot, &blocker).await?;
+        let holder = self.client.checkout().await?.still_holding(slot, &blocker).await?;
         if holder.is_none() {
             self.blockers().remove(&slot);
         }
@@ -165,7 +165,7 @@ impl Shared {
             }
             PruneOutcome::Noop | PruneOutcome::NotSealed { .. } => None,
             PruneOutcome::Blocked { slot } => {
-                let session = self.client.session().await?;
+                let mut session = self.client.checkout().await?;
                 let holder = session.table_holder(Some(*slot)).await?;
                 // Only this ring's prunes carry rows.
                 if let (Ring::Queue, Some(holder)) = (ring, &holder) {

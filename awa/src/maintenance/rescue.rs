@@ -111,7 +111,7 @@ impl Shared {
         if claims.is_empty() || !is_due {
             return Ok(());
         }
-        let session = self.client.session().await?;
+        let mut session = self.client.checkout().await?;
         session.end_stalled_clients().await;
         let holders = session.fence_holders(&claims).await?;
         if let Some((claim, holder)) = holders.first_key_value() {

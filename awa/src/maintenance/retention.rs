@@ -8,8 +8,8 @@ use awa_driver::core::ops::ChangeRetention;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
 use awa_driver::core::{Ring, StoredRetention, limits};
-use awa_driver::leadership::Candidate;
 
+use super::candidacy::Candidate;
 use super::{Maintenance, MaintenanceService, Shared};
 use crate::client::Client;
 

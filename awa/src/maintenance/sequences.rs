@@ -25,11 +25,11 @@ impl Shared {
             match action {
                 None => return Ok(()),
                 Some(SequenceAction::Compare) => {
-                    let behind = self.client.session().await?.sequences_behind().await?;
+                    let behind = self.client.checkout().await?.sequences_behind().await?;
                     self.sequences().handle_compared(!behind.is_empty());
                 }
                 Some(SequenceAction::Repair(witness)) => {
-                    let session = self.client.session().await?;
+                    let mut session = self.client.checkout().await?;
                     let repaired = session.repair_sequences(witness).await?;
                     drop(session);
                     let report = SequencesRepaired {
@@ -49,7 +49,7 @@ impl Shared {
         let has_passed_over = match outcome {
             PruneOutcome::Faulty { fault, .. } => matches!(fault, Fault::PassedOver { .. }),
             PruneOutcome::SkippedActive { slot, reason: Gate::PendingReady(_), witness } => {
-                self.client.session().await?.is_passed_over(*slot, *witness).await?
+                self.client.checkout().await?.is_passed_over(*slot, *witness).await?
             }
             PruneOutcome::SkippedActive { .. }
             | PruneOutcome::Noop

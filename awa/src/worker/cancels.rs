@@ -86,6 +86,7 @@ impl Cancels {
             // Without its request the attempt has ended.
             let Some(grace) = requests.borrow_and_update().get(&attempt).copied() else { return };
             tokio::select! {
+                biased;
                 () = tokio::time::sleep(grace.saturating_sub(heard.elapsed())) => return,
                 changed = requests.changed() => if changed.is_err() { return },
             }

@@ -95,7 +95,7 @@ pub(crate) async fn start(
         waiting.push(VecDeque::new());
         specs.push(QueueSpec { limit: *limit, lanes: lanes.iter().map(spec).collect() });
     }
-    let clock = HostClock::start();
+    let (clock, process) = (HostClock::start(), Arc::clone(plan.client.process()));
     let claimer = Claimer {
         lane_discovery: LaneDiscovery::new(specs.len(), clock.now()),
         scheduler: Scheduler::new(plan.scheduler, specs),
@@ -109,7 +109,7 @@ pub(crate) async fn start(
         clock,
         stop: watch::channel(None).0,
     };
-    Ok(tokio::spawn(claimer.run(inbox, wakes, draining)))
+    Ok(process.spawn(claimer.run(inbox, wakes, draining)))
 }
 
 fn spec(lane: &Lane) -> LaneSpec {
@@ -157,6 +157,26 @@ impl Claimer {
             }
             let wake = self.clock.at(due.into_iter().flatten().min());
             tokio::select! {
+                biased;
+                must_stop = self.plan.lease.changed() => if must_stop {
+                    self.stop_handlers();
+                },
+                // Before the claims: jobs of one that ends after the worker was told to stop must not begin.
+                _ = draining.changed(), if !drains => {
+                    drains = true;
+                    self.drain(&draining);
+                }
+                Some(done) = self.talking.join_next() => match done {
+                    Ok(Done::Claim { queue, lane, result }) => self.claimed(queue, lane, result),
+                    Ok(Done::Poll { result }) => self.polled(result),
+                    Ok(Done::Look { look, result }) => self.looked(look, result),
+                    Err(error) => {
+                        // The scheduler would wait for ever for that task's result.
+                        tracing::error!(%error, "a claim ended early; the worker stops");
+                        self.plan.lease.note_claim_lost();
+                        break;
+                    }
+                },
                 Some(freed) = inbox.recv() => {
                     self.hear(freed);
                     // Thousands of attempts may end at once: take all that are there before
@@ -166,36 +186,10 @@ impl Claimer {
                     }
                 }
                 Some(woken) = wakes.recv() => self.wake(woken),
-                Some(done) = self.talking.join_next() => {
-                    // Jobs whose claim ends after the worker was told to stop must not begin, even
-                    // if the claim is seen first.
-                    if !drains && draining.has_changed().unwrap_or(true) {
-                        drains = true;
-                        self.drain(&draining);
-                    }
-                    match done {
-                        Ok(Done::Claim { queue, lane, result }) => self.claimed(queue, lane, result),
-                        Ok(Done::Poll { result }) => self.polled(result),
-                        Ok(Done::Look { look, result }) => self.looked(look, result),
-                        Err(error) => {
-                            // The scheduler would wait for ever for that task's result.
-                            tracing::error!(%error, "a claim ended early; the worker stops");
-                            self.plan.lease.note_claim_lost();
-                            break;
-                        }
-                    }
-                }
                 Some(ended) = self.running.join_next() => {
                     if let Err(error) = ended && error.is_panic() {
                         tracing::error!(%error, "an attempt panicked outside its handler");
                     }
-                }
-                must_stop = self.plan.lease.changed() => if must_stop {
-                    self.stop_handlers();
-                },
-                _ = draining.changed(), if !drains => {
-                    drains = true;
-                    self.drain(&draining);
                 }
                 () = tokio::time::sleep_until(wake) => {}
             }
@@ -264,7 +258,7 @@ impl Claimer {
         let wanted = names.filter(|(no, _)| look.queues.contains(no));
         let wanted: Vec<_> = wanted.map(|(no, name)| (no, name.clone())).collect();
         let client = self.plan.client.patient();
-        self.talking.spawn(async move {
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
             let find = async {
                 let mut found = Vec::with_capacity(wanted.len());
                 for (queue, name) in wanted {
@@ -325,9 +319,9 @@ impl Claimer {
         let (learned, history) = (self.windows.begin_claim(lane), self.history.clone());
         let deadline = self.plan.deadline.map(Into::into);
         let (client, lease) = (self.plan.client.clone(), self.plan.lease.clone());
-        self.talking.spawn(async move {
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
             let claim = async {
-                let mut session = client.claims_session().await?;
+                let mut session = client.checkout_for_claims().await?;
                 let era = history.era(&mut session).await?;
                 let begun = tokio::time::Instant::now();
                 let worker = lease.claim()?;
@@ -340,7 +334,7 @@ impl Claimer {
                 let (from, outcome) =
                     claim_readable(&mut session, lane, from, how, deadline, worker).await?;
                 if let Err(Refusal::LockTimeout) = outcome {
-                    tell_holder(&session, lane).await;
+                    tell_holder(&mut session, lane).await;
                 }
                 drop(session);
                 let is_covered = |now| lease.covers(now)(begun);
@@ -416,7 +410,8 @@ impl Claimer {
             let runner = Arc::clone(&self.plan.runner);
             let is_lost = runner.holdings.is_lost(job.attempt_id().claim());
             let stop = if is_covered(begun) && !is_lost { stop.clone() } else { stopped() };
-            self.running.spawn(runner.run(queue, Arc::new(job), begun, stop));
+            let attempt = runner.run(queue, Arc::new(job), begun, stop);
+            self.plan.client.process().spawn_in(&mut self.running, attempt);
         }
         // Removes finished tasks in bulk, without a wake-up for each.
         while self.running.try_join_next().is_some() {}
@@ -426,9 +421,9 @@ impl Claimer {
         let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
         let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
         let client = self.plan.client.patient();
-        self.talking.spawn(async move {
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
             let poll = async {
-                let mut session = client.claims_session().await?;
+                let mut session = client.checkout_for_claims().await?;
                 let era = history.era(&mut session).await?;
                 let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
                 let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));

@@ -33,14 +33,14 @@ enum Trouble {
 }
 
 /// An attempt's outcome, and the time of its claim.
-pub(super) type Outcome = (Finished, Instant);
+pub(crate) type Outcome = (Finished, Instant);
 
 /// Sends ends to the flushers. Ends that may have to wait for a table that others don't need have a
 /// channel of their own: while it is full, handlers whose attempts succeeded don't wait.
 #[derive(Clone)]
 pub(crate) struct Ends {
-    pub(super) general: mpsc::Sender<Outcome>,
-    pub(super) others: mpsc::Sender<Outcome>,
+    pub(crate) general: mpsc::Sender<Outcome>,
+    pub(crate) others: mpsc::Sender<Outcome>,
 }
 
 impl Ends {
@@ -100,7 +100,7 @@ pub(crate) fn start(
         // Heartbeats went on while there were ends to store.
         drop(lease);
     };
-    (Ends { general, others }, tokio::spawn(flush))
+    (Ends { general, others }, client.process().spawn(flush))
 }
 
 struct Flusher {
@@ -123,13 +123,14 @@ impl Flusher {
             }
             let wake = self.clock.at(self.batcher.next_wake());
             tokio::select! {
-                () = general.receive(), if general.is_ready() => {}
-                () = others.receive(), if others.is_ready() => {}
+                biased;
                 Some(joined) = self.flying.join_next() => match joined {
                     Ok((flush, trouble)) => self.landed(flush, trouble),
                     // The attempts of that flush are rescued.
                     Err(error) => tracing::error!(%error, "a flush ended early"),
                 },
+                () = general.receive(), if general.is_ready() => {}
+                () = others.receive(), if others.is_ready() => {}
                 () = tokio::time::sleep_until(wake) => {}
             }
             self.take_in(&mut general);
@@ -160,7 +161,7 @@ impl Flusher {
             match action {
                 BatcherAction::Flush(mut flush) => {
                     let client = self.client.clone();
-                    self.flying.spawn(async move {
+                    self.client.process().spawn_in(&mut self.flying, async move {
                         let stored = store(&client, &mut flush).await;
                         (flush, stored.err())
                     });
@@ -282,7 +283,7 @@ async fn store(client: &Client, flush: &mut Flush) -> Result<(), Trouble> {
 
 async fn blocked_by(client: &Client, claims: BTreeSet<BatchId>) -> Result<Trouble, Error> {
     let claims: Vec<_> = claims.into_iter().collect();
-    let session = client.session().await?;
+    let mut session = client.checkout().await?;
     let holders = session.fence_holders(&claims).await?;
     let of_table = if holders.is_empty() { session.table_holder(None).await? } else { None };
     Ok(Trouble::Blocked(holders, of_table))

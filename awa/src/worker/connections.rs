@@ -3,9 +3,10 @@
 //! A starting worker takes connections in order of need: one for the pool, then heartbeats, then the
 //! leader election, and only then `LISTEN` and the rest of the pool.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::{Connector, Error};
+use awa_driver::{Connector, Driver, Error, Sessions};
 
 use super::Worker;
 use crate::client::Client;
@@ -16,13 +17,10 @@ const RETRIES: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// The way to the server for heartbeats and `LISTEN`.
-#[derive(Clone)]
-pub(crate) struct Dedicated {
-    pub(super) connector: Connector,
-    /// Whether a pooler is declared. One that is not is detected on connecting.
-    pub(super) behind_pooler: bool,
-    /// Whether it is a direct URL, and not the client's own.
-    pub(super) is_separate: bool,
+pub(crate) struct Bypass {
+    pub(super) driver: Arc<dyn Driver>,
+    /// The direct URL, if `driver` is not the client's own.
+    pub(super) direct: Option<Connector>,
 }
 
 impl Worker {
@@ -45,22 +43,15 @@ impl Worker {
 pub(super) async fn reserve(
     client: &Client,
     direct: Option<Result<Connector, Error>>,
-) -> Result<Dedicated, Error> {
-    #[cfg(feature = "testing")]
-    client.check_is_on_server()?;
-    let main = client.sessions().connector();
-    let dedicated = match direct.transpose()? {
-        Some(direct) => {
-            let connector = retried(|| main.pair(direct.clone(), client.seed())).await?;
-            Dedicated { behind_pooler: connector.behind_pooler(), connector, is_separate: true }
-        }
-        None => {
-            let behind_pooler = client.options().behind_pooler;
-            Dedicated { connector: main.clone(), behind_pooler, is_separate: false }
-        }
-    };
-    drop(retried(|| client.session()).await?);
-    Ok(dedicated)
+) -> Result<Bypass, Error> {
+    let (mut driver, direct) = (Arc::clone(client.driver()), direct.transpose()?);
+    if let Some(direct) = &direct {
+        let (sql, answer_within) = (client.sql(), client.options().answer_within);
+        let pair = || Sessions::bypassing(&*driver, direct, sql, answer_within, client.seed());
+        driver = Arc::new(retried(pair).await?);
+    }
+    drop(retried(|| client.checkout()).await?);
+    Ok(Bypass { driver, direct })
 }
 
 async fn retried<T, F>(connect: impl Fn() -> F) -> Result<T, Error>

@@ -48,7 +48,7 @@ impl RunningWorker {
             lease: self.client.heartbeats().lease.into(),
             drain: self.drain.subscribe(),
             tasks: [self.claimer.abort_handle(), self.flusher.abort_handle()],
-            pool: self.client.sessions().starvation().clone(),
+            pool: self.client.sessions().map(|pool| pool.starvation().clone()).unwrap_or_default(),
         }
     }
 }

@@ -13,7 +13,7 @@ use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker, WaitBriefly};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
 use awa_driver::core::{AttemptId, QueueName, Span, WorkerId, WorkerProcess};
-use awa_driver::{ClientError, Era, Error};
+use awa_driver::{ClientError, Driver, Era, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -25,7 +25,6 @@ use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::blocking;
 use crate::worker::cancels::Cancels;
-use crate::worker::connections::Dedicated;
 use crate::worker::holdings::Holdings;
 use crate::worker::times::Times;
 
@@ -66,7 +65,7 @@ pub(crate) struct HeldLease {
 /// It is not: the server can't be reached, or refuses.
 pub(crate) async fn start(
     client: &Client,
-    dedicated: &Dedicated,
+    driver: &Arc<dyn Driver>,
     queues: impl Iterator<Item = &QueueName>,
     kinds: Vec<String>,
 ) -> Result<(Heartbeats, HeldLease), Error> {
@@ -79,7 +78,7 @@ pub(crate) async fn start(
     let worker = process.worker;
     let (cancels, holdings) = (Cancels::new(worker), Holdings::new(times));
     let sender = Sender {
-        route: Route::new(client, dedicated)?,
+        route: Route::new(client, driver),
         heartbeat: Heartbeat::new(times, client.seed()),
         process,
         clock,
@@ -90,30 +89,22 @@ pub(crate) async fn start(
         era: None,
         has_failed: false,
     };
-    let blocked = blocking::watch(worker).with_current_subscriber();
-    let run = move || {
-        match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-            Ok(runtime) => {
-                runtime.spawn(blocked);
-                let sent = async {
-                    sender.run(starting).await;
-                    Ok(())
-                };
-                // A panic is logged there, and ends the lease.
-                let _ = runtime.block_on(operate("send heartbeats", sent));
-            }
-            Err(error) => drop(starting.send(Err(not_started(error)))),
-        }
-        drop(ending);
-    };
-    let thread = std::thread::Builder::new().name("awa-heartbeat".to_owned());
-    thread.spawn(run).map_err(not_started)?;
+    if driver.is_postgres() {
+        sender.run_on_thread(starting, ending)?;
+    } else {
+        // A model's clock may be paused, and another thread's would not be.
+        client.process().spawn(sender.run_guarded(starting, ending));
+    }
     started.await.unwrap_or_else(|error| Err(not_started(error)))?;
     let claim_lost = Arc::new(AtomicBool::new(false));
     let client = client.clone();
     let counted = Arc::<Times>::default();
-    tokio::spawn(Arc::clone(&counted).report_with(client.patient(), worker, confirmed.clone()));
-    tokio::spawn(holdings.clone().reconcile(client.patient(), worker, confirmed.clone()));
+    client.process().spawn(Arc::clone(&counted).report_with(
+        client.patient(),
+        worker,
+        confirmed.clone(),
+    ));
+    client.process().spawn(holdings.clone().reconcile(client.patient(), worker, confirmed.clone()));
     let held = HeldLease {
         worker,
         lease,
@@ -131,15 +122,16 @@ pub(crate) async fn start(
 }
 
 /// This process, as a worker of these queues and kinds.
-pub(super) fn describe<'a>(
+pub(crate) fn describe<'a>(
     client: &Client,
     queues: impl Iterator<Item = &'a QueueName>,
     kinds: Vec<String>,
 ) -> WorkerProcess {
+    let (host, process) = client.process().identity();
     WorkerProcess {
         worker: WorkerId(client.seed().cast_signed()),
-        host: awa_driver::host_name(),
-        process: std::process::id().into(),
+        host,
+        process: process.into(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         queues: queues.map(|queue| queue.as_str().to_owned()).collect(),
         kinds,
@@ -299,15 +291,40 @@ struct Answer {
     era: Option<Era>,
 }
 
+/// Reports the result of the first heartbeat.
+type Starting = oneshot::Sender<Result<(), Error>>;
+
 impl Sender {
+    fn run_on_thread(self, starting: Starting, ending: oneshot::Sender<()>) -> Result<(), Error> {
+        let blocked = blocking::watch(self.process.worker).with_current_subscriber();
+        let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                runtime.spawn(blocked);
+                runtime.block_on(self.run_guarded(starting, ending));
+            }
+            Err(error) => drop(starting.send(Err(not_started(error)))),
+        };
+        let thread = std::thread::Builder::new().name("awa-heartbeat".to_owned());
+        thread.spawn(run).map(drop).map_err(not_started)
+    }
+
+    /// Like [`Sender::run`], and then drops `_ending`. A panic is logged, and ends the lease.
+    async fn run_guarded(self, starting: Starting, _ending: oneshot::Sender<()>) {
+        let sent = async {
+            self.run(starting).await;
+            Ok(())
+        };
+        let _ = operate("send heartbeats", sent).await;
+    }
+
     /// Sends heartbeats until nobody has the worker's lease.
-    async fn run(mut self, starting: oneshot::Sender<Result<(), Error>>) {
+    async fn run(mut self, starting: Starting) {
         let (mut starting, mut sending) = (Some(starting), JoinSet::new());
         loop {
             while let Some(action) = self.heartbeat.poll(self.clock.now()) {
                 match action {
                     HeartbeatAction::Send => {
-                        sending.spawn(self.send());
+                        self.route.client.process().spawn_in(&mut sending, self.send());
                     }
                     HeartbeatAction::Stop => {
                         let advice = self.route.advice();
@@ -321,6 +338,7 @@ impl Sender {
             }
             let wake = self.clock.at(self.heartbeat.next_wake());
             tokio::select! {
+                biased;
                 Some(sent) = sending.join_next() => {
                     let sent = sent.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())));
                     match (self.sent(sent), starting.take()) {

@@ -3,14 +3,14 @@
 
 use awa_driver::core::runtime::listening::{self, ListeningAction};
 use awa_driver::core::{LaneId, QueueName, Span};
-use awa_driver::listen::{Listener, Listening, Notification, Notified};
-use awa_driver::{Error, Sql};
+use awa_driver::listen::{Notification, Notified};
+use awa_driver::{Error, Sessions, Subscription};
 use tokio::sync::mpsc::Sender;
 
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::cancels::Cancels;
-use crate::worker::connections::Dedicated;
+use crate::worker::connections::Bypass;
 
 /// Pause before listening is tried again.
 const RETRY: std::time::Duration = std::time::Duration::from_secs(5);
@@ -35,7 +35,7 @@ pub(crate) enum Woken {
 pub(crate) async fn listen(
     client: Client,
     queues: Vec<QueueName>,
-    at: Dedicated,
+    at: Bypass,
     wakes: Sender<Woken>,
     cancels: Cancels,
 ) {
@@ -43,21 +43,23 @@ pub(crate) async fn listen(
         let mut known = queues.iter().filter_map(|queue| client.known_lanes(queue));
         known.any(|own| own.iter().any(|own| lanes.contains(&own.lane)))
     };
-    let (sql, check_every) = (client.sessions().sql(), client.options().answer_within);
+    let connector = at.direct.as_ref().or_else(|| client.sessions().map(Sessions::connector));
+    let room_requested = async || match connector {
+        Some(connector) => connector.room_requested().await,
+        None => std::future::pending().await,
+    };
     let mut has_warned = false;
     loop {
-        if at.behind_pooler {
-            break;
-        }
         // `None`: the connection was given up for a required one.
-        let error = match Listener::start(&at.connector, sql, check_every).await {
-            Ok(Listening::Pooled) => break,
-            Ok(Listening::Started(listener)) => tokio::select! {
-                ended = forward(listener, sql, is_own, &wakes, &cancels) => match ended {
+        let error = match at.driver.listen(client.sql()).await {
+            Ok(None) => break,
+            Ok(Some(listener)) => tokio::select! {
+                biased;
+                () = room_requested() => None,
+                ended = forward(listener, is_own, &wakes, &cancels) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),
                 },
-                () = at.connector.room_requested() => None,
             },
             Err(error) => Some(error),
         };
@@ -73,8 +75,10 @@ pub(crate) async fn listen(
         }
         tokio::time::sleep(RETRY_AT_LIMIT).await;
     }
-    if at.is_separate {
+    if at.direct.is_some() {
         tracing::warn!("the direct URL leads through a pooler: new jobs are found by polling");
+    } else if connector.is_none() {
+        tracing::info!("the driver does not listen: new jobs are found by polling");
     } else {
         tracing::info!(
             "behind a transaction pooler LISTEN delivers nothing: new jobs are found by polling"
@@ -84,8 +88,7 @@ pub(crate) async fn listen(
 
 /// Forwards notifications until the worker is gone.
 async fn forward(
-    mut listener: Listener,
-    sql: &Sql,
+    mut listener: Box<dyn Subscription>,
     is_own: impl Fn(&[LaneId]) -> bool,
     wakes: &Sender<Woken>,
     cancels: &Cancels,
@@ -104,14 +107,15 @@ async fn forward(
         }
         match listening.poll(clock.now()) {
             Some(ListeningAction::Stop { lanes, pause }) => {
-                listener.pause().await?;
+                listener.set_listening(false).await?;
                 woken = Some(Woken::Often(lanes, pause));
             }
             Some(ListeningAction::Start) => {
-                listener.resume(sql).await?;
+                listener.set_listening(true).await?;
                 woken = Some(Woken::All);
             }
             None => tokio::select! {
+                biased;
                 received = listener.receive() => match received? {
                     Notification { notified: Notified::Cancel(worker), .. } => {
                         cancels.handle_notified(Some(worker));

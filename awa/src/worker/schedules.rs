@@ -89,7 +89,7 @@ fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
 
 /// The schedules that a worker declares.
 #[derive(Default)]
-pub(super) struct Schedules {
+pub(crate) struct Schedules {
     own: Vec<(Schedule, Times)>,
     /// Another process was faster than this one.
     is_behind: bool,
@@ -137,7 +137,7 @@ impl Schedules {
             resumed_at: None,
             last_at: None,
             last_job: None,
-            declared_by: format!("{}, process {}", awa_driver::host_name(), std::process::id()),
+            declared_by: String::new(),
             declared_at: Instant::FIRST,
             worker: WorkerId(0),
             is_worker_known: false,
@@ -159,13 +159,14 @@ impl Schedules {
     ///
     /// # Errors
     /// A queue is not declared, or PostgreSQL's.
-    pub(super) async fn declare(
+    pub(crate) async fn declare(
         mut self,
         client: &Client,
         worker: WorkerId,
     ) -> Result<Self, Error> {
+        let (host, process) = client.process().identity();
         for own in &mut self.own {
-            own.0.worker = worker;
+            (own.0.worker, own.0.declared_by) = (worker, format!("{host}, process {process}"));
             warn_if_ambiguous(&own.0);
             client.lanes(&own.0.job.queue).await?;
             store(client, own).await?;
@@ -220,18 +221,8 @@ impl Schedules {
         Ok(read_at + next_look.after(behind).since(now).into())
     }
 
-    /// Enqueues the jobs of all schedules that are due, for a worker that runs only while a test waits for it.
-    #[cfg(feature = "testing")]
-    pub(super) async fn fire_due(mut self, client: &Client) -> Result<(), Error> {
-        let (now, stored) = read(client).await?;
-        for schedule in stored.into_iter().filter(|schedule| schedule.next_at <= now) {
-            self.fire(client, schedule, now).await?;
-        }
-        Ok(())
-    }
-
     /// Enqueues the jobs of a schedule that is due, unless another process does. Returns when to look at it again.
-    async fn fire(
+    pub(crate) async fn fire(
         &mut self,
         client: &Client,
         seen: Schedule,
@@ -258,11 +249,9 @@ impl Schedules {
 }
 
 /// Reads the clock, which a test may have moved, and all schedules.
-async fn read(client: &Client) -> Result<(Instant, Vec<Schedule>), Error> {
+pub(crate) async fn read(client: &Client) -> Result<(Instant, Vec<Schedule>), Error> {
     let (now, stored) = client.run_settled(ReadSchedules).await?;
-    #[cfg(feature = "testing")]
-    let now = client.time_of_schedules(now);
-    Ok((now, stored))
+    Ok((now.after((*client.schedule_offset()).into()), stored))
 }
 
 /// Stores a schedule in the place of one with its name, and tries again if others change that meanwhile.

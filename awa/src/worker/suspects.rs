@@ -1,27 +1,23 @@
 //! Runs jobs that may have killed a worker one at a time, so that the next death has one culprit.
 //! `awa_core::death` has the rules.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use awa_driver::core::ask::{ClearStarted, MarkStarted, WaitBriefly};
 use awa_driver::core::death::{SUSPECT_SNOOZE, suspect_wait};
 use awa_driver::core::ops::Finished;
 use awa_driver::core::{ClaimedJob, Receipt, WorkerId};
 use serde::Deserialize;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
+use crate::process::Process;
 use crate::worker::run::Runner;
 
-/// The right to run a suspect. It is global because all workers of a process die together.
-static PERMIT: Semaphore = Semaphore::const_new(1);
-/// When the running suspect got the permit.
-static HELD_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
-
-fn held_since() -> MutexGuard<'static, Option<Instant>> {
-    HELD_SINCE.lock().unwrap_or_else(PoisonError::into_inner)
+fn held_since(process: &Process) -> MutexGuard<'_, Option<Instant>> {
+    process.suspect_since.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Whether a rescue has marked the job as a suspect. A malformed mark is none.
@@ -43,7 +39,7 @@ pub(super) struct Isolation {
     client: Client,
     worker: WorkerId,
     receipt: Receipt,
-    _permit: SemaphorePermit<'static>,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// Makes the job its process's only running suspect and commits its start marker.
@@ -55,7 +51,7 @@ pub(super) async fn isolate(runner: &Runner, job: &ClaimedJob) -> Result<Isolati
     let (client, worker, receipt) = (&runner.client, runner.cancels.worker(), job.receipt);
     let asked = Instant::now();
     let wait = suspect_wait(runner.deadlines.usual.map(Into::into));
-    let permit = acquire(wait.into()).await.ok_or_else(snooze)?;
+    let permit = acquire(client.process(), wait.into()).await.ok_or_else(snooze)?;
     // Created first, because a marker whose commit has an unknown outcome must be cleared too.
     let isolation = Isolation { client: client.clone(), worker, receipt, _permit: permit };
     match client.run_settled((WaitBriefly, MarkStarted { worker, receipt })).await {
@@ -73,26 +69,26 @@ pub(super) async fn isolate(runner: &Runner, job: &ClaimedJob) -> Result<Isolati
 
 /// Waits for the permit until its holder has run for `wait`. Short suspects thus follow each other
 /// without a snooze, while a long one doesn't make others occupy the worker's capacity.
-async fn acquire(wait: Duration) -> Option<SemaphorePermit<'static>> {
-    let permit = match PERMIT.try_acquire() {
+async fn acquire(process: &Process, wait: Duration) -> Option<OwnedSemaphorePermit> {
+    let permit = match Arc::clone(&process.suspect).try_acquire_owned() {
         Ok(permit) => permit,
         Err(_) => {
-            let held_for = held_since().map_or(Duration::ZERO, |since| since.elapsed());
-            tokio::time::timeout(wait.checked_sub(held_for)?, PERMIT.acquire()).await.ok()?.ok()?
+            let held_for = held_since(process).map_or(Duration::ZERO, |since| since.elapsed());
+            let free = Arc::clone(&process.suspect).acquire_owned();
+            timeout(wait.checked_sub(held_for)?, free).await.ok()?.ok()?
         }
     };
-    *held_since() = Some(Instant::now());
+    *held_since(process) = Some(Instant::now());
     Some(permit)
 }
 
 impl Drop for Isolation {
     fn drop(&mut self) {
-        *held_since() = None;
+        *held_since(self.client.process()) = None;
         // A leftover marker names an attempt that has ended, so no job is charged for it.
-        let Ok(runtime) = Handle::try_current() else { return };
         let client = self.client.clone();
         let clear = ClearStarted { worker: self.worker, receipt: self.receipt };
-        runtime.spawn(async move {
+        self.client.process().try_spawn(async move {
             if let Err(error) = client.run_settled((WaitBriefly, clear)).await {
                 client.log_failed("clearing a suspect job's start marker", &error);
             }

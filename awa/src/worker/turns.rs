@@ -10,7 +10,6 @@ use awa_driver::core::ops::{
 };
 use awa_driver::core::{ClaimedJob, JobId, Kind, Location, NewJob, Refusal, Until};
 use serde_json::value::{RawValue, to_raw_value};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
@@ -22,8 +21,6 @@ use crate::worker::run::put_off_before;
 const WAIT_MS: u32 = 250;
 /// Milliseconds that the first try waits.
 const FIRST_WAIT_MS: u32 = 10;
-/// Bounds the connections in a long wait, so that a transaction with many keys does not hold up claims and outcomes.
-static LONG_WAITS: Semaphore = Semaphore::const_new(2);
 
 /// The payload members that a producer sets. The rest describes attempts, and is not copied to a successor.
 const ENQUEUED_WITH: [&str; 6] =
@@ -74,7 +71,8 @@ async fn start(
     let mut started = client.run(start(FIRST_WAIT_MS)).await?;
     if started.is_err()
         && let Ok(_permit) =
-            timeout(Duration::from_millis(WAIT_MS.into()), LONG_WAITS.acquire()).await
+            timeout(Duration::from_millis(WAIT_MS.into()), client.process().long_waits.acquire())
+                .await
     {
         started = client.run(start(WAIT_MS)).await?;
     }

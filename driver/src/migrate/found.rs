@@ -2,12 +2,13 @@
 
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
-use tokio_postgres::GenericClient;
 
+use crate::checkout::{Checkout, number, unexpected};
 use crate::error::{Damage, Error, Mismatch};
+use crate::interface::TextRow;
 
 /// The state of an installation, by the catalog and its list of migrations.
-pub(super) struct Found {
+pub(crate) struct Found {
     pub(super) schema_exists: bool,
     /// Whether there is an installation, of any version and even if damaged.
     pub(super) is_installed: bool,
@@ -27,14 +28,12 @@ impl Found {
     ///
     /// # Errors
     /// [`Error::as_mismatch`]: the server is too old, the schema was altered, or is newer and does not admit this build.
-    pub(super) async fn observe<C: GenericClient>(
-        client: &C,
-        schema: &SchemaName,
-    ) -> Result<Self, Error> {
-        let name = schema.as_str();
-        let doing = |e| Error::postgres(format!("observe schema {name:?}"), e);
-        let row = client.query_typed_one(&migrations::installed(name), &[]).await.map_err(doing)?;
-        let (version_num, encoding): (i32, String) = (row.get(0), row.get(3));
+    pub(crate) async fn observe(connection: &mut Checkout<'_>) -> Result<Self, Error> {
+        let schema = connection.sql().schema().clone();
+        let (name, doing) = (schema.as_str(), format!("observe schema {:?}", schema.as_str()));
+        let rows = connection.query(&doing, &migrations::installed(name)).await?;
+        let row = rows.first().ok_or_else(|| unexpected(&doing, "nothing"))?;
+        let (version_num, encoding) = (number(row, 0)?, row.get(3).unwrap_or_default().to_owned());
         if version_num < migrations::SERVER_VERSION_MIN {
             let min = migrations::SERVER_VERSION_MIN;
             return Err(Error::installation(Mismatch::ServerTooOld { version_num, min }));
@@ -42,43 +41,35 @@ impl Found {
         if encoding != "UTF8" {
             return Err(Error::installation(Mismatch::Encoding { found: encoding }));
         }
-        let source: Option<&str> = row.get(4);
         let mut found = Self {
-            schema_exists: row.get(1),
-            is_installed: row.get(2),
-            is_own: row.get(5),
-            functions_owner: if row.get(6) { None } else { row.get(7) },
+            schema_exists: row.is_true(1),
+            is_installed: row.is_true(2),
+            is_own: row.is_true(5),
+            functions_owner: row.get(7).filter(|_| !row.is_true(6)).map(str::to_owned),
             version: 0,
-            functions: source.and_then(|source| migrations::installed_functions(source, name)),
+            functions: row.get(4).and_then(|source| migrations::installed_functions(source, name)),
             has_open_slot: false,
         };
         if found.is_installed {
-            found.read_applied(client, schema).await?;
+            found
+                .read_applied(name, &connection.query(&doing, &migrations::applied(name)).await?)?;
         }
         Ok(found)
     }
 
-    async fn read_applied<C: GenericClient>(
-        &mut self,
-        client: &C,
-        schema: &SchemaName,
-    ) -> Result<(), Error> {
-        let name = schema.as_str();
-        let doing = |e| Error::postgres(format!("observe schema {name:?}"), e);
-        let rows = client.query_typed(&migrations::applied(name), &[]).await.map_err(doing)?;
+    fn read_applied(&mut self, name: &str, rows: &[TextRow]) -> Result<(), Error> {
         // The oldest program that is admitted by the versions unknown to this build.
         let mut oldest = 0;
         for row in rows {
-            let (version, sum, admits): (i32, String, Option<i32>) =
-                (row.get(0), row.get(1), row.get(2));
-            (self.version, self.has_open_slot) = (version.cast_unsigned(), row.get(3));
+            (self.version, self.has_open_slot) = (number(row, 0)?, row.is_true(3));
             match migrations::MIGRATIONS.iter().find(|m| m.version == self.version) {
-                Some(known) if known.checksum() == sum => {}
+                Some(known) if Some(&*known.checksum()) == row.get(1) => {}
                 Some(_) => {
                     let (schema, version) = (name.to_owned(), self.version);
                     return Err(Error::installation(Mismatch::Checksum { schema, version }));
                 }
-                None => oldest = oldest.max(admits.unwrap_or(version).cast_unsigned()),
+                None if row.get(2).is_some() => oldest = oldest.max(number(row, 2)?),
+                None => oldest = oldest.max(self.version),
             }
         }
         if oldest > migrations::LATEST {
@@ -110,7 +101,7 @@ impl Found {
     }
 
     /// Refuses an installation that a program can't work with as it is.
-    pub(super) fn check(&self, schema: &SchemaName) -> Result<(), Error> {
+    pub(crate) fn check(&self, schema: &SchemaName) -> Result<(), Error> {
         let schema = schema.as_str().to_owned();
         if !self.is_installed {
             return Err(UserError::UnknownSchema { schema }.into());

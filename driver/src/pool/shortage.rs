@@ -108,7 +108,7 @@ impl Sessions {
 
     /// Closes an idle connection, but never the last, so that a more important one can take its
     /// place on the server. Returns whether it closed one.
-    pub async fn close_spare(&self) -> bool {
+    pub(super) async fn close_spare(&self) -> bool {
         let Ok(_permit) = self.permits.try_acquire() else { return false };
         let spare = {
             let mut idle = self.shared.idle();

@@ -6,7 +6,6 @@ use awa_sqlgen::Sql;
 use tokio_postgres::error::SqlState;
 
 use super::{Session, Statements};
-use crate::connect::first_row;
 use crate::error::Error;
 
 /// Errors that show that the pooler no longer tracks prepared statements.
@@ -33,8 +32,8 @@ impl Session {
                 tracing::warn!("ignoring prepared_statements=true: it needs PgBouncer 1.22.1 or later, with max_prepared_statements above 0");
             });
         }
-        let answer = self.ask(&self.sql.has_cached_functions()).await?;
-        if first_row(&answer).and_then(|row| row.get(0)) == Some("t") {
+        let rows = self.ask(&self.sql.has_cached_functions()).await?;
+        if rows.first().is_some_and(|row| row.is_true(0)) {
             return Ok(self.through_functions());
         }
         tracing::debug!(
@@ -64,11 +63,11 @@ impl Session {
     /// Falls back to plain, unnamed statements if `error` shows that the probe's result no longer holds.
     pub(super) fn stop_caching_after(&mut self, error: &Error) {
         let Some(state) = error.sqlstate() else { return };
-        if !self.is_direct && UNTRACKED.contains(state) {
+        if !self.is_direct() && UNTRACKED.contains(state) {
             self.statements = Statements::Unnamed;
         }
         if UNAVAILABLE.contains(state) {
-            self.calls = None;
+            self.calls_functions = false;
         }
     }
 }

@@ -33,7 +33,7 @@ impl World {
     pub(super) fn read_history(&mut self, s: SessionId, creates: bool) -> Reply {
         if creates && self.history.marker.is_none() {
             self.xid(s);
-            self.history.values += 1;
+            self.history.values = self.history.values.wrapping_add(1);
             self.history.marker = Some(self.history.values);
         }
         Reply::HistoryRead(self.history_id())
@@ -50,12 +50,24 @@ impl World {
         Some(HistoryId::new(parts.into_iter().fold(0, |id, part| id << 8 | i64::from(part))))
     }
 
+    /// Promotes `standby`, an earlier clone of this World. Its open transactions are rolled back, and the clock keeps its time.
+    pub fn fail_over(&mut self, standby: &Self) {
+        let now = self.now;
+        self.rewind(standby, Rewind::Failover);
+        self.now = now;
+        while let Some(session) = self.sessions.keys().next().copied() {
+            self.rollback(session);
+        }
+    }
+
     /// Replaces the database by an earlier state.
     pub(crate) fn rewind(&mut self, to: &Self, by: Rewind) {
         let was = self.history;
         self.clone_from(to);
         self.history = match by {
-            Rewind::Failover => History { started: was.started + 1, marker: None, ..was },
+            Rewind::Failover => {
+                History { started: was.started.wrapping_add(1), marker: None, ..was }
+            }
             Rewind::Crash => History { marker: None, ..was },
             Rewind::Restore => History { marker: to.history.marker, origin: was.origin + 1, ..was },
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use awa_driver::core::HistoryId;
 use awa_driver::core::ask::{ReadHistory, WaitBriefly};
 use awa_driver::tokio_postgres::error::SqlState;
-use awa_driver::{Error, Taken};
+use awa_driver::{Checkout, Error};
 use tokio::time::Instant;
 
 /// How long a worker goes without windows before it asks for the identity again.
@@ -55,7 +55,7 @@ impl KnownHistory {
     }
 
     /// The era of `session`. Behind a pooler, reads the identity in a transaction of its own if necessary.
-    pub(super) async fn era(&self, session: &mut Taken<'_>) -> Result<Option<Era>, Error> {
+    pub(super) async fn era(&self, session: &mut Checkout<'_>) -> Result<Option<Era>, Error> {
         if let Some(era) = session.era() {
             return Ok(Some(Era::Connection(era)));
         }

@@ -2,10 +2,10 @@
 
 use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
 use awa_driver::core::{HistoryId, LaneId, Refusal, Span, Window, WorkerId, limits};
-use awa_driver::{Error, Session};
+use awa_driver::{Checkout, Error};
 
 /// Logs which session kept a claim waiting, and ends that session if its client is frozen.
-pub(super) async fn tell_holder(session: &Session, lane: LaneId) {
+pub(super) async fn tell_holder(session: &mut Checkout<'_>, lane: LaneId) {
     match session.end_frozen_holder(lane).await {
         Ok(Some(holder)) => tracing::warn!(%lane, %holder, "a claim waits for another session"),
         Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
@@ -19,7 +19,7 @@ pub(super) async fn tell_holder(session: &Session, lane: LaneId) {
 /// claim is tried again, so that none of them blocks its lane (H87). Also returns the window that
 /// the last claim used.
 pub(super) async fn claim_readable(
-    session: &mut Session,
+    session: &mut Checkout<'_>,
     lane: LaneId,
     (mut from, history): (Window, Option<HistoryId>),
     (rows, lock): (u16, LaneLock),

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_driver::core::Operation;
-use awa_driver::{Era, Error, SessionOptions, Sessions};
+use awa_driver::{Driver, Era, Error};
 use tokio::runtime::Handle;
+use tokio::sync::Mutex;
 
 use super::SENDING;
-use crate::client::Client;
-use crate::worker::connections::Dedicated;
+use crate::client::{Client, Dedicated};
 
 const POOL_ADVICE: &str = "heartbeats go through a pooler: if handlers use up its pool, enlarge it or give the \
      worker a direct URL (`--direct-url`, `Worker::direct_url`)";
@@ -21,29 +21,22 @@ pub(super) struct Route {
     pub(super) client: Client,
     /// The runtime that the client's connections belong to.
     service: Handle,
-    sessions: Arc<Sessions>,
-    /// Whether `sessions` use a direct URL, and so don't compete with the client's pool.
-    is_separate: bool,
-    /// Whether the last connection of `sessions` went through a pooler.
+    own: Arc<Mutex<Dedicated>>,
+    /// Whether the last dedicated connection is known to have gone through a pooler.
     is_pooled: Arc<AtomicBool>,
 }
 
 impl Route {
-    pub(super) fn new(client: &Client, dedicated: &Dedicated) -> Result<Self, Error> {
+    pub(super) fn new(client: &Client, driver: &Arc<dyn Driver>) -> Self {
         // A lost connection is given up after five times as long, which leaves time for another one.
         let answer_within = Duration::from(client.heartbeats().lease) / 15;
         let answer_within = answer_within.min(client.options().answer_within);
-        let behind_pooler = dedicated.behind_pooler;
-        let options = SessionOptions { connections: 1, behind_pooler, answer_within };
-        let sql = client.sessions().sql().clone();
-        let sessions = Sessions::new(dedicated.connector.clone(), sql, options)?;
-        Ok(Self {
+        Self {
             client: client.clone(),
             service: Handle::current(),
-            sessions: Arc::new(sessions),
-            is_separate: dedicated.is_separate,
+            own: Arc::new(Mutex::new(Dedicated::new(driver, client.sql(), answer_within))),
             is_pooled: Arc::default(),
-        })
+        }
     }
 
     /// The likely cause of a lost lease and its fix, if one is known.
@@ -57,22 +50,22 @@ impl Route {
     where
         O: Operation<Outcome: 'static> + 'static,
     {
-        let mut own = self.sessions.take(Duration::ZERO).await;
-        let is_refused = own.as_ref().is_err_and(Error::is_connection_limit);
-        if is_refused && !self.is_separate && self.client.sessions().close_spare().await {
-            own = self.sessions.take(Duration::ZERO).await;
-        }
-        let (sent, era) = match own {
-            Ok(mut session) => {
-                self.is_pooled.store(!session.is_direct(), Ordering::Relaxed);
-                (session.run(operation).await?, session.era())
-            }
-            Err(error) if error.is_connection_limit() => {
-                let client = self.client.clone();
-                let sent = self.service.spawn(async move { client.run(operation).await }).await;
-                (sent.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())))?, None)
-            }
-            Err(error) => return Err(error),
+        let mut own = self.own.lock().await;
+        let (sent, era) = if let Some(connection) = own.connection().await? {
+            let era = connection.era();
+            let is_pooled = era.is_none() && self.client.sessions().is_some();
+            self.is_pooled.store(is_pooled, Ordering::Relaxed);
+            let sent = connection.run(operation).await;
+            own.note(&sent);
+            (sent?, era)
+        } else {
+            drop(own);
+            let client = self.client.clone();
+            let sent = {
+                let _service = self.service.enter();
+                self.client.process().spawn(async move { client.run(operation).await })
+            };
+            (sent.await.unwrap_or_else(|e| Err(Error::panicked(SENDING, e.to_string())))?, None)
         };
         Ok((sent.map_err(|refusal| Error::refused(SENDING, refusal))?, era))
     }

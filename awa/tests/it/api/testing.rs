@@ -136,7 +136,7 @@ async fn schedules_follow_the_clock_that_a_test_moves() {
     let client = testing::client(&["q"]).await.unwrap();
     play_schedules(&client).await;
     play_schedules(&Bench::new().await.client).await;
-    let refused = Worker::new(client).queue("q", 1).handler(run).start().await.err().unwrap();
+    let refused = client.diagnose().await.unwrap_err();
     assert_eq!(refused.as_user_error(), Some(&UserError::InMemory), "{refused}");
 }
 

@@ -14,18 +14,18 @@ use awa_driver::core::{
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::Worker;
-use super::cancels::Cancels;
-use super::completions::{Ends, Outcome};
-use super::heartbeat::describe;
-use super::holdings::Holdings;
-use super::run::Runner;
 use crate::attempt::{ProgressStore, Shared};
 use crate::client::Client;
 use crate::handler::Attempt;
 use crate::handler::typed::States;
 use crate::job::held::HeldJob;
 use crate::job::{Job, JobParts};
+use crate::worker::Worker;
+use crate::worker::cancels::Cancels;
+use crate::worker::completions::{Ends, Outcome};
+use crate::worker::heartbeat::describe;
+use crate::worker::holdings::Holdings;
+use crate::worker::run::Runner;
 
 /// Attempts of one drain. More come of a handler that enqueues its own job again and again.
 const ATTEMPTS_MAX: i64 = 2_000;
@@ -51,11 +51,7 @@ impl Worker {
         let worker = beats.process.worker;
         beats.send().await?;
         #[cfg(feature = "cron")]
-        std::mem::take(&mut self.schedules)
-            .declare(&client, worker)
-            .await?
-            .fire_due(&client)
-            .await?;
+        self.fire_due_schedules(worker).await?;
         let runner = Arc::new(self.runner_for(ends, beats.cancels.clone()));
         let mut jobs = Vec::new();
         while let Some((queue, job)) = next(&client, &lanes, worker).await? {
@@ -81,6 +77,16 @@ impl Worker {
         }
         client.run_settled(RemoveWorker { worker }).await?;
         Ok(jobs)
+    }
+
+    #[cfg(feature = "cron")]
+    async fn fire_due_schedules(&mut self, worker: WorkerId) -> Result<(), Error> {
+        let mut own = std::mem::take(&mut self.schedules).declare(&self.client, worker).await?;
+        let (now, stored) = crate::worker::schedules::read(&self.client).await?;
+        for schedule in stored.into_iter().filter(|schedule| schedule.next_at <= now) {
+            own.fire(&self.client, schedule, now).await?;
+        }
+        Ok(())
     }
 
     fn runner_for(self, ends: mpsc::Sender<Outcome>, cancels: Cancels) -> Runner {
@@ -181,7 +187,7 @@ async fn claim(client: &Client, lane: &Lane, worker: WorkerId) -> Result<Option<
 impl Attempt {
     /// The attempt of a job that nobody else sees.
     pub(crate) async fn alone(job: Job) -> Result<Self, Error> {
-        let client = Client::in_memory()?;
+        let client = super::client(&[]).await?;
         let JobParts { queue, shard, .. } = job.clone().parts()?;
         client.declare_queue(queue.as_str(), i64::from(shard) + 1).await?;
         let lanes = client.lanes(&queue).await?;

@@ -1,0 +1,160 @@
+//! Creates clients on a driver, and takes connections from it.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Duration;
+
+use awa_driver::core::SchemaName;
+use awa_driver::{Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql};
+
+use super::{Client, ClientOptions, connector};
+use crate::process::{Host, Process};
+
+impl Client {
+    /// Connects to the installation in `schema`, which must already be [migrated](crate::migrate).
+    ///
+    /// `place` is a `psql`-style connection string (see [`Connector::from_text`]), or a
+    /// [`Connector`] for custom TLS, settings or passwords. Each address has a 5 s timeout unless
+    /// `connect_timeout` is set.
+    ///
+    /// # Errors
+    /// Fails if the server is unreachable ([`Error::is_connection`]; the error names the server),
+    /// or if the schema does not contain a compatible installation.
+    pub async fn connect(
+        place: impl TryInto<Connector, Error: Into<Error>>,
+        schema: &str,
+    ) -> Result<Self, Error> {
+        Self::connect_with(place, schema, ClientOptions::default()).await
+    }
+
+    /// Like [`Client::connect`], with options.
+    ///
+    /// # Errors
+    /// Same as [`Client::connect`]. Also fails, before connecting, if the pool size is out of
+    /// range.
+    pub async fn connect_with(
+        place: impl TryInto<Connector, Error: Into<Error>>,
+        schema: &str,
+        options: ClientOptions,
+    ) -> Result<Self, Error> {
+        Self::unchecked(connector(place)?, SchemaName::new(schema)?, options)?.checked().await
+    }
+
+    /// Like [`Client::connect`], on the connections of a driver such as `awa_sqlx::driver(pool)`.
+    ///
+    /// The client uses only the driver's pool. A [`Worker`](crate::Worker) also asks the driver for
+    /// three connections outside it, for notifications, leadership and heartbeats.
+    ///
+    /// # Errors
+    /// Same as [`Client::connect`].
+    pub async fn with_driver(driver: impl Driver, schema: &str) -> Result<Self, Error> {
+        let sql = Sql::new(SchemaName::new(schema)?);
+        Self::new(Arc::new(driver), sql, ClientOptions::default()).checked().await
+    }
+
+    /// Returns a client that runs its tasks in a simulated process. Intended for `awa-sim`.
+    #[must_use]
+    pub fn on_host(self, host: Arc<dyn Host>) -> Self {
+        Self { process: Process::new(Some(host)), ..self }
+    }
+
+    /// A client on tokio-postgres that has not connected yet.
+    pub(crate) fn unchecked(
+        connector: Connector,
+        schema: SchemaName,
+        options: ClientOptions,
+    ) -> Result<Self, Error> {
+        let behind_pooler = options.behind_pooler || connector.behind_pooler();
+        let (sql, ClientOptions { connections, answer_within, .. }) = (Sql::new(schema), options);
+        let sessions = SessionOptions { connections, behind_pooler, answer_within };
+        let sessions = Sessions::new(connector, sql.clone(), sessions)?;
+        Ok(Self::new(Arc::new(sessions), sql, options))
+    }
+
+    async fn checked(self) -> Result<Self, Error> {
+        if self.driver().is_postgres() {
+            let mut connection = self.checkout().await?;
+            connection.check().await?;
+            connection.report_sequences_behind().await;
+        }
+        self.accept_for_test().await;
+        Ok(self)
+    }
+
+    pub(crate) fn driver(&self) -> &Arc<dyn Driver> {
+        &self.shared.driver
+    }
+
+    /// The driver, if it is a `D`.
+    pub(crate) fn driver_as<D: Driver>(&self) -> Option<&D> {
+        let driver: &dyn Any = &*self.shared.driver;
+        driver.downcast_ref()
+    }
+
+    /// Awa's own pool, which also handles outages and connection limits. `None` with another driver.
+    pub(crate) fn sessions(&self) -> Option<&Sessions> {
+        self.driver_as()
+    }
+
+    /// A pooled connection for one caller.
+    pub(crate) async fn checkout(&self) -> Result<Checkout<'_>, Error> {
+        self.acquire(false).await
+    }
+
+    /// A pooled connection for a claim or a poll.
+    pub(crate) async fn checkout_for_claims(&self) -> Result<Checkout<'_>, Error> {
+        self.acquire(true).await
+    }
+
+    async fn acquire(&self, is_for_claims: bool) -> Result<Checkout<'_>, Error> {
+        let mut need = Need::default();
+        (need.patience, need.is_for_claims) = (self.patience, is_for_claims);
+        let connection = self.driver().acquire(need).await?;
+        Ok(Checkout::new(connection, self.sql(), self.options().answer_within))
+    }
+}
+
+/// A connection outside the pool, which is replaced when it is lost.
+pub(crate) struct Dedicated {
+    driver: Arc<dyn Driver>,
+    sql: Sql,
+    answer_within: Duration,
+    own: Option<Checkout<'static>>,
+    /// How often it has tried to connect.
+    pub(crate) connects: u64,
+}
+
+impl Dedicated {
+    pub(crate) fn new(driver: &Arc<dyn Driver>, sql: &Sql, answer_within: Duration) -> Self {
+        Self { driver: Arc::clone(driver), sql: sql.clone(), answer_within, own: None, connects: 0 }
+    }
+
+    /// Connects if necessary. `None`: the server is at a connection limit.
+    pub(crate) async fn connection(&mut self) -> Result<Option<&mut Checkout<'static>>, Error> {
+        if !self.own.as_ref().is_some_and(Checkout::is_reusable) {
+            self.close();
+            self.own = match self.driver.connect(self.answer_within).await {
+                Ok(own) => Some(Checkout::new(own, &self.sql, self.answer_within)),
+                Err(error) if error.is_connection_limit() => None,
+                Err(error) => return Err(error),
+            };
+        }
+        Ok(self.own.as_mut())
+    }
+
+    /// Closes the connection if `result` shows that it is lost, or leads to a standby.
+    pub(crate) fn note<T>(&mut self, result: &Result<T, Error>) {
+        if result.as_ref().is_err_and(Error::is_connection) {
+            self.close();
+        }
+    }
+
+    pub(crate) fn close(&mut self) {
+        (self.own, self.connects) = (None, self.connects + 1);
+    }
+
+    /// Whether it is connected without a pooler, which could lead to another server without a new connection.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.own.as_ref().is_some_and(|own| own.era().is_some())
+    }
+}

@@ -1,0 +1,126 @@
+//! What a client takes from its operating system process: tasks, randomness and process-wide limits.
+//! A simulation replaces it, to run many processes deterministically on one thread.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::task::{Context, Poll, Waker, ready};
+
+use awa_driver::BoxFuture;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+use tokio::time::Instant;
+
+/// A simulated process. See [`Client::on_host`](crate::Client::on_host).
+pub trait Host: Send + Sync {
+    /// Returns a random number.
+    fn random(&self) -> u64;
+
+    /// The host name and process id that a worker reports.
+    fn identity(&self) -> (String, u32);
+
+    /// Returns the gate of a new task.
+    fn gate(&self) -> Box<dyn TaskGate>;
+}
+
+/// Decides when a task of a simulated process runs.
+pub trait TaskGate: Send {
+    /// Waits for the task's turn, and returns the waker to poll it with. `None`: the process is dead.
+    fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<Option<Waker>>;
+}
+
+/// Polls `task` only when `gate` allows it. If its process dies, the task is dropped and this never completes.
+pub async fn gated<T>(mut gate: Box<dyn TaskGate>, mut task: BoxFuture<'_, T>) -> T {
+    let output = poll_fn(move |context| match ready!(gate.poll_turn(context)) {
+        Some(waker) => task.as_mut().poll(&mut Context::from_waker(&waker)).map(Some),
+        None => Poll::Ready(None),
+    });
+    let output = output.await;
+    match output {
+        Some(output) => output,
+        None => std::future::pending().await,
+    }
+}
+
+pub(crate) struct Process {
+    /// `None`: the real process.
+    host: Option<Arc<dyn Host>>,
+    /// The right to run a suspect job. All workers of a process die together, so they share it.
+    pub(crate) suspect: Arc<Semaphore>,
+    /// When the running suspect got that right.
+    pub(crate) suspect_since: Mutex<Option<Instant>>,
+    /// Bounds the connections that wait long for producers of unique keys, so that a transaction with
+    /// many keys does not hold up claims and outcomes.
+    pub(crate) long_waits: Semaphore,
+}
+
+impl Process {
+    pub(crate) fn real() -> Arc<Self> {
+        static REAL: LazyLock<Arc<Process>> = LazyLock::new(|| Process::new(None));
+        Arc::clone(&REAL)
+    }
+
+    pub(crate) fn new(host: Option<Arc<dyn Host>>) -> Arc<Self> {
+        let (suspect, long_waits) = (Arc::new(Semaphore::new(1)), Semaphore::new(2));
+        Arc::new(Self { host, suspect, suspect_since: Mutex::default(), long_waits })
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        match &self.host {
+            Some(host) => host.random(),
+            None => RandomState::new().hash_one(std::process::id()),
+        }
+    }
+
+    /// The host name and the process id.
+    pub(crate) fn identity(&self) -> (String, u32) {
+        match &self.host {
+            Some(host) => host.identity(),
+            None => (awa_driver::host_name(), std::process::id()),
+        }
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        match &self.host {
+            Some(host) => tokio::spawn(gated(host.gate(), Box::pin(task))),
+            None => tokio::spawn(task),
+        }
+    }
+
+    pub(crate) fn spawn_in<T: Send + 'static>(
+        &self,
+        set: &mut JoinSet<T>,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> AbortHandle {
+        match &self.host {
+            Some(host) => set.spawn(gated(host.gate(), Box::pin(task))),
+            None => set.spawn(task),
+        }
+    }
+
+    /// Returns a set with this one task, which stops when the set is dropped.
+    pub(crate) fn spawn_owned(
+        &self,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinSet<()> {
+        let mut set = JoinSet::new();
+        self.spawn_in(&mut set, task);
+        set
+    }
+
+    /// Spawns `task`, or drops it outside a runtime. Returns whether it was spawned.
+    pub(crate) fn try_spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> bool {
+        Handle::try_current().map(|_| self.spawn(task)).is_ok()
+    }
+}
+
+impl fmt::Debug for Process {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Process").field("is_simulated", &self.host.is_some()).finish()
+    }
+}

@@ -1,3 +1,0 @@
-//! Liveness probes, which `awa-connect` implements.
-
-pub(crate) use awa_connect::Watch;
