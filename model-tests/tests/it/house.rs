@@ -66,6 +66,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "tracing",
         ],
     ),
+    (
+        "awa-sim",
+        &["awa", "awa-devpg", "awa-model-tests", "serde", "serde_json", "tokio", "tracing"],
+    ),
     ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres"]),
     (
         "awa-page",

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// The packages that are published, each with the folders whose files belong to it. Tests and their data don't.
-const PUBLISHED: [(&str, &[&str]); 12] = [
+const PUBLISHED: [(&str, &[&str]); 13] = [
     ("awa", &["src/"]),
     ("awa-cli", &["src/", "demo/"]),
     ("awa-connect", &["src/"]),
@@ -19,6 +19,7 @@ const PUBLISHED: [(&str, &[&str]); 12] = [
     ("awa-migrations", &["src/", "sql/"]),
     ("awa-model-tests", &["src/", "scenarios/"]),
     ("awa-page", &["src/", "assets/"]),
+    ("awa-sim", &["src/"]),
     ("awa-sqlgen", &["src/", "sql/"]),
     ("awa-sqlx", &["src/"]),
 ];

@@ -1,0 +1,1 @@
+//! Test tools for Awa: a conformance suite for drivers, and a fleet simulator.
