@@ -171,6 +171,18 @@ fn text(rest: &mut Rest<'_>) -> Option<String> {
     }
 }
 
+/// An error's time as the SQL stores it: in UTC whatever the session's time zone, and always with
+/// six fractional digits.
+fn timestamp(at: Instant) -> String {
+    format!("{}.{:06}Z", at.utc().replace(' ', "T"), at.unix_us().rem_euclid(1_000_000))
+}
+
+/// Whether a value has the format of [`timestamp`].
+fn is_timestamp(value: &Json) -> bool {
+    value.to_string().replace(|c: char| c.is_ascii_digit(), "0")
+        == r#""0000-00-00T00:00:00.000000Z""#
+}
+
 /// The payload with one more error; the newest are kept (H20).
 pub(crate) fn with_error(
     payload: Option<&str>,
@@ -183,7 +195,7 @@ pub(crate) fn with_error(
     let mut errors = whole.field("errors").map_or(&[][..], Json::items).to_vec();
     let mut entry = empty;
     entry.set(quoted("attempt"), Json::Plain(attempt.0.to_string()));
-    entry.set(quoted("at"), Json::Plain(at.unix_us().to_string()));
+    entry.set(quoted("at"), Json::Plain(quoted(&timestamp(at))));
     if let Some(claimed_at) = claimed_at {
         entry.set(quoted("ms"), Json::Plain((at.since(claimed_at).us() / 1_000).to_string()));
     }
@@ -250,13 +262,16 @@ pub(crate) fn printed(text: &str) -> String {
     Json::parse(text).map_or_else(|| text.to_owned(), |json| json.to_string())
 }
 
-/// The payload with each error's time, and that of a schedule, shown as `set`.
+/// The payload with each error's time, and that of a schedule, shown as `set`. An error's time in
+/// any other format than the stored one stays, so that comparing dumps reveals it.
 pub(crate) fn without_times(payload: &str) -> String {
     let mut whole = Json::parse(payload).unwrap_or_else(|| Json::Plain(payload.to_owned()));
     if let Some(errors) = whole.field("errors") {
         let mut errors = errors.items().to_vec();
         for error in &mut errors {
-            error.set(quoted("at"), Json::Plain(quoted("set")));
+            if error.field("at").is_some_and(is_timestamp) {
+                error.set(quoted("at"), Json::Plain(quoted("set")));
+            }
             if error.field("ms").is_some() {
                 error.set(quoted("ms"), Json::Plain(quoted("set")));
             }
@@ -279,4 +294,33 @@ pub(crate) fn traits(payload: Option<&str>) -> BodyTraits {
         Some(Json::Plain(_) | Json::List(_)) | None => false,
     };
     BodyTraits { tags: filled("tags"), errors: filled("errors"), custom_metadata }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_has_its_time_in_the_stored_format() {
+        for (us, at) in [
+            (1_577_836_800_000_000, "2020-01-01T00:00:00.000000Z"),
+            (1_709_251_199_120_000, "2024-02-29T23:59:59.120000Z"),
+            (1_709_251_200_000_007, "2024-03-01T00:00:00.000007Z"),
+            (-1, "1969-12-31T23:59:59.999999Z"),
+        ] {
+            let payload = with_error(None, Attempt(1), (None, Instant::from_unix_us(us)), "no");
+            let stored =
+                format!(r#"{{"errors": [{{"at": "{at}", "error": "no", "attempt": 1}}]}}"#);
+            assert_eq!(payload, stored);
+            assert_eq!(without_times(&payload), stored.replace(at, "set"));
+        }
+    }
+
+    #[test]
+    fn a_dump_shows_times_in_other_formats() {
+        for at in ["1577836800000000", r#""2020-01-01T00:00:00Z""#] {
+            let payload = format!(r#"{{"errors": [{{"at": {at}}}]}}"#);
+            assert_eq!(without_times(&payload), payload);
+        }
+    }
 }

@@ -8,6 +8,9 @@ use awa_model_tests::world::World;
 /// Tables that the World doesn't have: no step writes the first and the third, no step knows the second, and the last holds a random value.
 const LEFT_OUT: [&str; 4] = ["lease_claims", "schema_migrations", "schema_home", "history_marker"];
 
+/// The format of `errors[].at`. Like the World's, a dump masks only times in this format.
+const ERROR_TIME: &str = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z";
+
 struct Table {
     /// Quoted, with its schema.
     name: String,
@@ -120,7 +123,9 @@ impl Table {
         format!(
             "select '{}: ' || (select string_agg(key || '=' || case \
              when value is null then 'null' when {timed} or key = 'revision' then 'set' \
-             when key = 'payload' then regexp_replace(value, '\"(at|ms|due_us)\": (\"[^\"]*\"|[0-9.]+)', '\"\\1\": \"set\"', 'g') \
+             when key = 'payload' then regexp_replace(\
+                 regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \
+                 '\"(ms|due_us)\": (\"[^\"]*\"|[0-9.]+)', '\"\\1\": \"set\"', 'g') \
              else value end, ' ' order by key collate \"C\") from jsonb_each_text(to_jsonb(t))) \
              from {} t",
             self.plain, self.name
