@@ -15,6 +15,7 @@ mod check;
 mod dead_letter;
 mod death;
 mod dump;
+mod ghost;
 mod history;
 mod identity;
 mod installation;
@@ -28,6 +29,7 @@ mod mutation;
 mod operator;
 mod pause;
 mod progress;
+mod property;
 mod prune;
 mod request;
 mod retention;
@@ -52,6 +54,7 @@ pub(crate) use history::Rewind;
 pub use lane::Stage;
 pub use lock::SessionId;
 pub use mutation::Mutation;
+pub use property::Property;
 use rows::{Cursor, SlotRow, Tables, Trust};
 use session::Txn;
 
@@ -130,6 +133,8 @@ pub struct World {
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
     history: history::History,
+    /// History variables, if [`World::record_history`] was called.
+    ghost: Option<Arc<ghost::Ghost>>,
 }
 
 impl Default for World {
@@ -166,6 +171,7 @@ impl World {
             deleted: 0,
             readers: None,
             history: history::History::default(),
+            ghost: None,
         };
         let (by, opened_at) = (table::SETTLED, world.now);
         let sizes = [queue_slots, lease_slots, claim_slots, Self::DEAD_LETTER_SLOTS];
@@ -191,6 +197,9 @@ impl World {
     /// The session has no transaction, or one that can only be rolled back.
     pub fn apply(&mut self, s: SessionId, step: &Step) -> Applied {
         let ran = self.run(s, step);
+        if let Ok(reply) = &ran {
+            self.record_step(s, step, reply);
+        }
         self.answer(s, ran)
     }
 

@@ -124,9 +124,10 @@ impl Storage for OnWorld {
     }
 
     fn check(&mut self) -> Result<(), String> {
-        self.world
-            .check_invariants()
-            .map_err(|broken| format!("{}: {}", broken.name, broken.detail))
+        if self.world.records_history() {
+            self.world.check_safety().map_err(|broken| broken.to_string())?;
+        }
+        self.world.check_invariants().map_err(|broken| broken.to_string())
     }
 
     fn plant_failure(&mut self, at: Segment, lane: LaneId, seq: i64, job: i64) {

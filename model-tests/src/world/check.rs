@@ -100,7 +100,7 @@ impl World {
         Ok(())
     }
 
-    fn check_bodies(&self, view: &View) -> Result<(), Broken> {
+    pub(super) fn check_bodies(&self, view: &View) -> Result<(), Broken> {
         let bodies = self.bodies(view);
         let narrow = self.tables.done.seen(view).filter(|d| d.body.is_none());
         let compact = self.tables.compact.seen(view);
@@ -131,7 +131,7 @@ impl World {
         })
     }
 
-    fn check_counts(&self, view: &View) -> Result<(), Broken> {
+    pub(super) fn check_counters(&self, view: &View) -> Result<(), Broken> {
         if !self.trusts(view) {
             return Ok(());
         }
@@ -139,7 +139,14 @@ impl World {
         told.retain(|_, n| *n != 0);
         holds(told == scanned, invariant::COUNTS_EXACT, || {
             format!("told {told:?}, scanned {scanned:?}")
-        })?;
+        })
+    }
+
+    fn check_counts(&self, view: &View) -> Result<(), Broken> {
+        if !self.trusts(view) {
+            return Ok(());
+        }
+        self.check_counters(view)?;
         let queues: Vec<QueueName> =
             self.tables.queues.seen(view).map(|q| q.queue.clone()).collect();
         for queue in queues {
@@ -161,15 +168,20 @@ impl World {
         Ok(())
     }
 
-    fn check_ring(&self, view: &View, ring: Ring) -> Result<(), Broken> {
-        let slots: Vec<_> = self.tables.slots.seen(view).filter(|r| r.ring == ring).collect();
-        let open = slots.iter().filter(|r| r.state == SlotState::Open);
+    pub(super) fn check_open_slot(&self, view: &View, ring: Ring) -> Result<(), Broken> {
+        let slots = self.tables.slots.seen(view).filter(|r| r.ring == ring);
+        let open = slots.filter(|r| r.state == SlotState::Open);
         let open: Vec<_> =
             open.map(|r| Segment { slot: r.slot, generation: r.generation }).collect();
         holds(open == [self.open(view, ring)], invariant::ONE_OPEN_SLOT, || {
             format!("{ring}: open {open:?}, the cursor is at {:?}", self.open(view, ring))
-        })?;
-        for r in slots.iter().filter(|r| r.state == SlotState::Pruned) {
+        })
+    }
+
+    fn check_ring(&self, view: &View, ring: Ring) -> Result<(), Broken> {
+        self.check_open_slot(view, ring)?;
+        let slots = self.tables.slots.seen(view).filter(|r| r.ring == ring);
+        for r in slots.filter(|r| r.state == SlotState::Pruned) {
             let stray = self.stray(view, ring, r.slot);
             holds(stray.is_none(), invariant::PRUNED_IS_EMPTY_OF_LIVE, || {
                 format!("{} of the {ring} ring is pruned but holds {stray:?}", r.slot)

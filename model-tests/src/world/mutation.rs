@@ -138,6 +138,14 @@ mutations! {
     HistoryByStartTime,
     /// B15: the identity of the server's history ignores where the marker was written.
     HistoryWithoutOrigin,
+    /// Maintenance doesn't lock the ring before observing it, so the ring can rotate during a prune.
+    RingLockForgotten,
+    /// A prune replaces the permanent counts instead of adding to them.
+    RollupOverwrites,
+    /// A retry deletes the job's old ready row.
+    RetryDeletesReady,
+    /// An open attempt in any slot holds every slot of the queue ring.
+    GateIgnoresSlot,
 }
 
 impl Mutation {
@@ -178,6 +186,7 @@ impl Mutation {
                 return Some(Reply::Tried { locked: true });
             }
             Self::WritersNotExcluded => matches!(step, Step::ExcludeWriters { .. }),
+            Self::RingLockForgotten => matches!(step, Step::LockRing { .. }),
             Self::LaneLockForgotten => matches!(step, Step::LockLane { .. }),
             _ => false,
         };

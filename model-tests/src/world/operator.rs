@@ -303,6 +303,10 @@ impl World {
                 self.forget(s, &d);
             }
             let (by, seq) = (self.xid(s), self.draw_position());
+            if self.mutation == Mutation::RetryDeletesReady {
+                let view = self.view(s);
+                self.tables.ready.take(&view, by, |r| (r.lane, r.seq) == (d.lane, d.seq));
+            }
             let args = args.map_or_else(|| body.args.clone(), printed);
             let body = Arc::new(Body { run_at: self.now, args, ..(*body).clone() });
             let key = body.key;

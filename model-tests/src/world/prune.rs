@@ -199,6 +199,7 @@ impl World {
             }
             let by = self.xid(s);
             let before = self.tables.rollups.take(&view, by, |r| r.lane == lane).pop();
+            let before = before.filter(|_| self.mutation != Mutation::RollupOverwrites);
             let before = before.unwrap_or(Rollup { lane, other: 0, failed: 0 });
             let (more, worse) = (before.other + sums.0, before.failed + sums.1);
             self.tables.rollups.insert(by, Rollup { lane, other: more, failed: worse });

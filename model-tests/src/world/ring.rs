@@ -172,7 +172,8 @@ impl World {
         let held_by = match gate {
             Gate::PendingReady(slot) => self.pending(&view, slot).iter().map(|r| r.seq.0).min(),
             Gate::OpenReceipts(slot) => {
-                self.open_claims(&view, |c| c.ready.slot == slot).keys().next().map(|r| r.0)
+                let any = self.mutation == Mutation::GateIgnoresSlot;
+                self.open_claims(&view, |c| any || c.ready.slot == slot).keys().next().map(|r| r.0)
             }
             Gate::OpenClaims(slot) => {
                 self.open_claims(&view, |c| c.slot == slot).keys().next().map(|r| r.0)

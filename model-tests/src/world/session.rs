@@ -6,6 +6,7 @@ use awa_core::{
     ClaimId, JobId, LaneId, Refusal, Reply, Ring, RunLease, Segment, Slot, Snapshot, Xid,
 };
 
+use super::ghost::GhostTxn;
 use super::lock::{Key, Mode, Rel, SessionId};
 use super::table::View;
 use super::{Applied, Done, Mutation, Patience, Stop, World};
@@ -32,6 +33,7 @@ pub(crate) struct Txn {
     pub(crate) paused: bool,
     pub(crate) enqueued: i64,
     pub(crate) deleted: i64,
+    pub(super) ghost: Option<Box<GhostTxn>>,
 }
 
 impl World {
@@ -66,11 +68,15 @@ impl World {
     /// The session has no transaction, or one that can only be rolled back.
     pub fn commit(&mut self, s: SessionId) {
         self.usable(s);
+        let before = self.records_history().then(|| self.clone());
         let txn = self.sessions.remove(&s).unwrap_or_default();
         self.completes(txn.released);
         self.enqueued += txn.enqueued;
         self.deleted += txn.deleted;
         self.finish(s, txn.xid, true);
+        if let Some(before) = before {
+            self.record_commit(&before, &txn.ghost.unwrap_or_default());
+        }
     }
 
     /// Rolls back. Positions and batch numbers that the transaction drew stay used.

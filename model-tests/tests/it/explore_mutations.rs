@@ -9,6 +9,7 @@ mod keys;
 mod moves;
 pub(crate) mod pooled;
 mod schedules;
+pub(crate) mod tla;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -239,7 +240,8 @@ fn all() -> Vec<Case> {
 #[test]
 fn every_mutation_of_the_world_is_explored() {
     let cases = all();
-    let explored: BTreeSet<_> = cases.iter().map(|case| case.scene.mutation).collect();
+    let mut explored: BTreeSet<_> = cases.iter().map(|case| case.scene.mutation).collect();
+    explored.extend(tla::scenes().iter().map(|(scene, _)| scene.mutation));
     let missing: Vec<_> = Mutation::ALL.iter().filter(|m| !explored.contains(m)).collect();
     assert!(missing.is_empty(), "{missing:?}");
     for (id, why) in NOT_OURS {

@@ -2,6 +2,8 @@
 //! invariants hold after every act, nothing is passed over, and in the end every job is accounted for.
 #![cfg(feature = "random")]
 
+mod tla;
+
 use std::collections::BTreeMap;
 
 use awa_core::ops::{
@@ -31,6 +33,22 @@ enum Way {
     Promote(Driving<Promote>),
     Cancel(Driving<Cancel>),
     Move(Driving<MovePiece>),
+    Other(Stepper),
+}
+
+/// Runs one act of an operation whose outcome doesn't matter.
+type Stepper = Box<dyn FnMut(&mut World) -> Progress<()>>;
+
+impl Way {
+    fn other(s: SessionId, operation: impl awa_core::Operation + Clone + 'static) -> Self {
+        let mut driving = Driving::new(s, operation);
+        Self::Other(Box::new(move |w| match driving.step(w) {
+            Progress::Stepped => Progress::Stepped,
+            Progress::Waits { on } => Progress::Waits { on },
+            Progress::Done(_) => Progress::Done(()),
+            Progress::Failed(failure) => Progress::Failed(failure),
+        }))
+    }
 }
 
 #[derive(Default)]
@@ -124,6 +142,7 @@ impl Run {
             Way::Promote(d) => over(d.step(w))?.is_some(),
             Way::Cancel(d) => over(d.step(w))?.is_some(),
             Way::Move(d) => over(d.step(w))?.is_some(),
+            Way::Other(step) => over(step(w))?.is_some(),
             Way::Prune(d) => match over(d.step(w))? {
                 Some(outcome) => {
                     self.prunes += usize::from(format!("{outcome:?}").contains("Pruned {"));
@@ -152,6 +171,14 @@ impl Run {
         Ok(())
     }
 
+    /// The backend dies. A window is lost with its connection.
+    fn crash(&mut self, w: &mut World, s: SessionId) {
+        if let Some(Way::Claim(_)) = self.ways.remove(&s) {
+            self.window = Window::default();
+        }
+        w.crash(s);
+    }
+
     fn check(&self, w: &World) -> Broke {
         w.check_invariants().map_err(|b| format!("{}: {}", b.name, b.detail))?;
         w.check_window(LANE, &self.window).map_err(|b| format!("{}: {}", b.name, b.detail))
@@ -171,20 +198,13 @@ fn history(mutation: Mutation, patience: Patience, acts: &[Act]) -> Result<Run, 
         if !r.ways.contains_key(&s) {
             r.begin(&w, s, *what, *pick);
         } else if pick.is_multiple_of(97) {
-            // The backend dies. A window is lost with its connection.
-            if let Some(Way::Claim(_)) = r.ways.remove(&s) {
-                r.window = Window::default();
-            }
-            w.crash(s);
+            r.crash(&mut w, s);
         }
         r.act(&mut w, s)?;
         r.check(&w)?;
     }
     for s in (1..=5).map(SessionId) {
-        if let Some(Way::Claim(_)) = r.ways.remove(&s) {
-            r.window = Window::default();
-        }
-        w.crash(s);
+        r.crash(&mut w, s);
     }
     // In the end everything that can be claimed is.
     let (jobs, window) = claim(&mut w, r.window.clone(), 4_000);

@@ -193,7 +193,8 @@ fn cancelled_beside_a_claim(w: &mut World) -> Verdict {
 fn no_mutation_is_left_out() {
     let all = super::CAUGHT.iter().chain(CAUGHT).chain(super::dead_letters::CAUGHT);
     let explored = crate::explore_mutations::pooled::mutations();
-    let caught: Vec<_> = all.map(|(mutation, ..)| *mutation).chain(explored).collect();
+    let mut caught: Vec<_> = all.map(|(mutation, ..)| *mutation).chain(explored).collect();
+    caught.extend(crate::explore_mutations::tla::scenes().iter().map(|(scene, _)| scene.mutation));
     for mutation in Mutation::ALL {
         assert!(caught.contains(mutation), "{mutation:?} has no history");
     }
