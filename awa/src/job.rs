@@ -19,6 +19,7 @@ use self::turn::Turn;
 mod args;
 pub(crate) mod digest;
 pub(crate) mod held;
+mod sql;
 pub(crate) mod time;
 pub(crate) mod turn;
 

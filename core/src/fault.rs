@@ -65,6 +65,8 @@ pub enum UserError {
     InMemory,
     /// The schedule does not exist.
     UnknownSchedule { name: String },
+    /// The job has a setting that the SQL functions cannot store.
+    NotInSql { field: Field },
 }
 
 texts! {
@@ -232,6 +234,7 @@ impl fmt::Display for UserError {
             Self::Schedule { name, why } => write!(f, "schedule {name:?}: {why}"),
             Self::InMemory => f.write_str("an in-memory queue runs no SQL and shares no transactions with PostgreSQL: use testing::Memory::transaction, or a client of a testing::Database"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
+            Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
         }
     }
 }

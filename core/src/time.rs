@@ -78,6 +78,17 @@ impl Instant {
         let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
         format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
     }
+
+    /// Formats the instant as RFC 3339 in UTC, with microseconds if it has a fraction:
+    /// `2026-11-30T08:15:00Z`. RFC 3339 covers only the years 0 to 9999.
+    #[must_use]
+    pub fn rfc3339(self) -> String {
+        let seconds = self.utc().replace(' ', "T");
+        match self.0.rem_euclid(1_000_000) {
+            0 => format!("{seconds}Z"),
+            us => format!("{seconds}.{us:06}Z"),
+        }
+    }
 }
 
 impl fmt::Display for Instant {

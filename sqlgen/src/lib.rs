@@ -17,6 +17,7 @@ mod render;
 mod row;
 mod sequences;
 mod session;
+mod standalone;
 mod template;
 
 use std::sync::Arc;

@@ -5,3 +5,4 @@ mod repeats;
 mod scheduled;
 mod shared_enqueues;
 mod sql_function;
+mod to_sql;

@@ -7,5 +7,6 @@ mod manual;
 mod orders;
 mod pages;
 mod ship;
+mod to_sql;
 mod tokens;
 mod traces;
