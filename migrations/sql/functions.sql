@@ -4,6 +4,8 @@
 -- To change something: edit it here, raise `FUNCTIONS` in src/lib.rs, and add the new checksum to functions.sha256.
 -- Arguments, results and columns stay as they are, and new columns come last: so grants and users' own views survive.
 --
+-- src/functions.rs fills in the capitalised words in braces: bounds from core/src/limits.rs, and the statements in generated/.
+--
 -- Clients may be executing a function while it is replaced. A statement binds the function's language, privileges,
 -- strictness and settings once (`fmgr_info`), but PL/pgSQL checks for a new body on every call (`plpgsql_compile`). So the
 -- rest of that statement runs the new body with the old properties. They are recorded in functions.frozen and must not
@@ -94,12 +96,12 @@ declare
 begin
   perform (claim_error.attempt + 1)::smallint, claim_error.run_lease + 1;
   bytes := octet_length(claim_error.args::text);
-  if bytes > 33554432 then
-    return format('the job can''t be claimed: args is %s bytes long; at most 33554432 can be read', bytes);
+  if bytes > {STORED_BYTES_MAX} then
+    return format('the job can''t be claimed: args is %s bytes long; at most {STORED_BYTES_MAX} can be read', bytes);
   end if;
   bytes := octet_length(claim_error.payload::text);
-  if bytes > 33554432 then
-    return format('the job can''t be claimed: metadata is %s bytes long; at most 33554432 can be read', bytes);
+  if bytes > {STORED_BYTES_MAX} then
+    return format('the job can''t be claimed: metadata is %s bytes long; at most {STORED_BYTES_MAX} can be read', bytes);
   end if;
   return null;
 exception when data_exception or program_limit_exceeded then
@@ -198,11 +200,11 @@ begin
       select a.key, a.receipt_id
         from attempts a
        where not exists (select from {schema}.lease_claim_closure_batches x
-                          where x.claim_slot = a.claim_slot and x.batch_id = a.receipt_id - a.receipt_id % 4096
+                          where x.claim_slot = a.claim_slot and x.batch_id = a.receipt_id - a.receipt_id % {CLAIM_ROWS_MAX}
                             and x.receipts @> a.receipt_id
                          offset 0)
          and not exists (select from {schema}.lease_claim_closures x
-                          where x.claim_slot = a.claim_slot and x.batch_id = a.receipt_id - a.receipt_id % 4096
+                          where x.claim_slot = a.claim_slot and x.batch_id = a.receipt_id - a.receipt_id % {CLAIM_ROWS_MAX}
                             and x.receipt_id = a.receipt_id
                          offset 0)
     )
@@ -426,7 +428,7 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 declare
-  batch constant bigint := receipt - receipt % 4096;
+  batch constant bigint := receipt - receipt % {CLAIM_ROWS_MAX};
 begin
   return exists (select from {schema}.lease_claim_batches b where b.claim_slot = slot and b.batch_id = batch)
          and not exists (select from {schema}.lease_claim_closure_batches x
@@ -731,9 +733,8 @@ begin
 end
 {quote};
 
--- Counts a queue by the library's statement ReadCounts, word for word: a test compares them. As that says, an older snapshot would
--- be wrong. The locks of its tables are given back at once, as in key_holders, so that a caller's transaction that stays open keeps
--- no slot from being emptied.
+-- Counts a queue with the library's statement ReadCounts, which needs a fresh snapshot. As in key_holders, the table locks are
+-- released at once, so that a caller's open transaction does not block pruning.
 create or replace function {schema}.counts(
   queue text,
   out available        bigint,
@@ -761,160 +762,7 @@ begin
   begin
     -- Rolled back with the locks.
     perform set_config('enable_seqscan', 'off', true);
-    with lanes as materialized (
-      select l.lane_id from {schema}.queue_lanes l where l.queue = $1
-    ),
-    filled as materialized (
-      select s.slot
-        from {schema}.queue_ring_slots s
-       where s.slot >= 0 and s.slot < 1000000
-         and (select true from {schema}.ready_entries r where r.ready_slot = s.slot and r.ctid >= '(0,0)' limit 1)
-    ),
-    floors as materialized (
-      select l.lane_id, coalesce(max(e.spent_to), 0) as position
-        from lanes l
-       cross join {schema}.queue_ring_slots s
-        left join lateral (
-          select e.spent_to
-            from {schema}.ready_claim_attempt_batches e
-           where e.ready_slot = s.slot and e.lane_id = l.lane_id
-           order by e.last_seq desc
-           limit 8) as e on true
-       where s.slot >= 0 and s.slot < 1000000
-       group by l.lane_id
-    ),
-    spent as materialized (
-      select f.slot as ready_slot, l.lane_id,
-             coalesce(e.positions, '{}') + int8multirange(int8range(1, l.position + 1)) as positions
-        from filled f
-       cross join floors l
-       cross join lateral (
-         select range_agg(e.range) as positions
-           from (select unnest(e.ranges) as range
-                   from {schema}.ready_claim_attempt_batches e
-                  where e.ready_slot = f.slot and e.lane_id = l.lane_id and e.last_seq > l.position
-                 offset 0) as e) as e
-    ),
-    stretches as (
-      select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
-        from spent s
-       cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
-                                 - (select coalesce(range_agg(r), '{}')
-                                      from unnest(s.positions) as r
-                                     where upper(r) - lower(r) > 32)) as g
-    ),
-    available as materialized (
-      select coalesce(sum(found.n), 0)::bigint as n
-        from stretches s
-        join spent p on p.ready_slot = s.ready_slot and p.lane_id = s.lane_id
-       cross join lateral (
-         select count(*) as n
-           from {schema}.ready_entries r
-          where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id
-            and r.lane_seq >= s.lo and r.lane_seq < s.hi
-            and not p.positions @> r.lane_seq) as found
-    ),
-    compact as materialized (
-      select coalesce(sum(b.completed_count), 0) as n
-        from {schema}.receipt_completion_batches b
-       where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)
-    ),
-    hidden as materialized (
-      select count(*) as n
-        from {schema}.receipt_completion_tombstones t
-       where t.ctid >= '(0,0)' and t.lane_id in (select lane_id from lanes)
-    ),
-    trust as materialized (
-      select coalesce((select trusted from {schema}.terminal_count_trust where ctid >= '(0,0)'), false) as trusted, 0 as first_slot
-    ),
-    general as materialized (
-      select coalesce(sum(n) filter (where state = 'completed'), 0)::bigint as completed,
-             coalesce(sum(n) filter (where state = 'failed'), 0)::bigint as failed,
-             coalesce(sum(n) filter (where state = 'cancelled'), 0)::bigint as cancelled
-        from (select t.state, t.n
-                from trust
-               cross join lateral (
-                 select t.state, count(*) as n
-                   from {schema}.terminal_jobs t
-                  where t.queue = $1 and not t.compact and not trust.trusted and t.ready_slot >= trust.first_slot
-                  group by t.state) as t
-               union all
-              select d.state, d.delta
-                from {schema}.queue_terminal_count_deltas d
-               where d.ctid >= '(0,0)' and d.lane_id in (select lane_id from lanes) and (select trusted from trust)
-               union all
-              select c.state, c.count
-                from {schema}.queue_terminal_live_counts c
-               where c.ctid >= '(0,0)' and c.lane_id in (select lane_id from lanes) and (select trusted from trust)) as facts
-    ),
-    claims (batch_id, receipts) as materialized (
-      select b.batch_id, int8range(b.batch_id, b.batch_id + b.n)
-        from {schema}.lease_claim_batches b
-       where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)
-       union all
-      select c.receipt_id - c.receipt_id % 4096, int8range(c.receipt_id, c.receipt_id, '[]')
-        from {schema}.lease_claims c
-       where c.ctid >= '(0,0)' and c.lane_id in (select lane_id from lanes)
-    ),
-    closures (batch_id, receipts) as not materialized (
-      select x.batch_id, x.receipts
-        from {schema}.lease_claim_closure_batches x
-       where x.ctid >= '(0,0)'
-       union all
-      select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
-        from {schema}.lease_claim_closures x
-       where x.ctid >= '(0,0)'
-    ),
-    partly as materialized (
-      select c.batch_id, c.receipts
-        from claims c
-        full join closures x on x.batch_id = c.batch_id and x.receipts @> c.receipts
-       where x.batch_id is null
-    ),
-    open_receipts as materialized (
-      select coalesce((select range_agg(p.receipts) from partly p), '{}')
-           - coalesce((select range_agg(r)
-                         from closures x
-                         full join partly p on p.batch_id = x.batch_id and x.receipts && p.receipts
-                        cross join lateral unnest(x.receipts) as r
-                        where coalesce(p.batch_id = x.batch_id, false) and exists (select from partly)), '{}') as receipts
-    ),
-    waiting as materialized (
-      select count(*) as n,
-             coalesce(range_agg(int8range(l.receipt_id, l.receipt_id, '[]')), '{}') as receipts
-        from {schema}.leases l
-       where l.ctid >= '(0,0)' and l.lane_id in (select lane_id from lanes) and l.state = 'waiting_external'
-    ),
-    running as materialized (
-      select coalesce(sum(upper(r) - lower(r)), 0)::bigint as n
-        from unnest((select receipts from open_receipts) - (select receipts from waiting)) as r
-    ),
-    deferred as materialized (
-      select count(*) filter (where d.state = 'scheduled') as scheduled,
-             count(*) filter (where d.state = 'retryable') as retryable
-        from {schema}.deferred_jobs d
-       where d.ctid >= '(0,0)' and d.lane_id in (select lane_id from lanes)
-    ),
-    pruned as materialized (
-      select coalesce(sum(r.pruned_completed_count), 0)::bigint as other,
-             coalesce(sum(r.pruned_failed_count), 0)::bigint as failed
-        from {schema}.queue_terminal_rollups r
-       where r.lane_id in (select lane_id from lanes)
-    )
-    select available.n as available, deferred.scheduled, deferred.retryable, running.n as running,
-           waiting.n as waiting_external,
-           (compact.n - hidden.n + general.completed)::bigint as completed, general.failed, general.cancelled,
-           pruned.other as pruned_other, pruned.failed as pruned_failed
-      from {schema}.queues q
-     cross join available
-     cross join compact
-     cross join hidden
-     cross join general
-     cross join running
-     cross join waiting
-     cross join deferred
-     cross join pruned
-     where q.queue = $1
+    {ReadCounts}
       into available, scheduled, retryable, running, waiting_external, completed, failed, cancelled, pruned_other, pruned_failed;
     is_known := found;
     raise exception using errcode = 'AWA01', message = 'releases the locks';
@@ -934,8 +782,8 @@ end
 comment on function {schema}.counts(text) is
   'The exact numbers of a queue''s jobs, by state. Needs a read committed transaction, and the rights of a reader.';
 
--- Finds a job by the library's statement LocateJob, word for word: a test compares them. As in `counts`, the locks of its tables are given
--- back at once. Runs with the rights of its owner, so that a role that may read no jobs can be allowed to ask for a state.
+-- Finds a job with the library's statement LocateJob. As in `counts`, the table locks are released at once. It runs with its
+-- owner's privileges, so that a role that cannot read jobs can be allowed to query a state.
 create or replace function {schema}.job_state(job bigint) returns text
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
@@ -951,137 +799,7 @@ begin
   begin
     -- Rolled back with the locks.
     perform set_config('enable_seqscan', 'off', true);
-    with newest as materialized (
-      select r.*
-        from (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
-                from {schema}.queue_lanes l
-               cross join lateral (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
-                                     from {schema}.ready_entries r
-                                    where r.lane_id = l.lane_id and r.lane_seq = $1 and r.moved_job_id is null
-                                   offset 0) as r
-               where l.lane_id >= 0 and l.lane_id < 9223372036854775807
-               union all
-              select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
-                from {schema}.ready_entries r
-               where r.moved_job_id = $1) as r
-       order by r.lane_seq desc
-       limit 1
-    ),
-    spent as materialized (
-      select e.batch_id
-        from newest r
-       cross join lateral (select e.batch_id
-                             from {schema}.ready_claim_attempt_batches e
-                            where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id
-                              and e.last_seq >= r.lane_seq and e.first_seq <= r.lane_seq and e.ranges @> r.lane_seq
-                           offset 0) as e
-    ),
-    compact as materialized (
-      select coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
-             coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease,
-             coalesce(b.attempted_at[i.place], b.attempted_at[1]) as attempted_at, b.finalized_at
-        from newest r
-       cross join lateral (select b.*
-                             from {schema}.receipt_completion_batches b
-                            where b.ready_slot = r.ready_slot and b.ready_generation = r.ready_generation
-                              and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq and b.ctid >= '(0,0)'
-                           offset 0) as b
-       cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
-       where i.place is not null
-         and not exists (select from {schema}.receipt_completion_tombstones t
-                          where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq
-                         offset 0)
-    ),
-    terminal as materialized (
-      select d.*
-        from {schema}.done_entries d
-       where d.job_id = $1
-       order by d.lane_seq desc
-       limit 1
-    ),
-    attempts as materialized (
-      select b.claim_slot, b.batch_id, b.batch_id + i.place - 1 as receipt_id,
-             coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
-             coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease, b.claimed_at
-        from newest r
-       cross join spent e
-       cross join lateral (select b.*
-                             from {schema}.lease_claim_batches b
-                            where b.batch_id = e.batch_id
-                           offset 0) as b
-       cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
-       where b.ready_slot = r.ready_slot and b.lane_id = r.lane_id and i.place is not null
-       union all
-      select c.claim_slot, c.receipt_id - c.receipt_id % 4096, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
-        from newest r
-        join {schema}.lease_claims c on c.lane_id = r.lane_id and c.lane_seq = r.lane_seq
-       where c.job_id = $1 and c.ctid >= '(0,0)'
-    ),
-    claims (batch_id, receipts) as (
-      select a.batch_id, int8range(a.receipt_id, a.receipt_id, '[]') from attempts a
-    ),
-    closures (batch_id, receipts) as materialized (
-      select x.batch_id, x.receipts
-        from attempts a
-       cross join lateral (select x.batch_id, x.receipts
-                             from {schema}.lease_claim_closure_batches x
-                            where x.batch_id = a.batch_id
-                           offset 0) as x
-       union all
-      select x.batch_id, int8multirange(int8range(x.receipt_id, x.receipt_id, '[]'))
-        from attempts a
-       cross join lateral (select x.batch_id, x.receipt_id
-                             from {schema}.lease_claim_closures x
-                            where x.claim_slot = a.claim_slot and x.batch_id = a.batch_id and x.receipt_id = a.receipt_id
-                           offset 0) as x
-    ),
-    partly as materialized (
-      select c.batch_id, c.receipts
-        from claims c
-       where not exists (select from closures x where x.batch_id = c.batch_id and x.receipts @> c.receipts)
-    ),
-    open_receipts as materialized (
-      select coalesce((select range_agg(p.receipts) from partly p), '{}')
-           - coalesce((select range_agg(r)
-                         from closures x
-                        cross join lateral unnest(x.receipts) as r
-                        where x.batch_id in (select batch_id from partly)), '{}') as receipts
-    ),
-    running as materialized (
-      select coalesce((select l.state
-                         from {schema}.leases l
-                        where l.job_id = $1 and l.receipt_id = a.receipt_id
-                        limit 1), 'running') as state,
-             a.attempt, a.run_lease, a.claimed_at
-        from attempts a
-       where (select receipts from open_receipts) @> a.receipt_id
-    ),
-    place as materialized (
-      select p.*
-        from (select 'terminal' as place, t.state, t.ready_slot, t.ready_generation, t.lane_id, t.lane_seq,
-                     t.attempt, t.run_lease, t.attempted_at, t.finalized_at
-                from terminal t
-               union all
-              select 'deferred', d.state, null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
-                from (select d.* from {schema}.deferred_jobs d where d.job_id between $1 and $1 order by d.job_id limit 1) as d
-               union all
-              select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
-                     a.attempt, a.run_lease, a.claimed_at, null
-                from newest r
-               cross join running a
-               union all
-              select 'compact', 'completed', r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
-                     b.attempt, b.run_lease, b.attempted_at, b.finalized_at
-                from newest r
-               cross join compact b
-               union all
-              select 'ready', 'available', r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
-                     r.attempt, r.run_lease, null, null
-                from newest r
-               where not exists (select from spent)) as p
-       limit 1
-    )
-    select $1::bigint as job_id, p.place, p.state, p.ready_slot, p.lane_id, p.lane_seq from place p
+    {LocateJob}
       into located;
     raise exception using errcode = 'AWA01', message = 'releases the locks';
   exception when sqlstate 'AWA01' then
@@ -1178,48 +896,48 @@ declare
   lane  bigint;
   job   bigint;
 begin
-  -- The same bounds as the library's, in the same words. A value in a JSON document lies too deep where
-  -- a container stands inside 256 others; less than 512 bytes can't hold so many.
+  -- The same bounds as the library's, in the same words. Each level of nesting takes two bytes, so short
+  -- documents are not searched for their depth.
   wrong := case
     when insert_job.queue is null then 'queue must not be null'
     when insert_job.queue = '' then 'queue must not be empty'
-    when octet_length(insert_job.queue) > 200 then
-      format('queue is %s bytes long; at most 200 are allowed', octet_length(insert_job.queue))
+    when octet_length(insert_job.queue) > {NAME_BYTES_MAX} then
+      format('queue is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(insert_job.queue))
     when insert_job.queue ~ control then 'queue holds a control character'
     when insert_job.kind is null then 'kind must not be null'
     when insert_job.kind = '' then 'kind must not be empty'
-    when octet_length(insert_job.kind) > 200 then
-      format('kind is %s bytes long; at most 200 are allowed', octet_length(insert_job.kind))
+    when octet_length(insert_job.kind) > {NAME_BYTES_MAX} then
+      format('kind is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(insert_job.kind))
     when insert_job.kind ~ control then 'kind holds a control character'
     when insert_job.args is null then 'args must not be null'
-    when octet_length(insert_job.args::text) > 16777216 then
-      format('args is %s bytes long; at most 16777216 are allowed', octet_length(insert_job.args::text))
-    when octet_length(insert_job.args::text) > 512 and jsonb_path_exists(
-           insert_job.args, 'strict $.**{256} ? (@.type() == "object" || @.type() == "array")') then
-      'args is nested too deep; at most 256 levels are allowed'
+    when octet_length(insert_job.args::text) > {ARGS_BYTES_MAX} then
+      format('args is %s bytes long; at most {ARGS_BYTES_MAX} are allowed', octet_length(insert_job.args::text))
+    when octet_length(insert_job.args::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
+           insert_job.args, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
+      'args is nested too deep; at most {ARGS_DEPTH_MAX} levels are allowed'
     when insert_job.priority is null then 'priority must not be null'
-    when insert_job.priority not between 1 and 4 then
-      format('priority is %s; it must lie between 1 and 4', insert_job.priority)
-    when insert_job.run_at > '9999-12-31 23:59:59.999999+00' or not isfinite(insert_job.run_at) then
+    when insert_job.priority not between 1 and {PRIORITY_MAX} then
+      format('priority is %s; it must lie between 1 and {PRIORITY_MAX}', insert_job.priority)
+    when insert_job.run_at > '{RUN_AT_MAX}' or not isfinite(insert_job.run_at) then
       format('run_at is %s; it must not be later than the end of the year 9999', insert_job.run_at)
     when insert_job.max_attempts is null then 'max_attempts must not be null'
-    when insert_job.max_attempts not between 1 and 32767 then
-      format('max_attempts is %s; it must lie between 1 and 32767', insert_job.max_attempts)
+    when insert_job.max_attempts not between 1 and {ATTEMPTS_MAX} then
+      format('max_attempts is %s; it must lie between 1 and {ATTEMPTS_MAX}', insert_job.max_attempts)
     when insert_job.shard is null then 'shard must not be null'
-    when insert_job.shard not between 0 and 63 then
-      format('shard is %s; it must lie between 0 and 63', insert_job.shard)
+    when insert_job.shard not between 0 and {SHARD_LAST} then
+      format('shard is %s; it must lie between 0 and {SHARD_LAST}', insert_job.shard)
     when jsonb_typeof(insert_job.metadata) <> 'object' then 'metadata must be a JSON object'
     when array_ndims(insert_job.tags) > 1 then 'tags must have one dimension'
     when array_position(insert_job.tags, null) is not null then 'tag must not be null'
     when '' = any (insert_job.tags) then 'tag must not be empty'
-    when time_us not between 1000 and 3155760000000000 then
+    when time_us not between {DEADLINE_MIN_US} and {DELAY_MAX_US} then
       format('deadline is %s; it must lie between a millisecond and a century', insert_job.deadline)
   end;
   if wrong is null and cardinality(insert_job.tags) > 0 then
-    select format('tag is %s bytes long; at most 200 are allowed', max(octet_length(t.tag)))
+    select format('tag is %s bytes long; at most {NAME_BYTES_MAX} are allowed', max(octet_length(t.tag)))
       into wrong
       from unnest(insert_job.tags) as t (tag)
-    having max(octet_length(t.tag)) > 200;
+    having max(octet_length(t.tag)) > {NAME_BYTES_MAX};
     if wrong is null and array_to_string(insert_job.tags, '') ~ control then
       wrong := 'tag holds a control character';
     end if;
@@ -1230,26 +948,26 @@ begin
       || case when cardinality(insert_job.tags) > 0 then jsonb_build_object('tags', insert_job.tags) else '{}' end,
       '{}');
     wrong := case
-      when octet_length(body::text) > 16777216 then
-        format('metadata is %s bytes long with tags; at most 16777216 are allowed', octet_length(body::text))
-      when octet_length(body::text) > 512 and jsonb_path_exists(
-             body, 'strict $.**{256} ? (@.type() == "object" || @.type() == "array")') then
-        'metadata is nested too deep; at most 255 levels are allowed'
+      when octet_length(body::text) > {ARGS_BYTES_MAX} then
+        format('metadata is %s bytes long with tags; at most {ARGS_BYTES_MAX} are allowed', octet_length(body::text))
+      when octet_length(body::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
+             body, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
+        'metadata is nested too deep; at most {METADATA_DEPTH_MAX} levels are allowed'
     end;
   end if;
   -- The longest number, as it is written out: 1e131071 has 131072 characters.
-  if wrong is null and octet_length(insert_job.args::text) > 400 then
+  if wrong is null and octet_length(insert_job.args::text) > {NUMBER_BYTES_MAX} then
     select max(octet_length(n.number::text)) into long
       from jsonb_path_query(insert_job.args, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > 400 then
-      wrong := format('args holds a number of %s characters when written out; at most 400 are allowed', long);
+    if long > {NUMBER_BYTES_MAX} then
+      wrong := format('args holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
     end if;
   end if;
-  if wrong is null and octet_length(body::text) > 400 then
+  if wrong is null and octet_length(body::text) > {NUMBER_BYTES_MAX} then
     select max(octet_length(n.number::text)) into long
       from jsonb_path_query(body, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > 400 then
-      wrong := format('metadata holds a number of %s characters when written out; at most 400 are allowed', long);
+    if long > {NUMBER_BYTES_MAX} then
+      wrong := format('metadata holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
     end if;
   end if;
   if wrong is null then
@@ -1301,9 +1019,9 @@ create or replace function {schema}.enqueue(
   queue        text,
   kind         text,
   args         jsonb default '{}',
-  priority     int default 2,
+  priority     int default {PRIORITY_DEFAULT},
   run_at       timestamptz default null,
-  max_attempts int default 25,
+  max_attempts int default {ATTEMPTS_DEFAULT},
   shard        int default 0,
   metadata     jsonb default null,
   tags         text[] default null
@@ -1349,9 +1067,9 @@ create or replace function {schema}.enqueue_job(
   until        text default null,
   period       interval default null,
   deadline     interval default null,
-  priority     int default 2,
+  priority     int default {PRIORITY_DEFAULT},
   run_at       timestamptz default null,
-  max_attempts int default 25,
+  max_attempts int default {ATTEMPTS_DEFAULT},
   shard        int default 0,
   metadata     jsonb default null,
   tags         text[] default null,
@@ -1377,19 +1095,19 @@ begin
     when enqueue_job.queue is null then 'queue must not be null'
     when enqueue_job.kind is null then 'kind must not be null'
     when enqueue_job.key = '' then 'key must not be empty'
-    when octet_length(enqueue_job.key) > 1000 then
-      format('key is %s bytes long; at most 1000 are allowed', octet_length(enqueue_job.key))
+    when octet_length(enqueue_job.key) > {KEY_BYTES_MAX} then
+      format('key is %s bytes long; at most {KEY_BYTES_MAX} are allowed', octet_length(enqueue_job.key))
     when enqueue_job.key ~ control then 'key holds a control character'
     when enqueue_job.token = '' then 'token must not be empty'
-    when octet_length(enqueue_job.token) > 1000 then
-      format('token is %s bytes long; at most 1000 are allowed', octet_length(enqueue_job.token))
+    when octet_length(enqueue_job.token) > {KEY_BYTES_MAX} then
+      format('token is %s bytes long; at most {KEY_BYTES_MAX} are allowed', octet_length(enqueue_job.token))
     when enqueue_job.token ~ control then 'token holds a control character'
     when enqueue_job.until not in ('started', 'in_turn', 'replaced', 'done', 'period', 'forever') then
       'until must be started, in_turn, replaced, done, period or forever'
     when (enqueue_job.until is not distinct from 'period') <> (length is not null) then
       'period must be given where until is period, and only there'
     when enqueue_job.until is not null and enqueue_job.key is null then 'until says how long a key is held: give a key, too'
-    when length not between 1000000 and 3155760000000000 then
+    when length not between {KEY_PERIOD_MIN_US} and {DELAY_MAX_US} then
       format('period is %s; it must lie between a second and a century', enqueue_job.period)
   end;
   if wrong is not null then
@@ -1415,7 +1133,7 @@ begin
     -- An assignment, unlike PERFORM, leaves FOUND unchanged.
     seqscan := set_config('enable_seqscan', seqscan, true);
     if found and known is distinct from digest then
-      raise exception 'token has enqueued other jobs in the last 24 hours: give each call a token of its own, and repeat it with the same jobs'
+      raise exception 'token has enqueued other jobs in the last {TOKEN_LASTS_HOURS} hours: give each call a token of its own, and repeat it with the same jobs'
         using errcode = '22023';
     elsif found then
       outcome := 'repeated';
@@ -1442,7 +1160,7 @@ begin
     end if;
   end if;
   if once is not null then
-    perform {schema}.keep_token(once, digest, 86400000000, array[enqueue_job.job_id]);
+    perform {schema}.keep_token(once, digest, {TOKEN_LASTS_US}, array[enqueue_job.job_id]);
   end if;
 end
 {quote};
@@ -1460,9 +1178,9 @@ create or replace function {schema}.enqueue_once(
   until        text default null,
   period       interval default null,
   deadline     interval default null,
-  priority     int default 2,
+  priority     int default {PRIORITY_DEFAULT},
   run_at       timestamptz default null,
-  max_attempts int default 25,
+  max_attempts int default {ATTEMPTS_DEFAULT},
   shard        int default 0,
   metadata     jsonb default null,
   tags         text[] default null,
@@ -1486,7 +1204,7 @@ end
 comment on function {schema}.enqueue_once(
   text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[]
 ) is
-  'Enqueues a job unless the same call was made with this token in the last 24 hours: then the outcome is repeated, and the job is that of the first call.';
+  'Enqueues a job unless the same call was made with this token in the last {TOKEN_LASTS_HOURS} hours: then the outcome is repeated, and the job is that of the first call.';
 
 create or replace function {schema}.enqueue_keyed(
   queue        text,
@@ -1495,9 +1213,9 @@ create or replace function {schema}.enqueue_keyed(
   args         jsonb default '{}',
   until        text default 'done',
   period       interval default null,
-  priority     int default 2,
+  priority     int default {PRIORITY_DEFAULT},
   run_at       timestamptz default null,
-  max_attempts int default 25,
+  max_attempts int default {ATTEMPTS_DEFAULT},
   shard        int default 0,
   metadata     jsonb default null,
   tags         text[] default null,
@@ -1531,12 +1249,12 @@ declare
   wrong constant text := case
     when declare_queue.queue is null then 'queue must not be null'
     when declare_queue.queue = '' then 'queue must not be empty'
-    when octet_length(declare_queue.queue) > 200 then
-      format('queue is %s bytes long; at most 200 are allowed', octet_length(declare_queue.queue))
+    when octet_length(declare_queue.queue) > {NAME_BYTES_MAX} then
+      format('queue is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(declare_queue.queue))
     when declare_queue.queue ~ E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]'
      and not exists (select from {schema}.queue_lanes l where l.queue = declare_queue.queue) then 'queue holds a control character'
     when declare_queue.shards is null then 'shards must not be null'
-    when declare_queue.shards not between 1 and 64 then format('shards is %s; it must lie between 1 and 64', declare_queue.shards)
+    when declare_queue.shards not between 1 and {SHARDS_MAX} then format('shards is %s; it must lie between 1 and {SHARDS_MAX}', declare_queue.shards)
   end;
 begin
   if wrong is not null then
@@ -1549,7 +1267,7 @@ begin
       on conflict (queue) do update set shards = greatest(q.shards, excluded.shards);
   insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
   select declare_queue.queue, p.priority, s.shard
-    from generate_series(1, 4) as p (priority)
+    from generate_series(1, {PRIORITY_MAX}) as p (priority)
    cross join unnest(array(select generate_series(0, declare_queue.shards - 1))) as s (shard)
    where not exists (select from {schema}.queue_lanes o
                       where o.queue = declare_queue.queue and o.priority = p.priority and o.enqueue_shard = s.shard)

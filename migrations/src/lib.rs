@@ -5,6 +5,7 @@
 //! and `{strays_seq}` (the sequences as `regclass` literals), `{channel}` (the name of the notifications' channel as a
 //! string literal) and `{quote}` (a dollar quote that the name can't end).
 
+mod functions;
 mod script;
 mod spell;
 
@@ -257,12 +258,7 @@ pub fn marks(schema: &str) -> String {
 #[must_use]
 pub fn functions(schema: &str) -> String {
     let source = format!("select {FUNCTIONS}{MADE_FOR}");
-    spell(&functions_template().replace("{functions_source}", &source), schema)
-}
-
-fn functions_template() -> String {
-    let cached = include_str!("../sql/cached.sql");
-    include_str!("../sql/functions.sql").replace("{cached_functions}\n", cached)
+    spell(&functions::template().replace("{functions_source}", &source), schema)
 }
 
 /// The end of the source of `functions_version`. Programs of all versions read it, so it stays as it is.
@@ -382,7 +378,7 @@ mod tests {
 
     #[test]
     fn a_name_cannot_end_a_body() {
-        assert!(script("$awa0$").contains("do $awa1$"));
+        assert!(script("$awa0$").contains("do $qawa0$"));
     }
 
     #[test]
@@ -431,11 +427,11 @@ mod tests {
     #[test]
     fn functions_that_changed_have_a_new_version() {
         let sums = include_str!("../sql/functions.sha256");
-        let newest = format!("{}  {FUNCTIONS}", checksum(&functions_template()));
+        let newest = format!("{}  {FUNCTIONS}", checksum(&functions::template()));
         assert_eq!(
             sums.lines().last(),
             Some(newest.as_str()),
-            "functions.sql or cached.sql has changed: raise FUNCTIONS, and add a line with its checksum to functions.sha256"
+            "functions.sql, or a statement or limit in it, has changed: raise FUNCTIONS, and add a line with its checksum to functions.sha256"
         );
         let versions = sums.lines().filter_map(|line| line.split_once("  ")).map(|(_, v)| v);
         assert!(versions.map(|v| v.parse::<u32>().unwrap()).eq(1..=FUNCTIONS));

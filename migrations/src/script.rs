@@ -1,14 +1,16 @@
 //! Scripts for other migration tools. They check the installed version, retry their locks, and
 //! restore the caller's settings.
 
-use crate::spell::{dollar_quote_named, spell_with};
+use awa_sqlgen::names::dollar_quote;
+
+use crate::spell::spell_with;
 use crate::{FUNCTIONS, LATEST, MIGRATIONS};
 
 /// The script that upgrades `schema` from version `from`, or installs it if that is `None`. It
 /// neither begins nor ends a transaction, and fails unless the schema is at that version.
 #[must_use]
 pub fn checked_script(schema: &str, from: Option<u32>) -> String {
-    let quote = dollar_quote_named("awa_step", schema);
+    let quote = dollar_quote("awa_step0", schema);
     let execute = |sql: &str| format!("execute {quote}\n{}\n{quote}", sql.trim_end());
     let run = |sql: &str| execute(sql) + ";";
 
@@ -24,7 +26,7 @@ pub fn checked_script(schema: &str, from: Option<u32>) -> String {
         checksums.map(|m| format!("\"{}\": \"{}\"", m.version, m.checksum())).collect();
 
     let words = [
-        ("script_quote", dollar_quote_named("awa_script", schema)),
+        ("script_quote", dollar_quote("awa_script0", schema)),
         ("from", from.map_or_else(|| "null".to_owned(), |from| from.to_string())),
         ("checksums", format!("{{{}}}", checksums.join(",\n    "))),
         ("functions_version", FUNCTIONS.to_string()),

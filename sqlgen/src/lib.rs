@@ -10,6 +10,7 @@ mod databases;
 mod doctor;
 mod encode;
 mod hold;
+pub mod names;
 mod pooler;
 mod read;
 mod registry;

@@ -62,6 +62,10 @@ pub const TABLES: &[Table] = &[
     plain("retentions"),
     plain("prune_yields"),
     plain("truncations"),
+    plain("leadership"),
+    plain("schema_home"),
+    plain("history_marker"),
+    plain("schema_migrations"),
 ];
 
 /// The tables of the queue ring that have slots for dead letters, too.

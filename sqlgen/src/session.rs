@@ -3,21 +3,12 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use awa_core::{BatchId, Instant, LaneId, NewJob, SchemaName, Slot, Step, WorkerId};
+use awa_core::{BatchId, Instant, LaneId, NewJob, Slot, Step, WorkerId};
 
+use crate::names::channel;
 use crate::render::{enqueue_mixed, fence_key};
 use crate::template::{Words, quoted, quoted_literal, template};
 use crate::{Sql, Statement};
-
-/// The channel that notifies workers of new jobs. Its name has a fixed length, because a schema's
-/// name may be longer than PostgreSQL allows for a channel.
-pub(crate) fn channel(schema: &SchemaName) -> String {
-    // FNV-1a, 64 bits: if two installations share a channel by chance, their workers wake needlessly.
-    let hash = schema.as_str().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |h, b| {
-        (h ^ u64::from(b)).wrapping_mul(0x0000_0100_0000_01b3)
-    });
-    format!("awa_{hash:016x}")
-}
 
 /// Assumed minimum upload speed of a client, in bytes per second.
 const UPLOAD_BYTES_PER_S: usize = 100 << 10;
@@ -56,7 +47,7 @@ impl Sql {
     /// Listens for new jobs.
     #[must_use]
     pub fn listen(&self) -> String {
-        let channel = quoted(&channel(self.schema()));
+        let channel = quoted(&channel(self.schema().as_str()));
         template!("session/Listen").spell_with(self.schema(), &[("channel", &channel)])
     }
 

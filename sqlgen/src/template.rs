@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use awa_core::{Ring, SchemaName, Slot};
 
+use crate::names::dollar_quote;
+pub(crate) use crate::names::{quoted, quoted_literal};
 use crate::registry::TABLES;
 
 /// The text of one `.sql` file, or of a leaf that several share.
@@ -179,7 +181,7 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
             sequence(name, word)
         }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
-        "quote" => dollar_quote(name),
+        "quote" => dollar_quote("awa", name),
         _ => return None,
     })
 }
@@ -210,15 +212,6 @@ fn filled(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
     out
 }
 
-/// A dollar quote that doesn't occur in `name`, so that the name can't end the quoted text.
-pub(crate) fn dollar_quote(name: &str) -> String {
-    let mut tag = "$awa$".to_owned();
-    while name.contains(&tag) {
-        tag.insert(1, 'q');
-    }
-    tag
-}
-
 /// The first key of every advisory lock of the installation: a hash of the schema's name, so that
 /// two installations in one database wait for one another only by a rare collision.
 fn fence_class(schema: &SchemaName) -> i32 {
@@ -237,21 +230,4 @@ fn without_comments(text: &str) -> String {
         out.push('\n');
         out
     })
-}
-
-/// `name` as a quoted identifier.
-#[must_use]
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-/// `text` as a string literal that is valid with any value of `standard_conforming_strings`.
-#[must_use]
-pub(crate) fn quoted_literal(text: &str) -> String {
-    let doubled = text.replace('\'', "''");
-    if doubled.contains('\\') {
-        format!("E'{}'", doubled.replace('\\', "\\\\"))
-    } else {
-        format!("'{doubled}'")
-    }
 }

@@ -8,6 +8,7 @@ use awa_devpg::Server;
 use awa_driver::tokio_postgres::Client;
 use awa_driver::{Connector, Session, Sql, Statements, check, migrate, migrate_within};
 use awa_migrations::{LATEST, MIGRATIONS, bootstrap, create_schema, functions};
+use awa_sqlgen::TABLES;
 
 async fn connect() -> Client {
     let connector = Connector::from_text(Server::shared().unwrap().url()).unwrap();
@@ -101,13 +102,25 @@ fn sql_users_ask_by_the_same_statements() {
         (Step::ReadCounts { queue }, "ReadCounts", "counts"),
         (Step::LocateJob { job: JobId(7) }, "LocateJob", "job_state"),
     ] {
-        let snapshot = format!("sqlgen/tests/it/snapshots/it__snapshots__{name}.snap");
         let is_same = plain(&functions("awa")).contains(&plain(&sql.render(&step).sql));
-        assert!(
-            is_same,
-            "copy the text in {snapshot} to the function `{function}` in functions.sql"
-        );
+        assert!(is_same, "the function `{function}` does not execute {name}");
     }
+}
+
+#[tokio::test]
+async fn the_registry_lists_every_table_of_the_schema() {
+    let mut client = connect().await;
+    migrate(&mut client, &SchemaName::new("registered").unwrap()).await.unwrap();
+    let tables = "select relname::text, relkind = 'p' from pg_class
+                   where relnamespace = 'registered'::regnamespace
+                     and relkind in ('r', 'p') and not relispartition
+                   order by relname";
+    let rows = client.query(tables, &[]).await.unwrap();
+    let found: Vec<(&str, bool)> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
+    let mut listed: Vec<_> =
+        TABLES.iter().map(|table| (table.name, table.ring.is_some())).collect();
+    listed.sort_unstable();
+    assert_eq!(listed, found, "sqlgen/src/registry.rs differs from the catalog");
 }
 
 /// H88: before the first installation, every role of the database can hold the lock of migrations.

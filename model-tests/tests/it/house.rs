@@ -47,7 +47,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "whoami",
         ],
     ),
-    ("awa-migrations", &["sha2"]),
+    ("awa-migrations", &["awa-core", "awa-sqlgen", "sha2"]),
     ("awa-model-tests", &["awa-core", "proptest"]),
     ("awa-macros", &["proc-macro2", "quote", "syn"]),
     (
@@ -88,6 +88,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "hyper",
             "hyper-util",
             "indicatif",
+            "jiff",
             "rustix",
             "serde",
             "serde_json",

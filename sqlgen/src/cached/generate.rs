@@ -1,4 +1,5 @@
-//! Generates `migrations/sql/cached.sql`, and checks that the committed file is current.
+//! Generates `migrations/sql/cached.sql` and `migrations/sql/generated`, and checks that the
+//! committed files are current.
 
 use std::fmt::Display;
 use std::{env, fs};
@@ -7,7 +8,7 @@ use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
 use super::{FUNCTIONS, Function};
-use crate::template::Template;
+use crate::template::{Template, Words};
 
 const HEAD: &str = "\
 -- Generated from sqlgen/sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
@@ -63,21 +64,23 @@ fn settings(function: &Function) -> &'static str {
     }
 }
 
+/// The statement in `file`, with its leaves and `words` filled in.
+fn expand(file: &str, words: &Words<'_>) -> String {
+    let path = format!("{}/sql/{file}.sql", env!("CARGO_MANIFEST_DIR"));
+    let template = Template(fs::read_to_string(path).unwrap().leak());
+    let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), words);
+    assert!(!text.contains("not_a_parameter"), "{file} has a placeholder without a value");
+    text
+}
+
 /// The function's statement as a format string.
 fn statement(function: &Function) -> String {
-    let path = format!("{}/sql/{}.sql", env!("CARGO_MANIFEST_DIR"), function.file);
-    let template = Template(fs::read_to_string(path).unwrap().leak());
     // NUL stands in for a specifier's percent sign while the statement's own are escaped.
     let marked: Vec<_> =
         WORDS.iter().map(|(word, text)| (*word, text.replace('%', "\0"))).collect();
     let words: Vec<(&str, &dyn Display)> =
         marked.iter().map(|(word, text)| (*word, text as _)).collect();
-    let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), &words);
-    assert!(
-        !text.contains("not_a_parameter"),
-        "{} has a placeholder that WORDS lacks",
-        function.file
-    );
+    let text = expand(function.file, &words);
     text.trim_end().replace('%', "%%").replace('\0', "%")
 }
 
@@ -119,12 +122,30 @@ fn definition(function: &Function) -> String {
 fn the_cached_functions_execute_the_current_statements() {
     let definitions: String = FUNCTIONS.iter().map(definition).collect();
     let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../migrations/sql/cached.sql");
+    assert_is_current("cached.sql", &generated);
+}
+
+/// The SQL functions `counts` and `job_state` embed these statements.
+#[test]
+fn the_embedded_statements_are_current() {
+    for file in ["ReadCounts", "LocateJob"] {
+        let text = expand(file, &[("schema", &"{schema}"), ("in_slot", &"")]);
+        let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
+        let head = format!(
+            "-- Generated from sqlgen/sql/{file}.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
+        );
+        assert_is_current(&format!("generated/{file}.sql"), &(head + &indented));
+    }
+}
+
+/// Compares a file below `migrations/sql` with its generated text, or rewrites it on request.
+fn assert_is_current(file: &str, generated: &str) {
+    let path = format!("{}/../migrations/sql/{file}", env!("CARGO_MANIFEST_DIR"));
     if env::var_os("AWA_UPDATE_DOCS").is_some() {
-        fs::write(path, &generated).unwrap();
+        fs::write(&path, generated).unwrap();
     }
     assert!(
-        fs::read_to_string(path).unwrap() == generated,
+        fs::read_to_string(&path).unwrap() == generated,
         "{path} is outdated: see its first line"
     );
 }

@@ -6,7 +6,8 @@ use std::fmt::{self, Display};
 use awa_core::{Instant, SchemaName};
 
 use super::{Mend, identifier, literal};
-use crate::template::{Template, Words, dollar_quote, quoted, template};
+use crate::names::dollar_quote;
+use crate::template::{Template, Words, quoted, template};
 
 /// A statement like a [`Mend`], of those that were added later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +62,7 @@ impl Display for Remedy<'_> {
                     ("reset", &Mend::ResetSetting { role, database, name }),
                 ];
                 let body = render(template!("mend/ResetIfUnchanged"), words);
-                let quote = dollar_quote(&body);
+                let quote = dollar_quote("awa", &body);
                 format!("do {quote} {} {quote};", body.trim_end())
             }
             Self::AdvanceIfBehind { schema, name, needed, target } => {

@@ -147,7 +147,7 @@ pub(super) fn close_attempts(sql: &Texts, exits: &[Exit]) -> Statement {
 /// Requests that attempts are cancelled.
 pub(super) fn request_cancel(sql: &Texts, receipts: &[Receipt], grace: Span) -> Statement {
     let (force_after, channel) =
-        (CancelRequest::force_after(grace), crate::session::channel(&sql.schema));
+        (CancelRequest::force_after(grace), crate::names::channel(sql.schema.as_str()));
     let values = named_claims(&each_once(receipts)).one(grace.us()).one(force_after.us());
     sql.bind(sql!("RequestCancel").in_slot(only_slot(receipts)), values.one(&*channel))
 }

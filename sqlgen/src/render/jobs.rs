@@ -81,12 +81,12 @@ pub(super) fn copy_ready(sql: &Texts, to: Segment, jobs: &[NewJob]) -> Statement
 const PAYLOAD_BYTES: usize = 7_000;
 
 pub(super) fn wake(sql: &Texts, lanes: &[LaneId]) -> Statement {
-    let (channel, payloads) = (crate::session::channel(&sql.schema), payloads(lanes));
+    let (channel, payloads) = (crate::names::channel(sql.schema.as_str()), payloads(lanes));
     sql.bind(sql!("Wake"), values![&*channel].many(payloads.iter().map(String::as_str)))
 }
 
 pub(super) fn wake_committed(sql: &Texts, waiting: &[(Xid, Vec<LaneId>)]) -> Statement {
-    let channel = crate::session::channel(&sql.schema);
+    let channel = crate::names::channel(sql.schema.as_str());
     let rows = waiting.iter().flat_map(|(xid, lanes)| {
         payloads(lanes).into_iter().map(|payload| (xid.0.cast_signed(), payload))
     });

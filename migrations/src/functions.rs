@@ -1,0 +1,56 @@
+//! Assembles `sql/functions.sql` from its generated statements and the engine's limits.
+
+use std::fmt::Display;
+
+use awa_core::limits;
+
+/// The text of all functions and views, with placeholders only for names.
+pub(crate) fn template() -> String {
+    let words: &[(&str, &dyn Display)] = &[
+        ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
+        ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
+        ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
+        ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
+        ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
+        ("ARGS_DEPTH_BYTES", &(2 * limits::ARGS_DEPTH_MAX)),
+        ("ATTEMPTS_DEFAULT", &limits::ATTEMPTS_DEFAULT),
+        ("ATTEMPTS_MAX", &limits::ATTEMPTS_MAX),
+        ("CLAIM_ROWS_MAX", &limits::CLAIM_ROWS_MAX),
+        ("DEADLINE_MIN_US", &limits::DEADLINE_MIN.as_micros()),
+        ("DELAY_MAX_US", &limits::DELAY_MAX.as_micros()),
+        ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),
+        ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
+        // Metadata is stored inside the payload object.
+        ("METADATA_DEPTH_MAX", &(limits::ARGS_DEPTH_MAX - 1)),
+        ("NAME_BYTES_MAX", &limits::NAME_BYTES_MAX),
+        ("NUMBER_BYTES_MAX", &limits::NUMBER_BYTES_MAX),
+        ("PRIORITY_DEFAULT", &limits::PRIORITY_DEFAULT),
+        ("PRIORITY_MAX", &limits::PRIORITY_MAX),
+        ("RUN_AT_MAX", &limits::RUN_AT_MAX.rfc3339()),
+        ("SHARDS_MAX", &limits::SHARDS_MAX),
+        ("SHARD_LAST", &(limits::SHARDS_MAX - 1)),
+        ("STORED_BYTES_MAX", &limits::STORED_BYTES_MAX),
+        ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
+        ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),
+    ];
+    words.iter().fold(include_str!("../sql/functions.sql").to_owned(), |text, (word, value)| {
+        text.replace(&format!("{{{word}}}"), &value.to_string())
+    })
+}
+
+/// A generated file without its header.
+fn statement(file: &str) -> &str {
+    file.split_once('\n').map_or(file, |(_, statement)| statement.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    /// A misspelled word inside an error message would not be a syntax error.
+    #[test]
+    fn every_capitalised_word_is_filled_in() {
+        let is_word = |rest: &&str| rest.starts_with(|c: char| c.is_ascii_uppercase());
+        let template = super::template();
+        let left = template.split('{').find(is_word).and_then(|rest| rest.lines().next());
+        assert_eq!(left, None);
+    }
+}
