@@ -34,7 +34,7 @@ use awa::{Instant, Kind, QueueName, Until, UserError};
 mod fields;
 mod rfc3339;
 
-pub(crate) use rfc3339::{format as rfc3339_of, parse as rfc3339_read};
+pub(crate) use rfc3339::parse as rfc3339_read;
 #[cfg(test)]
 mod tests;
 

@@ -296,7 +296,7 @@ fn job_line(row: &JobRow, style: Style) -> String {
 
 /// RFC 3339 in UTC, to the microsecond.
 pub(crate) fn instant(at: Instant) -> String {
-    crate::ndjson::rfc3339_of(at)
+    at.rfc3339()
 }
 
 /// Logs warnings to standard error. `AWA_LOG=debug` logs more, but no job's args: tokio-postgres

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use awa::engine::Span;
 use awa::{Instant, JobFilter, Kind, QueueName, UserError};
-use jiff::civil::DateTime;
+use jiff::civil::{DateTime, Time};
+use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
 use crate::App;
@@ -73,13 +74,15 @@ impl<'a> Conditions<'a> {
 
 /// Reads a time, which is in UTC unless it has an offset.
 fn instant(text: &str) -> Result<Instant, String> {
-    let in_utc = |_| text.parse::<DateTime>().and_then(|at| Offset::UTC.to_timestamp(at));
-    match text.parse().or_else(in_utc) {
-        Ok(at) => Ok(Instant::from_unix_us(at.as_microsecond())),
-        Err(_) => {
-            Err(format!("{text:?} is not a valid time. Use UTC, for example 2026-12-17T03:12."))
-        }
-    }
+    let pieces = Pieces::parse(text).map_err(|_| {
+        format!("{text:?} is not a valid time. Use UTC, for example 2026-12-17T03:12.")
+    })?;
+    // Civil time, because `jiff::Timestamp` ends before the latest time at which a job can run.
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
+    let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
+    let since_1970 = local.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0));
+    let s = since_1970.as_secs() - i64::from(offset.seconds());
+    Ok(Instant::from_unix_us(s * 1_000_000 + i64::from(since_1970.subsec_micros())))
 }
 
 /// Reads the end of a period. A day or a minute, as the form writes it, belongs to the period as a whole.
@@ -99,6 +102,7 @@ mod tests {
             assert_eq!(instant(text), Ok(Instant::from_unix_us(60_000_000)), "{text}");
         }
         assert_eq!(last_instant("1970-01-01T00:01"), Ok(Instant::from_unix_us(119_999_999)));
+        assert_eq!(last_instant("9999-12-31"), Ok(awa::engine::limits::RUN_AT_MAX));
         assert!(instant("yesterday").is_err());
     }
 }

@@ -35,15 +35,6 @@ pub(crate) fn rate(a_second: f64) -> String {
     }
 }
 
-/// Bytes in the unit of a thousand that leaves one to three digits: `294 MB`.
-pub(crate) fn bytes(n: i64) -> String {
-    let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
-    let power = n.unsigned_abs().checked_ilog(1_000).unwrap_or(0) as usize;
-    let size = n as f64 / 1_000_f64.powi(power as i32);
-    let digits = usize::from(power > 0 && size.abs() < 10.0);
-    format!("{size:.digits$} {}", units[power])
-}
-
 /// A time span with as much detail as a reader needs: `12 ms`, `0.6 s`, `14 min`, `5 h 20 min`, `3 d 4 h`.
 pub(crate) fn span(span: Duration) -> String {
     let s = span.as_secs();
@@ -156,19 +147,6 @@ mod tests {
             (273_600_000, "3 d 4 h"),
         ] {
             assert_eq!(span(Duration::from_millis(ms)), text);
-        }
-    }
-
-    #[test]
-    fn sizes_are_rounded() {
-        for (n, text) in [
-            (0, "0 B"),
-            (999, "999 B"),
-            (8_192, "8.2 kB"),
-            (294_000_000, "294 MB"),
-            (5_200_000_000, "5.2 GB"),
-        ] {
-            assert_eq!(bytes(n), text);
         }
     }
 

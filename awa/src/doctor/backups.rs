@@ -1,11 +1,12 @@
 //! Backups that delay pruning, and restored dumps that a prune has damaged.
 
+use awa_driver::core::human_bytes;
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::{size, span};
+use super::words::span;
 
 /// A reader that pruning yields to.
 #[derive(Debug, Deserialize)]
@@ -42,7 +43,7 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
             "Pruning has yielded to {reader} {}. After {} or {} of growth it waits only for locks, which can damage a dump that runs without `awa hold-pruning`.",
             scene.since(since_us),
             span(limit),
-            size(YIELD_BYTES_MAX)
+            human_bytes(YIELD_BYTES_MAX)
         );
         let severity = if scene.age(since_us) < limit / 2 { Severity::Note } else { Severity::Warning };
         Finding::new(Problem::PruningYields, severity, subject, sentence).begun(since_us)

@@ -3,11 +3,11 @@
 use serde::Deserialize;
 
 use awa_driver::core::Instant;
+use awa_driver::core::human_bytes;
 use awa_driver::{Mend, Remedy};
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::size;
 
 /// A session whose transaction is old.
 #[derive(Debug, Deserialize)]
@@ -88,7 +88,7 @@ pub(super) fn replicas(scene: &Scene<'_>, replicas: Vec<Replica>) -> Vec<Finding
                 .mended_by(Mend::FindOldest);
         }
         let since = since_us.map_or_else(String::new, |us| format!(" {}", scene.since(us)));
-        let bytes = size(bytes.unwrap_or(0));
+        let bytes = human_bytes(bytes.unwrap_or(0));
         let rows = if xids.is_some() { ", and vacuum cannot remove dead rows" } else { "" };
         let sentence = format!(
             "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}. Reconnect its standby or subscriber. Drop the slot only if that is gone permanently, because it could not resume afterwards."

@@ -1,11 +1,12 @@
 //! The server and the installation: sequences, rights, catalogs and settings.
 
+use awa_driver::core::human_bytes;
 use awa_driver::{Mend, Remedy};
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::{Command, size};
+use super::words::Command;
 
 /// A sequence that is behind its rows.
 #[derive(Debug, Deserialize)]
@@ -74,7 +75,7 @@ pub(super) fn catalogs(scene: &Scene<'_>, catalogs: Vec<Catalog>) -> Vec<Finding
         });
         let sentence = format!(
             "System catalog {name:?} has {dead} dead and {live} live rows in {}, {vacuumed}: this slows down query planning.",
-            size(bytes)
+            human_bytes(bytes)
         );
         let found = Finding::new(Problem::CatalogBloat, Severity::Warning, &name, sentence)
             .mended_by(Mend::VacuumCatalog { name: &name });

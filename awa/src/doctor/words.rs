@@ -30,16 +30,6 @@ pub(super) fn span(span: Duration) -> String {
     }
 }
 
-/// A size, such as `3.2 GiB`.
-pub(super) fn size(bytes: i64) -> String {
-    let units = [("GiB", 1_u64 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
-    let bytes = bytes.unsigned_abs();
-    match units.into_iter().find(|(_, unit)| bytes >= *unit) {
-        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
-        None => format!("{bytes} bytes"),
-    }
-}
-
 /// The text with control characters escaped: it may repeat names as they are.
 pub(super) fn one_line(text: &str) -> String {
     let mut out = String::with_capacity(text.len());

@@ -1,8 +1,9 @@
 //! Draws a ring as a strip of cells.
 
+use awa::engine::human_bytes;
 use awa::engine::{RingView, Slot, SlotLoad, SlotState, SlotView};
 
-use super::{COLUMNS, Paint, Style, human_bytes};
+use super::{COLUMNS, Paint, Style};
 
 const LABEL_COLUMNS: usize = 10;
 const MARK_COLUMNS: usize = 3;

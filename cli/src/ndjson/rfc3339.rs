@@ -1,6 +1,7 @@
-//! Parses and formats instants as in RFC 3339.
+//! Parses instants as in RFC 3339.
 
 use awa::Instant;
+use jiff::civil::Date;
 
 /// Parses an RFC 3339 date and time with an offset; `None` if `text` is anything else. A space may
 /// replace the `T`. Fractions finer than a microsecond are rounded up, so that nothing runs early;
@@ -20,29 +21,14 @@ pub(crate) fn parse(text: &str) -> Option<Instant> {
     let second = rest.number(2)?;
     let fraction_us = rest.fraction_us()?;
     let offset_s = rest.offset_s()?;
-    let in_calendar = (1..=12).contains(&month) && (1..=days_in(year, month)).contains(&day);
-    if !in_calendar || hour > 23 || minute > 59 || second > 60 || !rest.0.is_empty() {
+    if hour > 23 || minute > 59 || second > 60 || !rest.0.is_empty() {
         return None;
     }
-    let days = days_since_1970(year, month, day);
-    let seconds = days * 86_400 + hour * 3_600 + minute * 60 + second - offset_s;
+    // A civil date, because `jiff::Timestamp` ends before the year 9999 does.
+    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?);
+    let midnight = date.ok()?.duration_since(Date::constant(1970, 1, 1)).as_secs();
+    let seconds = midnight + hour * 3_600 + minute * 60 + second - offset_s;
     Some(Instant::from_unix_us(seconds * 1_000_000 + fraction_us))
-}
-
-/// Formats `at` in UTC, to the microsecond if it has a fraction.
-pub(crate) fn format(at: Instant) -> String {
-    let (seconds, us) = (at.unix_us().div_euclid(1_000_000), at.unix_us().rem_euclid(1_000_000));
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // A first guess that is never too late, before or after 1970; the loop corrects it.
-    let mut year = 1970 + days.div_euclid(if days < 0 { 365 } else { 366 });
-    while days_since_1970(year + 1, 1, 1) <= days {
-        year += 1;
-    }
-    let month = (1..=12).rev().find(|month| days_since_1970(year, *month, 1) <= days).unwrap_or(1);
-    let day = days - days_since_1970(year, month, 1) + 1;
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    let fraction = if us == 0 { String::new() } else { format!(".{us:06}") };
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
 }
 
 struct Rest<'a>(&'a [u8]);
@@ -82,26 +68,6 @@ impl Rest<'_> {
         let minutes = self.number(2)?;
         (hours <= 23 && minutes <= 59).then(|| sign * (hours * 3_600 + minutes * 60))
     }
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    match month {
-        4 | 6 | 9 | 11 => 30,
-        2 if leap => 29,
-        2 => 28,
-        _ => 31,
-    }
-}
-
-/// Days of the proleptic Gregorian calendar. Years are counted from March, so that the leap day is
-/// a year's last and a month's first day is a linear function of the month.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let months_since_march = (month + 9) % 12;
-    let day_of_year = (153 * months_since_march + 2) / 5 + day - 1;
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    year * 365 + leap_days + day_of_year - 719_468
 }
 
 #[cfg(test)]
@@ -178,10 +144,10 @@ mod tests {
             -62_135_596_800_000_000,
         ] {
             let at = Instant::from_unix_us(us);
-            assert_eq!(parse(&format(at)), Some(at), "{}", format(at));
+            assert_eq!(parse(&at.rfc3339()), Some(at), "{}", at.rfc3339());
         }
         assert_eq!(
-            format(Instant::from_unix_us(1_796_000_000_500_000)),
+            Instant::from_unix_us(1_796_000_000_500_000).rfc3339(),
             "2026-11-30T00:53:20.500000Z"
         );
     }

@@ -1,7 +1,7 @@
 //! The ring of tables that holds all jobs, and how many jobs are in which state.
 
 use awa::QueueCounts;
-use awa::engine::{RingView, SlotState, SlotView};
+use awa::engine::{RingView, SlotState, SlotView, human_bytes};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -9,7 +9,7 @@ use super::now;
 use crate::App;
 use crate::feed::{Queues, Slots};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{bytes, span, stamped, thousands};
+use crate::words::{span, stamped, thousands};
 
 pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
     let section = Section::Ring;
@@ -75,7 +75,7 @@ fn drawn(viewer: &Viewer, slots: &Slots) -> Markup {
                             rect width={ (share(slot)) "%" } height="16" {}
                         }
                     }
-                    td.n { @if slot.state != SlotState::Pruned { (load(slot).map_or("–".to_owned(), |load| bytes(load.bytes))) } }
+                    td.n { @if slot.state != SlotState::Pruned { (load(slot).map_or("–".to_owned(), |load| human_bytes(load.bytes))) } }
                     td.n {
                         @if slot.state != SlotState::Pruned {
                             (stamped(slot.opened_at, &format!("{} ago", span(now.since(slot.opened_at).into()))))
