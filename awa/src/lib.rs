@@ -25,7 +25,7 @@
 //!
 //! Derive [`JobArgs`] to give a type its job kind and default settings. With [`Enqueue::tx`], the
 //! job exists only if your transaction commits. The `awa-sqlx` crate adds support for `sqlx`
-//! transactions.
+//! transactions, and a driver for `sqlx` pools.
 //!
 //! ```no_run
 //! #[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]

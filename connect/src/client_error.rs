@@ -49,7 +49,8 @@ impl ClientError {
         Self { server: None, is_lost, is_before_commit: false, source: source.into() }
     }
 
-    #[doc(hidden)]
+    /// Records that the last statement of the batch was never sent, so nothing can have committed.
+    /// Otherwise a lost connection leaves the outcome unknown.
     pub fn set_before_commit(&mut self) {
         self.is_before_commit = true;
     }

@@ -17,8 +17,3 @@ pub mod world;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/MODELS.md")]
 struct Guide;
-
-/// The driver guide's example is a test.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/internals/drivers.md")]
-struct DriverGuide;

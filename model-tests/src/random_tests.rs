@@ -30,14 +30,26 @@ pub fn run<S: Strategy>(
     values: &S,
     test: impl Fn(S::Value) -> Result<(), String>,
 ) {
-    let sample = variable("AWA_TEST_SEED").and_then(|seed| {
-        Sample::chosen(seed.as_deref(), variable("AWA_TEST_CASES")?.as_deref(), cases)
-    });
-    let sample = sample.unwrap_or_else(|wrong| panic!("{wrong}"));
-    eprintln!("random values: {sample}");
-    if let Err(failure) = sample.run(Some(regressions), values, test) {
+    if let Err(failure) = try_run(cases, Some(regressions), values, test) {
         panic!("{failure}");
     }
+}
+
+/// Like [`run`], with an optional file of regressions.
+///
+/// # Errors
+///
+/// The message that [`run`] panics with.
+pub fn try_run<S: Strategy>(
+    cases: u32,
+    regressions: Option<&'static str>,
+    values: &S,
+    test: impl Fn(S::Value) -> Result<(), String>,
+) -> Result<(), String> {
+    let (seed, chosen_cases) = (variable("AWA_TEST_SEED")?, variable("AWA_TEST_CASES")?);
+    let sample = Sample::chosen(seed.as_deref(), chosen_cases.as_deref(), cases)?;
+    eprintln!("random values: {sample}");
+    sample.run(regressions, values, test)
 }
 
 fn variable(name: &str) -> Result<Option<String>, String> {

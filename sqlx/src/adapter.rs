@@ -3,7 +3,7 @@
 /// Defines the adapter for one version of `sqlx`; `$text` makes a statement's text acceptable to it.
 macro_rules! adapter {
     ($module:ident, $core:ident, $postgres:ident, |$sql:ident| $text:expr) => {
-        mod $module {
+        pub(crate) mod $module {
             use std::error::Error as StdError;
 
             use awa_driver::tokio_postgres::{error::SqlState, types::Type};
@@ -71,12 +71,17 @@ macro_rules! adapter {
                 type Row = SqlxRow<PgRow>;
 
                 async fn execute(&mut self, statements: Vec<Statement>) -> Answers<Self::Row> {
-                    let mut given = Vec::with_capacity(statements.len());
+                    let count = statements.len();
+                    let mut given = Vec::with_capacity(count);
                     for (at, statement) in statements.into_iter().enumerate() {
                         match send(self.0, statement).await {
                             Ok(answer) => given.push(answer),
                             Err(error) => {
-                                return Answers { given, failed: Some((at, client_error(error))) };
+                                let mut error = client_error(error);
+                                if at + 1 < count {
+                                    error.set_before_commit();
+                                }
+                                return Answers { given, failed: Some((at, error)) };
                             }
                         }
                     }
@@ -138,9 +143,7 @@ macro_rules! adapter {
                 let (values, is_planned_once) = match &statement.mode {
                     Mode::Bind(values) => (values, true),
                     Mode::PlanAndBind(values) => (values, false),
-                    Mode::Script => {
-                        return connection.execute(raw_sql($text)).await.map(|_| Answer::Done);
-                    }
+                    Mode::Script => return script(connection, $sql).await.map(|_| Answer::Done),
                     Mode::CopyIn(data) => {
                         let mut copy = connection.copy_in_raw($sql).await?;
                         copy.send(&data[..]).await?;
@@ -151,12 +154,23 @@ macro_rules! adapter {
                 for (ty, value) in values.iter() {
                     arguments.add(Encoded(Oid(ty.oid()), value)).map_err(Error::Encode)?;
                 }
+                // `sqlx` looks up even a non-persistent query in its cache, so the text must differ.
+                let uncached = (!is_planned_once).then(|| format!("{} ", $sql));
+                let $sql = uncached.as_deref().unwrap_or($sql);
                 let query = query_with::<Postgres, _>($text, arguments).persistent(is_planned_once);
                 let rows = connection.fetch_all(query).await?;
                 Ok(Answer::Rows(rows.into_iter().map(SqlxRow).collect()))
             }
 
-            fn client_error(error: Error) -> ClientError {
+            /// Sends a simple query, whose rows are in text format.
+            pub(crate) async fn script(
+                connection: &mut PgConnection,
+                $sql: &str,
+            ) -> Result<Vec<PgRow>, Error> {
+                connection.fetch_all(raw_sql($text)).await
+            }
+
+            pub(crate) fn client_error(error: Error) -> ClientError {
                 let Some(server) = error.as_database_error() else {
                     let is_lost =
                         matches!(error, Error::Io(_) | Error::Tls(_) | Error::WorkerCrashed);

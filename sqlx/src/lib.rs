@@ -1,4 +1,13 @@
-//! Enqueue and complete Awa jobs in `sqlx` transactions.
+//! Run Awa on a `sqlx` pool, and enqueue and complete jobs in `sqlx` transactions.
+//!
+//! With [`driver()`], a client and its workers borrow connections from your pool:
+//!
+//! ```no_run
+//! # async fn open(pool: sqlx_postgres_0_8::PgPool) -> Result<(), awa::Error> {
+//! let client = awa::Client::with_driver(awa_sqlx::driver(pool.clone()), "awa").await?;
+//! # Ok(())
+//! # }
+//! ```
 //!
 //! Wrap a transaction, savepoint or connection in [`Sqlx`] to pass it to Awa:
 //!
@@ -31,12 +40,47 @@
 //! # }
 //! ```
 //!
-//! `sqlx` 0.8 is supported by default, and 0.9 with the `sqlx-0-9` feature. An `awa::Worker` still
-//! uses its own connections: `sqlx` does not pipeline statements, so a claim would take six round
-//! trips instead of one.
+//! `sqlx` 0.8 is supported by default, and 0.9 with the `sqlx-0-9` feature.
+//!
+//! `sqlx` does not pipeline, so each statement takes a round trip. For the highest throughput, give
+//! workers a client from `awa::Client::connect`, which has its own pool. [`Sqlx`] works with either.
 
 mod adapter;
 mod begin;
+mod pool;
+
+/// Returns a driver for `awa::Client::with_driver` that borrows connections from `pool`, a `PgPool`.
+///
+/// A producer opens no other connection. A worker opens three outside the pool, with the pool's
+/// connect options and `after_connect` hook: for heartbeats, the leader election and `LISTEN`.
+/// Behind a transaction pooler, call [`SqlxDriver::without_listen`].
+///
+/// A connection returns to the pool only between transactions; if a call is dropped, its connection
+/// is closed. A pool timeout and a closed pool are connection errors (`awa::Error::is_connection`),
+/// so shut workers down before closing the pool.
+#[must_use]
+pub fn driver<P>(pool: P) -> SqlxDriver<P>
+where
+    SqlxDriver<P>: awa_driver::Driver,
+{
+    SqlxDriver { pool, listens: true }
+}
+
+/// A driver on a `sqlx` pool, from [`driver()`].
+#[derive(Clone, Debug)]
+pub struct SqlxDriver<P> {
+    pool: P,
+    listens: bool,
+}
+
+impl<P> SqlxDriver<P> {
+    /// Makes workers poll instead of using `LISTEN`, which does not work behind a transaction
+    /// pooler. The driver cannot detect a pooler, because `sqlx` hides the necessary details.
+    #[must_use]
+    pub fn without_listen(self) -> Self {
+        Self { listens: false, ..self }
+    }
+}
 
 /// Adapts a `sqlx` connection for Awa. Use `Sqlx(&mut *transaction)` with `awa::Enqueue::tx`, and
 /// `Sqlx(&pool)` or `Sqlx(&mut connection)` with `awa::Attempt::begin`.

@@ -21,7 +21,7 @@ pub use jobs::{ChargeCard, Export, SendReceipt, worker};
 pub struct Shop {
     /// For the shop's own tables.
     pub pool: PgPool,
-    /// For its jobs.
+    /// For its jobs, on the same pool.
     pub jobs: Client,
 }
 
@@ -38,10 +38,10 @@ impl Shop {
     /// Connects, and creates the tables that are missing.
     pub async fn open(url: &str) -> anyhow::Result<Self> {
         awa::migrate(url, "awa").await?;
-        let jobs = Client::connect(url, "awa").await?;
+        let pool = PgPool::connect(url).await?;
+        let jobs = Client::with_driver(awa_sqlx::driver(pool.clone()), "awa").await?;
         jobs.declare_queue("orders", 1).await?;
         jobs.declare_queue("exports", 1).await?;
-        let pool = PgPool::connect(url).await?;
         sqlx::raw_sql(include_str!("tables.sql")).execute(&pool).await?;
         Ok(Self { pool, jobs })
     }

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{CancelOutcome, JobId, JobState};
+use awa::{CancelOutcome, Client, JobId, JobState};
 use awa_devpg::Server;
 use shop::{ChargeCard, Export, Order, SendReceipt, Shop, worker};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 
 async fn open() -> (Database, Shop) {
     let database = Database::new(&Server::shared().unwrap().uri()).await.unwrap();
@@ -74,4 +75,29 @@ async fn an_export_goes_on_where_it_stopped() {
     assert_eq!(lines, 100);
     let again: JobId = shop.jobs.enqueue(export()).await.unwrap();
     assert_ne!(again, job, "it has ended");
+}
+
+/// Awa borrows the shop's connections, so a producer needs none of its own.
+#[tokio::test]
+async fn a_producer_opens_no_connection_outside_the_pool() {
+    let (database, _) = open().await;
+    // Only this pool has the name; a connection that copied its options would have it too.
+    let options: PgConnectOptions = database.url().parse().unwrap();
+    let pool = PgPoolOptions::new().max_connections(1);
+    let pool = pool.connect_with(options.application_name("producer")).await.unwrap();
+    let jobs = Client::with_driver(awa_sqlx::driver(pool.clone()), "awa").await.unwrap();
+    let shop = Shop { pool, jobs };
+
+    shop.order(&order(1, 1000)).await.unwrap();
+    let export = shop.jobs.enqueue(Export { customer: "ada".to_owned(), rows: 1 }).await.unwrap();
+    shop.jobs.flush_notifications().await;
+    assert_eq!(shop.progress(export).await.unwrap(), "available");
+    assert_eq!(shop.jobs.counts("orders").await.unwrap().available, 2);
+
+    let newer = "select count(*) from pg_stat_activity
+                 where datname = current_database() and backend_type = 'client backend'
+                   and (application_name = 'producer' or backend_start >=
+                     (select backend_start from pg_stat_activity where pid = pg_backend_pid()))";
+    let sessions: i64 = sqlx::query_scalar(newer).fetch_one(&shop.pool).await.unwrap();
+    assert_eq!(sessions, 1);
 }

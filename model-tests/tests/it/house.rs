@@ -68,9 +68,18 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "awa-sim",
-        &["awa", "awa-devpg", "awa-model-tests", "serde", "serde_json", "tokio", "tracing"],
+        &[
+            "awa",
+            "awa-devpg",
+            "awa-driver",
+            "awa-model-tests",
+            "serde",
+            "serde_json",
+            "tokio",
+            "tracing",
+        ],
     ),
-    ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres"]),
+    ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres", "tokio"]),
     (
         "awa-page",
         &["awa", "axum", "futures-util", "jiff", "maud", "serde", "serde_json", "sha2", "tokio"],

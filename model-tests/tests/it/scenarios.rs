@@ -1,4 +1,4 @@
-//! The scenario files on the World. `driver/tests/it/scenarios.rs` plays the same on PostgreSQL.
+//! The scenario files on the World. `sim/tests/it/conformance.rs` plays the same on PostgreSQL.
 
 use awa_model_tests::history::OnWorld;
 use awa_model_tests::history::scenario::{all, check_all};

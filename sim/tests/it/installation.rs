@@ -1,17 +1,18 @@
 //! The lease of leadership and copies of a database behave alike on PostgreSQL and on the World.
 
-use awa_core::ask::{AcceptCopy, DeclareQueue, ExpectCopies, FindLanes, ReadHome, ReadPauses};
-use awa_core::ops::{AskLease, Claim, End, Ended, Leading};
-use awa_core::runtime::leader::Lease;
-use awa_core::{Home, Operation, QueueName, Refusal, Span, Step, Transaction, Window};
+use awa::engine::ask::{AcceptCopy, DeclareQueue, ExpectCopies, FindLanes, ReadHome, ReadPauses};
+use awa::engine::ops::{AskLease, Claim, End, Ended, Leading};
+use awa::engine::runtime::leader::Lease;
+use awa::engine::{Home, Operation, QueueName, Refusal, Span, Step, Transaction, Window};
 use awa_model_tests::history::{Acts, OnWorld, Storage, Trouble};
 use awa_model_tests::world::World;
+use awa_sim::OnPostgres;
 
-use crate::on_postgres::OnPostgres;
+use crate::conformance::tokio_postgres;
 
 const LEASE: Span = Span::from_secs(30);
 
-pub(crate) fn run<O: Operation + Clone>(storage: &mut impl Storage, operation: O) -> O::Outcome {
+fn run<O: Operation + Clone>(storage: &mut impl Storage, operation: O) -> O::Outcome {
     storage.run(operation, &mut Acts::all()).unwrap()
 }
 
@@ -114,12 +115,12 @@ fn leases_and_copies_on_the_world() {
 /// H72.
 #[test]
 fn leases_and_copies_on_postgresql() {
-    let mut db: OnPostgres = OnPostgres::migrated("installation");
+    let mut db = tokio_postgres(false).on_postgres();
     let advance = |db: &mut OnPostgres, by: Span| {
         let by = format!("interval '{} microseconds'", by.us());
         db.execute(&format!(
-            "update installation.leadership set expires_at = expires_at - {by};
-             update installation.schema_home set copies_until = copies_until - {by} where database is null"
+            "update conformance.leadership set expires_at = expires_at - {by};
+             update conformance.schema_home set copies_until = copies_until - {by} where database is null"
         ));
     };
     one_process_leads(&mut db, advance);
@@ -127,7 +128,7 @@ fn leases_and_copies_on_postgresql() {
         // A restore rewrites the rows; a renamed database has intact rows that name another database.
         let xid = if renamed { "pg_current_xact_id()::xid" } else { "xid" };
         db.execute(&format!(
-            "update installation.schema_home set database = 'original', xid = {xid} where database is not null"
+            "update conformance.schema_home set database = 'original', xid = {xid} where database is not null"
         ));
     });
 }

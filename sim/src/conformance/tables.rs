@@ -1,7 +1,7 @@
 //! Lists the tables by the catalog, and dumps, resets and shifts all of them.
 
-use awa_core::{Ring, SchemaName, Span};
-use awa_driver::tokio_postgres::Client;
+use awa::engine::{Ring, SchemaName, Span};
+use awa::tokio_postgres::Client;
 use awa_model_tests::history::Rings;
 use awa_model_tests::world::World;
 
@@ -36,7 +36,7 @@ impl Tables {
              and not c.relispartition and a.attnum > 0 and not a.attisdropped \
              order by c.relname, a.attname";
         let schema = format!("\"{}\"", schema.as_str());
-        let rows = client.query(columns, &[&schema]).await.unwrap();
+        let rows = client.query(columns, &[&schema]).await.expect("read the catalog");
         let mut all: Vec<Table> = Vec::new();
         for row in rows {
             let (table, column, kind): (String, String, String) =
@@ -48,7 +48,7 @@ impl Tables {
                 let name = format!("{schema}.{table}");
                 all.push(Table { name, plain: table, times: Vec::new(), arrays: Vec::new() });
             }
-            let last = all.last_mut().unwrap();
+            let last = all.last_mut().expect("a table was just pushed");
             match kind.as_str() {
                 "timestamp with time zone" => last.times.push(column),
                 "timestamp with time zone[]" => last.arrays.push(column),

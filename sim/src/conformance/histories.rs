@@ -1,16 +1,20 @@
-//! The conformance suite: PostgreSQL, over a client library, must do what the World does.
+//! Plays scenario files and random histories: PostgreSQL must do what the World does.
 
 use std::cell::RefCell;
 
 use awa_model_tests::history::random::{Clock, as_text, history};
-use awa_model_tests::history::scenario::{Scenario, all, check_all};
+use awa_model_tests::history::scenario::{all, check_all};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Storage, Wrong, comparable};
 use awa_model_tests::random_tests;
 use awa_model_tests::world::{Mutation, World};
 
-use super::{Connection, OnPostgres};
+use super::OnPostgres;
 
-pub(crate) const RINGS: Rings = Rings::SMALL;
+const RINGS: Rings = Rings::SMALL;
+
+/// The scenario files of a default run.
+const SAMPLE: [&str; 3] =
+    ["r026_19_operators.txt", "h51_lanes_share_a_promotion.txt", "r026_23_two_queues.txt"];
 
 /// The lines that only one of the texts has.
 fn difference(world: &str, postgres: &str) -> String {
@@ -33,12 +37,13 @@ fn played<S>(new: Result<Player<S>, (S, Wrong)>) -> Player<S> {
     new.unwrap_or_else(|(_, wrong)| panic!("{wrong}"))
 }
 
-/// Runs the operations on both. The World may have a deliberate defect.
-pub(crate) fn conform<C: Connection>(
+/// Resets PostgreSQL and runs the operations on both. The World may have a deliberate defect.
+pub fn conform(
     mutation: Mutation,
-    postgres: OnPostgres<C>,
+    mut postgres: OnPostgres,
     ops: &[Op],
-) -> (OnPostgres<C>, Result<(), Wrong>) {
+) -> (OnPostgres, Result<(), Wrong>) {
+    postgres.reset(RINGS);
     let mut world = World::new(RINGS.queue, RINGS.lease, RINGS.claim);
     world.mutation = mutation;
     let (mut world, mut postgres) =
@@ -63,42 +68,33 @@ pub(crate) fn conform<C: Connection>(
 
 /// Runs `cases` random histories on the World and on PostgreSQL: the answers after every operation
 /// and the tables must be equal.
-pub(crate) fn histories<C: Connection>(cases: u32) {
-    let regressions =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../driver/tests/conformance.regressions");
-    let postgres = RefCell::new(None);
-    random_tests::run(cases, regressions, &history(Clock::Goes, 10..=40), |ops| {
-        // None at first, and after a history that ended in a panic.
-        let used = postgres.take();
-        let mut fresh = used.unwrap_or_else(|| OnPostgres::<C>::migrated("conformance"));
-        fresh.reset(RINGS);
-        let (used, played) = conform(Mutation::None, fresh, &ops);
+pub(super) fn histories(
+    cases: u32,
+    regressions: Option<&'static str>,
+    open: impl Fn() -> OnPostgres,
+) -> Result<(), String> {
+    let postgres = RefCell::new(Some(open()));
+    random_tests::try_run(cases, regressions, &history(Clock::Goes, 10..=40), |ops| {
+        // There is none after a history that ended in a panic.
+        let (used, played) = conform(Mutation::None, postgres.take().unwrap_or_else(&open), &ops);
         postgres.replace(Some(used));
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
-    });
+    })
 }
 
-/// Runs the scenario files: the same expected text as on the World.
-pub(crate) fn scenarios<C: Connection>() {
-    let mut scenarios = all().unwrap();
-    scenarios.retain(|scenario| !scenario.only_world);
-    assert!(scenarios.len() >= 14, "{} scenarios", scenarios.len());
-    play::<C>(&scenarios);
-}
-
-/// Runs the scenario files of these names.
-pub(crate) fn named_scenarios<C: Connection>(names: &[&str]) {
-    let mut scenarios = all().unwrap();
-    scenarios.retain(|scenario| names.iter().any(|name| scenario.path.ends_with(name)));
-    assert_eq!(scenarios.len(), names.len(), "{names:?}");
-    play::<C>(&scenarios);
-}
-
-fn play<C: Connection>(scenarios: &[Scenario]) {
-    let fresh = |mut postgres: OnPostgres<C>, rings| {
+/// Runs the scenario files, or a sample of them, and expects the same text as on the World.
+pub(super) fn scenarios(plays_all: bool, postgres: OnPostgres) -> Result<(), String> {
+    let mut scenarios = all().map_err(|wrong| wrong.to_string())?;
+    if plays_all {
+        scenarios.retain(|scenario| !scenario.only_world);
+        assert!(scenarios.len() >= 14, "{} scenarios", scenarios.len());
+    } else {
+        scenarios.retain(|scenario| SAMPLE.iter().any(|name| scenario.path.ends_with(name)));
+        assert_eq!(scenarios.len(), SAMPLE.len(), "{SAMPLE:?}");
+    }
+    let fresh = |mut postgres: OnPostgres, rings| {
         postgres.reset(rings);
         postgres
     };
-    let checked = check_all(scenarios, OnPostgres::migrated("scenarios"), fresh);
-    checked.unwrap_or_else(|wrong| panic!("{wrong}"));
+    check_all(&scenarios, postgres, fresh).map_err(|wrong| wrong.to_string())
 }

@@ -1,0 +1,195 @@
+//! Runs the conformance suite on every driver of this repository, and on broken ones.
+
+use std::time::Duration;
+
+use awa::engine::{
+    BoxFuture, ClientError, Connection, Driver, Flush, Flushed, Need, SchemaName, Sql, TextRow,
+};
+use awa::testing::{self, World};
+use awa::{Connector, Error};
+use awa_driver::{SessionOptions, Sessions};
+use awa_model_tests::world::Mutation;
+use awa_sim::{Conformance, conform};
+
+const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance.regressions");
+
+pub(crate) fn tokio_postgres(behind_pooler: bool) -> Conformance {
+    Conformance::new(move |url| async move {
+        let sql = Sql::new(SchemaName::new(Conformance::SCHEMA).unwrap());
+        let answer_within = awa_driver::ANSWER_WITHIN;
+        let options = SessionOptions { connections: 4, behind_pooler, answer_within };
+        Sessions::new(Connector::from_text(&url).unwrap(), sql, options).unwrap()
+    })
+}
+
+async fn sqlx_driver(url: String) -> impl Driver {
+    let pool = sqlx_postgres_0_8::PgPoolOptions::new().max_connections(4);
+    awa_sqlx::driver(pool.connect(&url).await.unwrap())
+}
+
+fn sqlx_0_8() -> Conformance {
+    Conformance::new(sqlx_driver)
+}
+
+fn sqlx_0_9() -> Conformance {
+    Conformance::new(|url| async move {
+        let pool = sqlx_postgres_0_9::PgPoolOptions::new().max_connections(4);
+        awa_sqlx::driver(pool.connect(&url).await.unwrap())
+    })
+}
+
+/// H36, R026-01, R026-22, R026-23, R032-06: PostgreSQL gives the World's answers, and its tables
+/// agree with the Ledger. Evidence ranges, batch numbers and positions are equal, too.
+#[tokio::test]
+async fn tokio_postgres_conforms() {
+    tokio_postgres(false).regressions(REGRESSIONS).run().await.unwrap();
+}
+
+/// Behind a pooler, statements have no names and the frequent steps are function calls.
+#[tokio::test]
+async fn the_cached_functions_do_what_the_world_does() {
+    tokio_postgres(true).only("histories").run().await.unwrap();
+}
+
+/// R026-01: a client library may be swapped: the answers and the tables stay the same.
+#[tokio::test]
+async fn sqlx_0_8_conforms() {
+    awa_sim::conformance(sqlx_driver).await.unwrap();
+}
+
+#[tokio::test]
+async fn histories_agree_over_sqlx_0_9() {
+    sqlx_0_9().only("histories").run().await.unwrap();
+}
+
+#[tokio::test]
+async fn workers_run_on_the_world() {
+    Conformance::in_memory(|| testing::driver(World::default())).run().await.unwrap();
+}
+
+/// A driver, or one of its connections, that returns discarded connections to the pool.
+struct Careless<T>(T);
+
+impl<D: Driver> Driver for Careless<D> {
+    fn acquire(&self, need: Need) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
+        Box::pin(async move { Ok(Box::new(Careless(self.0.acquire(need).await?)) as _) })
+    }
+
+    fn connect(&self, within: Duration) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
+        self.0.connect(within)
+    }
+}
+
+impl Connection for Careless<Box<dyn Connection + '_>> {
+    fn flush<'a>(&'a mut self, flush: Flush<'a>) -> BoxFuture<'a, Result<Flushed, Error>> {
+        self.0.flush(flush)
+    }
+
+    fn query<'a>(&'a mut self, text: &'a str) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
+        self.0.query(text)
+    }
+
+    fn discard(&mut self) {}
+}
+
+#[tokio::test]
+async fn a_broken_driver_fails_with_the_name_of_the_case() {
+    let suite = Conformance::new(|url| async { Careless(sqlx_driver(url).await) });
+    let error = suite.only("workers::dropped_call").run().await.unwrap_err();
+    assert!(error.cases().eq(["workers::dropped_call"]), "{error}");
+    assert!(error.to_string().contains("Connection::discard"), "{error}");
+}
+
+#[tokio::test]
+async fn a_filter_that_matches_nothing_is_an_error() {
+    let error = sqlx_0_8().only("wrokers").run().await.unwrap_err();
+    assert!(error.to_string().contains("wrokers"), "{error}");
+}
+
+/// The comparison detects a defect: in the answers, and in the tables alone.
+#[test]
+fn a_broken_world_is_told_from_postgres() {
+    let lines = [
+        "enqueue 2 a/2",
+        "cancel job 2",
+        "claim a/2 1",
+        "claim a/2 9",
+        "fail all",
+        "rotate queue",
+        "prune queue keep all",
+    ];
+    let ops = lines.map(|line| line.parse().unwrap());
+    let mut postgres = tokio_postgres(false).on_postgres();
+    for (mutation, due) in [
+        (Mutation::None, None),
+        (Mutation::FrontierForgotten, Some("line 3, claim a/2 1: answers: ")),
+        (Mutation::CarryForgetsDelta, Some("line 7, prune queue keep all: tables: ")),
+        (Mutation::CarriesCancelled, Some("line 7, prune queue keep all: World: Ledger: ")),
+    ] {
+        let (used, played) = conform(mutation, postgres, &ops);
+        postgres = used;
+        let told = played.err().map(|wrong| wrong.to_string());
+        let as_due = match (&told, due) {
+            (Some(told), Some(due)) => told.starts_with(due),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        assert!(as_due, "{mutation:?}: {told:?}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    async fn histories(suite: Conformance, count: u32) {
+        suite.only("histories").histories(count).regressions(REGRESSIONS).run().await.unwrap();
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn postgres_does_what_the_world_does() {
+        histories(tokio_postgres(false), 40).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn every_scenario_passes_on_tokio_postgres() {
+        tokio_postgres(false).only("scenarios").all_scenarios().run().await.unwrap();
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn the_cached_functions_do_what_the_world_does() {
+        histories(tokio_postgres(true), 6).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn histories_agree_over_sqlx_0_8() {
+        histories(sqlx_0_8(), 10).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn histories_agree_over_sqlx_0_9() {
+        histories(sqlx_0_9(), 40).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn scenarios_agree_over_sqlx_0_8() {
+        sqlx_0_8().only("scenarios").all_scenarios().run().await.unwrap();
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn scenarios_agree_over_sqlx_0_9() {
+        sqlx_0_9().only("scenarios").all_scenarios().run().await.unwrap();
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn workers_run_on_sqlx_0_9() {
+        sqlx_0_9().only("workers").run().await.unwrap();
+    }
+}

@@ -1,0 +1,5 @@
+//! Integration tests of `awa-sim`, and through it of every driver.
+#![allow(clippy::unwrap_used, unreachable_pub)]
+
+mod conformance;
+mod installation;

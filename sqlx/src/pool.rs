@@ -1,0 +1,234 @@
+//! Implements `Driver` on the pool of each supported version of `sqlx`.
+//!
+//! A `sqlx` future that is dropped leaves its statement running, and the pool only waits for the
+//! response before it reuses the connection. It does not roll back a transaction that it didn't
+//! begin, and cannot recover from an interrupted COPY. So a discarded connection is always closed.
+
+use std::time::Duration;
+
+/// The time limit for opening a connection outside the pool, unless the pool's own is shorter.
+const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+/// How long connecting may take before the driver looks for the cause.
+const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
+/// How often an idle listener tests its connection, and the time limit for a response.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+const CONNECTING: &str = "open a connection with the sqlx pool's options";
+const LISTENING: &str = "listen for new jobs";
+
+macro_rules! pool {
+    ($module:ident, $core:ident, $postgres:ident) => {
+        mod $module {
+            use std::time::Duration;
+
+            use awa_driver::listen::Notification;
+            use awa_driver::{
+                BoxFuture, ClientError, Connection, Driver, Error, Flush, Flushed, Need, Sql,
+                Subscription, TextRow,
+            };
+            use tokio::time::{Instant, sleep, timeout, timeout_at};
+            use $core::acquire::Acquire as _;
+            use $core::connection::{ConnectOptions as _, Connection as _};
+            use $core::pool::PoolConnection;
+            use $core::row::Row as _;
+            use $core::Error as SqlxError;
+            use $postgres::{PgConnection, PgListener, PgPool, PgRow, Postgres};
+
+            use super::{CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING};
+            use crate::adapter::$module::{client_error, script};
+            use crate::{Sqlx, SqlxDriver};
+
+            impl Driver for SqlxDriver<PgPool> {
+                fn acquire(
+                    &self,
+                    _: Need,
+                ) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
+                    Box::pin(async {
+                        let doing = "acquire a connection from the sqlx pool";
+                        let acquired = self.pool.acquire().await;
+                        let pooled = acquired.map_err(|e| pool_error(doing, &self.pool, e))?;
+                        Ok(Box::new(Held::Pooled(pooled)) as _)
+                    })
+                }
+
+                fn connect(
+                    &self,
+                    _: Duration,
+                ) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
+                    Box::pin(async {
+                        let own = open(&self.pool, |own| own.acquire()).await?.detach();
+                        Ok(Box::new(Held::Dedicated(own, self.pool.clone())) as _)
+                    })
+                }
+
+                fn listen<'a>(
+                    &'a self,
+                    sql: &'a Sql,
+                ) -> BoxFuture<'a, Result<Option<Box<dyn Subscription>>, Error>> {
+                    Box::pin(async {
+                        if !self.listens {
+                            return Ok(None);
+                        }
+                        let connect = |own| async move { PgListener::connect_with(&own).await };
+                        let mut inner = open(&self.pool, connect).await?;
+                        // The worker must learn of a lost connection, to poll for what it missed.
+                        inner.eager_reconnect(false);
+                        let check_at = Instant::now() + CHECK_EVERY;
+                        let mut listener = Listener { inner, listen: sql.listen(), check_at };
+                        listener.set_listening(true).await?;
+                        Ok(Some(Box::new(listener) as _))
+                    })
+                }
+            }
+
+            /// Connects through a temporary copy of `pool`, the only way to run its hooks.
+            async fn open<T, F: Future<Output = Result<T, SqlxError>>>(
+                pool: &PgPool,
+                connect: impl FnOnce(PgPool) -> F,
+            ) -> Result<T, Error> {
+                if pool.is_closed() {
+                    return Err(pool_error(CONNECTING, pool, SqlxError::PoolClosed));
+                }
+                let (options, target) = (pool.options().clone(), pool.connect_options());
+                let limit = options.get_acquire_timeout().min(CONNECT_WITHIN);
+                let options = options.min_connections(0).max_connections(1).acquire_timeout(limit);
+                let options = options.idle_timeout(None).max_lifetime(None);
+                let own = options.connect_lazy_with((*target).clone());
+                // A pool retries after "too many connections" and reports only a timeout. Heartbeats
+                // need the real error, to fall back on pooled connections.
+                let diagnose = async {
+                    sleep(DIAGNOSE_AFTER.min(limit / 2)).await;
+                    target.connect().await.map(drop)
+                };
+                let opened = tokio::select! {
+                    biased;
+                    opened = connect(own.clone()) => opened,
+                    Err(error) = diagnose => Err(error),
+                };
+                opened.map_err(|error| pool_error(CONNECTING, &own, error))
+            }
+
+            fn pool_error(doing: &str, pool: &PgPool, error: SqlxError) -> Error {
+                match error {
+                    SqlxError::PoolTimedOut => {
+                        Error::overdue(doing, pool.options().get_acquire_timeout())
+                    }
+                    SqlxError::PoolClosed => {
+                        Error::postgres(doing, ClientError::of_client(true, error))
+                    }
+                    error => Error::postgres(doing, client_error(error)),
+                }
+            }
+
+            enum Held {
+                Pooled(PoolConnection<Postgres>),
+                /// With the service's pool: once that is closed, a worker must not look alive.
+                Dedicated(PgConnection, PgPool),
+            }
+
+            impl Held {
+                fn raw(&mut self) -> &mut PgConnection {
+                    match self {
+                        Self::Pooled(connection) => connection,
+                        Self::Dedicated(connection, _) => connection,
+                    }
+                }
+            }
+
+            impl Connection for Held {
+                fn flush<'a>(
+                    &'a mut self,
+                    flush: Flush<'a>,
+                ) -> BoxFuture<'a, Result<Flushed, Error>> {
+                    Box::pin(async move {
+                        let flushed = flush.send(Sqlx(self.raw())).await;
+                        // The server has become a standby; a new connection may reach the primary.
+                        if flushed.as_ref().is_err_and(Error::is_read_only) && !flush.is_read_only()
+                        {
+                            self.discard();
+                        }
+                        flushed
+                    })
+                }
+
+                fn query<'a>(
+                    &'a mut self,
+                    text: &'a str,
+                ) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
+                    let text_row = |row: &PgRow| -> Result<TextRow, SqlxError> {
+                        (0..row.len()).map(|column| row.try_get_unchecked(column)).collect()
+                    };
+                    Box::pin(async move {
+                        let rows = script(self.raw(), text).await;
+                        let rows = rows.and_then(|rows| rows.iter().map(text_row).collect());
+                        rows.map_err(client_error)
+                    })
+                }
+
+                fn discard(&mut self) {
+                    if let Self::Pooled(connection) = self {
+                        connection.close_on_drop();
+                    }
+                }
+
+                fn is_reusable(&self) -> bool {
+                    !matches!(self, Self::Dedicated(_, pool) if pool.is_closed())
+                }
+            }
+
+            struct Listener {
+                inner: PgListener,
+                listen: String,
+                /// `sqlx` sets no TCP keepalive, so only a ping detects a silent network.
+                check_at: Instant,
+            }
+
+            async fn answered<T>(
+                exchange: impl Future<Output = Result<T, SqlxError>>,
+            ) -> Result<T, Error> {
+                let answer = timeout(CHECK_EVERY, exchange).await;
+                let answer = answer.map_err(|_| Error::overdue(LISTENING, CHECK_EVERY))?;
+                answer.map_err(|error| Error::postgres(LISTENING, client_error(error)))
+            }
+
+            impl Subscription for Listener {
+                fn receive(&mut self) -> BoxFuture<'_, Result<Notification, Error>> {
+                    Box::pin(async {
+                        let received = loop {
+                            let received = timeout_at(self.check_at, self.inner.try_recv()).await;
+                            if received.is_err() {
+                                answered(async { self.inner.acquire().await?.ping().await })
+                                    .await?;
+                            }
+                            self.check_at = Instant::now() + CHECK_EVERY;
+                            if let Ok(received) = received {
+                                break received;
+                            }
+                        };
+                        let error = match received {
+                            Ok(Some(received)) => {
+                                return Ok(Notification::parse(received.payload()));
+                            }
+                            Ok(None) => ClientError::of_client(true, "the connection was lost"),
+                            Err(error) => client_error(error),
+                        };
+                        Err(Error::postgres(LISTENING, error))
+                    })
+                }
+
+                fn set_listening(&mut self, listens: bool) -> BoxFuture<'_, Result<(), Error>> {
+                    let Self { inner, listen, .. } = self;
+                    let text = if listens { listen.as_str() } else { "unlisten *" };
+                    Box::pin(answered(async move {
+                        script(inner.acquire().await?, text).await.map(drop)
+                    }))
+                }
+            }
+        }
+    };
+}
+
+#[cfg(feature = "sqlx-0-8")]
+pool!(v0_8, sqlx_core_0_8, sqlx_postgres_0_8);
+#[cfg(feature = "sqlx-0-9")]
+pool!(v0_9, sqlx_core_0_9, sqlx_postgres_0_9);
