@@ -29,8 +29,8 @@ use awa_driver::core::runtime::policy::{
 };
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
+use awa_driver::core::sequences::Witness;
 use awa_driver::core::{Instant, JobKey, Ring, Segment, Span, StoredRetention, limits};
-use awa_driver::sequences::Witness;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 

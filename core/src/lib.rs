@@ -28,6 +28,7 @@ mod retention;
 pub mod rules;
 pub mod runtime;
 mod schedule;
+pub mod sequences;
 mod size;
 mod times;
 mod words;

@@ -22,6 +22,7 @@ use crate::retention::StoredRetention;
 use crate::ring::{Opening, RingView, Segment, Slot};
 use crate::runtime::leader::Lease;
 use crate::schedule::Schedule;
+use crate::sequences::{Behind, Requeued, Witness};
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
 use crate::visibility::{HistoryId, Snapshot};
@@ -241,6 +242,18 @@ replies! {
     HomeRead(home: Home);
     /// When the approval of copies expires; `None` if this database is an unaccepted copy.
     CopiesExpected(until: Option<Instant>);
+    /// The sequences that were behind their rows.
+    BehindFound(sequences: Vec<Behind>);
+    /// The id of this transaction.
+    WitnessDrawn(witness: Witness);
+    /// Whether all transactions older than the witness have ended.
+    WitnessChecked { settled: bool };
+    /// Lanes, ascending, each with its number of passed-over jobs.
+    PassedOverFound(lanes: Vec<(LaneId, i64)>);
+    /// Whether no claim would find the job.
+    PassedOverChecked { passed_over: bool };
+    /// The requeued jobs, in their new order.
+    JobsRequeued(jobs: Vec<Requeued>);
 }
 
 /// The result of a poll.

@@ -23,6 +23,7 @@ use crate::request::{Asked, RequestOutcome};
 use crate::ring::{Ring, Segment, Slot};
 use crate::rules::Cutoff;
 use crate::schedule::Schedule;
+use crate::sequences::Witness;
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
 use crate::visibility::Window;
@@ -470,4 +471,25 @@ steps! {
     AcceptCopy -> Executed: "accept a copy";
     /// Approve copies that are first used within a day, unless this database is an unaccepted copy.
     ExpectCopies -> CopiesExpected: "accept copies in advance";
+
+    // --- Sequences that went back (H73) ---
+    /// Lift the role's time limits for the rest of the transaction, and limit its lock waits to 5 s.
+    PrepareRepair -> Executed [long_work, reads]: "prepare to read whole slots";
+    /// Find the sequences that are behind their rows. Locks nothing.
+    FindBehind -> BehindFound [reads]: "compare sequences with their rows";
+    /// Make the sequence that names the open segment agree with the queue ring's cursor. Under `LockRing`.
+    RestoreOpenSegment -> Executed: "restore the sequence of the open segment";
+    /// Advance the sequences that are behind their rows, which no rollback undoes. Under `LockRing`.
+    AdvanceSequences -> BehindFound: "move sequences forwards";
+    /// Assign this transaction an id: transactions with later ids see the sequences as they are now.
+    DrawWitness -> WitnessDrawn: "allocate a transaction id";
+    /// Read whether all transactions older than the witness have ended. Not in the witness's own transaction.
+    CheckWitness { witness: Witness } -> WitnessChecked [reads]: "ask for open transactions";
+    /// Count, by lane, the unclaimed jobs of the slot whose positions count as spent.
+    FindPassedOver { slot: Slot } -> PassedOverFound [reads]: "look for jobs in {slot} that were passed over";
+    /// Read whether the slot's row at `position` is unclaimed although another slot's evidence covers it.
+    CheckPassedOver { slot: Slot, position: LaneSeq } -> PassedOverChecked [reads]:
+        "ask whether {position} in {slot} was passed over";
+    /// Requeue the jobs that `FindPassedOver` counts, or none if they can't be identified. Under `LockRing` and `LockLane`.
+    RequeuePassedOver { slot: Slot, lane: LaneId } -> JobsRequeued: "requeue passed-over jobs of {lane} in {slot}";
 }

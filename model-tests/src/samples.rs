@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use awa_core::death::Deaths;
 use awa_core::rules::Cutoff;
+use awa_core::sequences::Witness;
 use awa_core::{
     Asked, AttemptId, BatchId, DueTime, Ending, Exit, Gate, Instant, JobFilter, JobId, JobKey,
     JobState, JobTimes, JobsDigest, KeptToken, KeyedNewJob, Kind, KindTimes, LaneId, LaneSeq,
@@ -43,6 +44,15 @@ fn installation() -> Vec<Step> {
         Step::ReadHome,
         Step::AcceptCopy,
         Step::ExpectCopies,
+        Step::PrepareRepair,
+        Step::FindBehind,
+        Step::RestoreOpenSegment,
+        Step::AdvanceSequences,
+        Step::DrawWitness,
+        Step::CheckWitness { witness: Witness::new(awa_core::Xid(9)) },
+        Step::FindPassedOver { slot: SLOT },
+        Step::CheckPassedOver { slot: SLOT, position: SEQ },
+        Step::RequeuePassedOver { slot: SLOT, lane: LANE },
     ]
 }
 

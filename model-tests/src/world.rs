@@ -4,7 +4,7 @@
 //!
 //! It models transactions, one READ COMMITTED snapshot a statement, transaction ids that are given
 //! at the first write, locks held to the end of the transaction, `TRUNCATE` that no snapshot
-//! survives, sequences that never go back, and crashes. It doesn't model time that passes by
+//! survives, sequences that no rollback undoes, and crashes. It doesn't model time that passes by
 //! itself, sizes in bytes of anything but args and payloads, or queues of waiting lock requests.
 //!
 //! It is a plain value: equal Worlds behave alike, however they came about.
@@ -36,6 +36,7 @@ mod retention;
 mod ring;
 mod rows;
 mod schedule;
+mod sequences;
 mod session;
 mod table;
 mod times;
@@ -363,12 +364,20 @@ impl World {
             Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
             Step::LoadJob { job } => self.load(s, *job),
             Step::ListJobs { filter } => self.list(s, filter),
-            Step::PrepareLease => Ok(Reply::Executed),
+            Step::PrepareLease | Step::PrepareRepair => Ok(Reply::Executed),
             Step::TakeLease { holder, lease } => self.take_lease(s, *holder, *lease),
             Step::CheckLease { holder } => Ok(self.check_lease(s, *holder)),
             Step::ReadHome => Ok(Reply::HomeRead(self.home(&self.view(s)))),
             Step::AcceptCopy => Ok(self.accept_copy(s)),
             Step::ExpectCopies => Ok(self.expect_copies(s)),
+            Step::FindBehind => self.find_behind(s, false),
+            Step::RestoreOpenSegment => Ok(self.restore_open_segment(s)),
+            Step::AdvanceSequences => self.find_behind(s, true),
+            Step::DrawWitness => Ok(self.draw_witness(s)),
+            Step::CheckWitness { witness } => Ok(self.check_witness(s, *witness)),
+            Step::FindPassedOver { slot } => self.find_passed_over(s, *slot),
+            Step::CheckPassedOver { slot, position } => self.check_passed_over(s, *slot, *position),
+            Step::RequeuePassedOver { slot, lane } => self.requeue_passed_over(s, *slot, *lane),
         }
     }
 

@@ -176,6 +176,18 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let until_us = optional(rows, |row| row.get("until_us"))?;
             Reply::CopiesExpected(until_us.map(Instant::from_unix_us))
         }
+        Kind::BehindFound => Reply::BehindFound(each(rows, installation::behind)?),
+        Kind::WitnessDrawn => Reply::WitnessDrawn(installation::witness(only(rows)?)?),
+        Kind::WitnessChecked => Reply::WitnessChecked { settled: only(rows)?.get("settled")? },
+        Kind::PassedOverFound => Reply::PassedOverFound(each(rows, |row| {
+            Ok((LaneId(row.get("lane_id")?), row.get("jobs")?))
+        })?),
+        Kind::PassedOverChecked => {
+            Reply::PassedOverChecked { passed_over: only(rows)?.get("passed_over")? }
+        }
+        Kind::JobsRequeued => {
+            Reply::JobsRequeued(each(rows, |row| installation::requeued(step, row))?)
+        }
     })
 }
 

@@ -123,6 +123,12 @@ impl Texts {
         Statement { sql: self.spelled(text), mode: Mode::PlanAndBind(values) }
     }
 
+    /// As [`Texts::plan_and_bind`], for a statement about `slot` whose leaves read all slots.
+    fn across_slots(&self, text: Text, slot: Slot, values: Values) -> Statement {
+        let sql = text.template.spell_with(&self.schema, &[("slot", &slot.0), ("in_slot", &"")]);
+        Statement { sql: sql.into(), mode: Mode::PlanAndBind(values) }
+    }
+
     /// Several statements without parameters, with `words` filled in.
     fn script(&self, text: Text, words: &Words<'_>) -> Statement {
         Statement::script(text.template.spell_with(&self.schema, words))
@@ -383,6 +389,21 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadHome => sql.plan_and_bind(sql!("ReadHome"), values![]),
         Step::AcceptCopy => sql.plan_and_bind(sql!("AcceptCopy"), values![]),
         Step::ExpectCopies => sql.plan_and_bind(sql!("ExpectCopies"), values![]),
+        Step::PrepareRepair => sql.script(sql!("PrepareRepair"), &[]),
+        Step::FindBehind => sql.plan_and_bind(sql!("FindBehind"), values![]),
+        Step::RestoreOpenSegment => sql.plan_and_bind(sql!("RestoreOpenSegment"), values![]),
+        Step::AdvanceSequences => sql.plan_and_bind(sql!("AdvanceSequences"), values![]),
+        Step::DrawWitness => sql.plan_and_bind(sql!("DrawWitness"), values![]),
+        Step::CheckWitness { witness } => {
+            sql.plan_and_bind(sql!("CheckWitness"), values![witness.xid().0.cast_signed()])
+        }
+        Step::FindPassedOver { slot } => sql.across_slots(sql!("FindPassedOver"), *slot, values![]),
+        Step::CheckPassedOver { slot, position } => {
+            sql.across_slots(sql!("CheckPassedOver"), *slot, values![position.0])
+        }
+        Step::RequeuePassedOver { slot, lane } => {
+            sql.across_slots(sql!("RequeuePassedOver"), *slot, values![lane.0])
+        }
     }
 }
 

@@ -1,19 +1,22 @@
-//! Finds and repairs sequences that went back, and jobs that claims pass over because of that
-//! (H73). Not steps: this repairs an installation, and the engine never asks for it.
+//! The steps that repair sequences (H73), as messages of the simple protocol.
 
-use awa_core::{LaneId, Slot};
+use awa_core::{LaneId, Ring, Slot};
 
 use crate::Sql;
-use crate::session::question;
-use crate::template::{Words, template};
-
-/// Wraps `text` in its own transaction, as one message: nothing stays locked while a message is on its way.
-fn alone(text: &str) -> String {
-    let begin = template!("sequences/Begin").spell_alone(&[]);
-    format!("{begin};\n{text};\ncommit")
-}
+use crate::session::{question, transaction};
+use crate::template::{Template, Words, template};
 
 impl Sql {
+    /// Renders steps about `slot` as one transaction with the settings of a repair. `number` replaces `$1`.
+    fn repair(&self, steps: &[Template], slot: Slot, number: i64) -> String {
+        // Evidence of every slot counts, whatever slot the rows are in.
+        let words: &Words<'_> = &[("ring", &Ring::Queue), ("slot", &slot.0), ("in_slot", &"")];
+        let steps = [template!("PrepareRepair")].into_iter().chain(steps.iter().copied());
+        let texts: Vec<String> =
+            steps.map(|step| step.spell_inline(self.schema(), words, &[number.into()])).collect();
+        transaction(&texts.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
     /// Asks whether sequences look as if they had been set back, at the cost of one row: one row, one boolean or NULL.
     #[must_use]
     pub fn sequences_look_reset(&self) -> String {
@@ -24,48 +27,52 @@ impl Sql {
     /// has.
     #[must_use]
     pub fn sequences_behind(&self) -> String {
-        alone(&template!("sequences/Behind").spell_with(self.schema(), &[]))
+        self.repair(&[template!("FindBehind")], Slot(0), 0)
     }
 
     /// Moves sequences that are behind forwards. A row of four columns for each: as
     /// [`Sql::sequences_behind`], and its last value now.
     #[must_use]
     pub fn advance_sequences(&self) -> String {
-        alone(&template!("sequences/Advance").spell_with(self.schema(), &[]))
+        let steps =
+            [template!("LockRing"), template!("RestoreOpenSegment"), template!("AdvanceSequences")];
+        self.repair(&steps, Slot(0), 0)
     }
 
     /// Draws a transaction id: one row, one number.
     #[must_use]
     pub fn witness() -> String {
-        question(include_str!("../sql/sequences/Witness.sql"))
+        question(include_str!("../sql/DrawWitness.sql"))
     }
 
     /// Asks whether all transactions before `witness` have ended: one row, one boolean.
     #[must_use]
     pub fn is_settled(witness: u64) -> String {
-        question(&template!("sequences/Settled").spell_alone(&[("witness", &witness)]))
+        question(&template!("CheckWitness").spell_alone(&[]).replace("$1", &witness.to_string()))
     }
 
     /// Asks which lanes have jobs in the slot that no claim would find. A row for each: the lane, and how many jobs.
     #[must_use]
     pub fn passed_over(&self, slot: Slot) -> String {
-        // Evidence of every slot counts, whatever slot the rows are in.
-        let words: &Words<'_> = &[("slot", &slot.0), ("in_slot", &"")];
-        alone(&template!("sequences/FindPassedOver").spell_with(self.schema(), words))
+        self.repair(&[template!("FindPassedOver")], slot, 0)
     }
 
     /// Asks whether no claim would find the unclaimed row of the slot at `position`: one row, one boolean.
     #[must_use]
     pub fn is_passed_over(&self, slot: Slot, position: i64) -> String {
-        let words: &Words<'_> = &[("slot", &slot.0), ("position", &position), ("in_slot", &"")];
-        alone(&template!("sequences/IsPassedOver").spell_with(self.schema(), words))
+        self.repair(&[template!("CheckPassedOver")], slot, position)
     }
 
     /// Appends jobs that no claim would find to their lane again. A row of two columns for each:
     /// its id before and its id now. No rows if these jobs can't be identified.
     #[must_use]
     pub fn requeue_passed_over(&self, slot: Slot, lane: LaneId) -> String {
-        let words: &Words<'_> = &[("slot", &slot.0), ("lane", &lane.0), ("in_slot", &"")];
-        alone(&template!("sequences/Requeue").spell_with(self.schema(), words))
+        let steps = [
+            template!("LockRing"),
+            template!("LockLane"),
+            template!("PrepareRepair"),
+            template!("RequeuePassedOver"),
+        ];
+        self.repair(&steps, slot, lane.0)
     }
 }

@@ -1,15 +1,15 @@
 //! Repairs sequences that went back: the leader looks for them, and queues the jobs again that
 //! claims would pass over (H73).
 
+use std::ops::ControlFlow;
 use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ops::PruneOutcome;
+use awa_driver::core::ops::{CompareSequences, PassedOver, PruneOutcome, RepairSequences};
 use awa_driver::core::runtime::sequence_repair::{
     SequenceAction, SequenceRepair, SequencesRepaired,
 };
-use awa_driver::core::{Fault, Gate};
-use awa_driver::sequences::{Repaired, Witness};
+use awa_driver::core::sequences::{Repaired, Witness};
 
 use super::Shared;
 
@@ -25,13 +25,11 @@ impl Shared {
             match action {
                 None => return Ok(()),
                 Some(SequenceAction::Compare) => {
-                    let behind = self.client.checkout().await?.sequences_behind().await?;
+                    let behind = self.client.run_settled(CompareSequences).await?;
                     self.sequences().handle_compared(!behind.is_empty());
                 }
                 Some(SequenceAction::Repair(witness)) => {
-                    let mut session = self.client.checkout().await?;
-                    let repaired = session.repair_sequences(witness).await?;
-                    drop(session);
+                    let repaired = self.repair(witness).await?;
                     let report = SequencesRepaired {
                         advanced: !repaired.advanced.is_empty(),
                         undecided: !repaired.undecided.is_empty(),
@@ -44,19 +42,22 @@ impl Shared {
         }
     }
 
+    async fn repair(&self, witness: Option<Witness>) -> Result<Repaired, Error> {
+        let mut repair = RepairSequences::new(witness);
+        loop {
+            match self.client.run_settled(repair).await? {
+                ControlFlow::Continue(next) => repair = next,
+                ControlFlow::Break(repaired) => return Ok(repaired),
+            }
+        }
+    }
+
     /// Queues jobs again if a slot could not be pruned because no claim would find them.
     pub(super) async fn requeue_passed_over(&self, outcome: &PruneOutcome) -> Result<(), Error> {
-        let has_passed_over = match outcome {
-            PruneOutcome::Faulty { fault, .. } => matches!(fault, Fault::PassedOver { .. }),
-            PruneOutcome::SkippedActive { slot, reason: Gate::PendingReady(_), witness } => {
-                self.client.checkout().await?.is_passed_over(*slot, *witness).await?
-            }
-            PruneOutcome::SkippedActive { .. }
-            | PruneOutcome::Noop
-            | PruneOutcome::NotSealed { .. }
-            | PruneOutcome::Blocked { .. }
-            | PruneOutcome::Retained { .. }
-            | PruneOutcome::Pruned { .. } => false,
+        let has_passed_over = match PassedOver::of(outcome) {
+            PassedOver::Yes => true,
+            PassedOver::No => false,
+            PassedOver::Ask(ask) => self.client.run_settled(ask).await?,
         };
         if !has_passed_over {
             return Ok(());

@@ -60,6 +60,11 @@ impl World {
         }
     }
 
+    /// Moves the rows to another server.
+    pub(super) fn change_server(&mut self) {
+        self.history = History { started: self.history.started + 1, marker: None, ..self.history };
+    }
+
     /// Replaces the database by an earlier state.
     pub(crate) fn rewind(&mut self, to: &Self, by: Rewind) {
         let was = self.history;

@@ -79,7 +79,7 @@ fn found(lane: &LaneRow, job: JobId, at: Location, body: Option<&Body>, life: Li
 }
 
 /// Ready rows by lane and position, which are unique for ever.
-pub(crate) type Bodies<'a> = BTreeMap<(LaneId, LaneSeq), &'a Ready>;
+pub(crate) type Bodies<'a> = BTreeMap<(LaneId, LaneSeq, Segment), &'a Ready>;
 
 /// The ready row with that label and position.
 pub(crate) fn ready_of<'a>(
@@ -88,7 +88,7 @@ pub(crate) fn ready_of<'a>(
     lane: LaneId,
     seq: LaneSeq,
 ) -> Option<&'a Ready> {
-    bodies.get(&(lane, seq)).copied().filter(|r| r.at == at)
+    bodies.get(&(lane, seq, at)).copied()
 }
 
 /// The body of a row of retryable history (`R026-03`).
@@ -105,7 +105,7 @@ pub(crate) fn hydrate(bodies: &Bodies<'_>, done: &Done) -> Option<Arc<Body>> {
 
 impl World {
     pub(crate) fn bodies<'a>(&'a self, view: &'a View) -> Bodies<'a> {
-        self.tables.ready.seen(view).map(|r| ((r.lane, r.seq), r)).collect()
+        self.tables.ready.seen(view).map(|r| ((r.lane, r.seq, r.at), r)).collect()
     }
 
     /// The spent positions of a lane.

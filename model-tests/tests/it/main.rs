@@ -18,6 +18,7 @@ mod world_history;
 mod world_locks;
 mod world_mutations;
 mod world_random;
+mod world_sequences;
 mod world_yielding;
 
 /// The explorer clones a World for every transition, and is half as fast again with this allocator.

@@ -2,7 +2,7 @@
 -- their positions. Each claimed or cancelled row is counted once, in its own slot's evidence;
 -- covered rows beyond that count were passed over.
 --
--- Columns: lane; how many jobs.
+-- Columns: lane_id bigint; jobs bigint.
 with spent as materialized (
   select l.lane_id, {spent_above} as positions
     from (select distinct r.lane_id, 0::bigint as low from {schema}.ready_entries_{slot} r) as l
@@ -18,7 +18,7 @@ accounted as (
     from {schema}.ready_claim_attempt_batches_{slot} e
    group by e.lane_id
 )
-select c.lane_id, (c.n - coalesce(a.n, 0))::bigint
+select c.lane_id, (c.n - coalesce(a.n, 0))::bigint as jobs
   from covered c
   left join accounted a on a.lane_id = c.lane_id
  where c.n > coalesce(a.n, 0)
