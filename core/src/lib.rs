@@ -19,6 +19,7 @@ pub mod json;
 mod key;
 pub mod life;
 pub mod limits;
+pub mod locks;
 pub mod ops;
 mod pause;
 mod queue;

@@ -57,7 +57,7 @@ steps! {
     /// readers and claims go on.
     ExcludeWriters { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
         "keep writers out of {slot}, waiting {timeout_ms} ms at most";
-    /// Keep everyone out of all children of the slot, in the registry's order.
+    /// Keep everyone out of all children of the slot, in lock order.
     Exclude { ring: Ring, slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
         "keep everyone out of {slot} of the {ring} ring, waiting {timeout_ms} ms at most";
     /// Ask whether a gate is held.

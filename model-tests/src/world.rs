@@ -39,6 +39,7 @@ mod schedule;
 mod sequences;
 mod session;
 mod table;
+mod table_locks;
 mod times;
 mod unique;
 mod worker;
@@ -212,8 +213,8 @@ impl World {
             Step::LockRing { ring } => self.lock_ring(s, *ring),
             Step::ObserveRing { ring } => Ok(self.observe_ring(s, *ring)),
             Step::LockSlot { ring, slot } => self.lock_slot(s, *ring, *slot),
-            Step::ExcludeWriters { slot, timeout_ms: _ } => self.exclude_writers(s, *slot),
-            Step::Exclude { ring, slot, timeout_ms: _ } => self.exclude(s, *ring, *slot),
+            Step::ExcludeWriters { .. } => self.exclude(s, step),
+            Step::Exclude { .. } => self.exclude(s, step),
             Step::Probe { gate } => self.probe(s, *gate),
             Step::CountClaims { slot } => self.count_claims(s, *slot),
             Step::MeasureWaiting { slot } => self.measure_waiting(s, *slot),
@@ -227,10 +228,10 @@ impl World {
             Step::Rotate { ring, seal, open } => self.rotate(s, *ring, *seal, *open),
             Step::ObserveLoads { ring, cutoff } => self.observe_loads(s, *ring, *cutoff),
             Step::FindDeltas => self.find_deltas(s),
-            Step::ExcludeDeltas { slot, timeout_ms: _ } => self.exclude_deltas(s, *slot),
+            Step::ExcludeDeltas { .. } => self.exclude(s, step),
             Step::FoldDeltas { slot } => self.fold_deltas(s, *slot),
             Step::TruncateDeltas { slot } => self.truncate_deltas(s, *slot),
-            Step::ExcludeCounters { timeout_ms: _ } => self.exclude_counters(s),
+            Step::ExcludeCounters { .. } => self.exclude(s, step),
             Step::RebuildCounters => self.rebuild_counters(s),
             Step::SetTrust { trusted } => self.set_trust(s, *trusted),
             Step::ReadCounts { queue } => self.read_counts(s, queue),
@@ -333,7 +334,7 @@ impl World {
                 Ok(self.keep_dead_letters(s, queue, *on, *completed))
             }
             Step::ReadRetention => Ok(self.read_retention(s)),
-            Step::LockRetention { timeout_ms: _ } => self.lock_retention(s),
+            Step::LockRetention { .. } => self.lock_retention(s, step),
             Step::StoreRetention { dead_letters, span, only_raises } => {
                 Ok(self.store_retention(s, *dead_letters, *span, *only_raises))
             }

@@ -1,5 +1,6 @@
 //! Lists every table of the schema once, with its ring.
 
+use awa_core::locks::Relation;
 use awa_core::{Ring, Slot};
 
 /// One table of the installation.
@@ -11,32 +12,32 @@ pub struct Table {
     pub ring: Option<Ring>,
 }
 
-const fn turning(name: &'static str, ring: Ring) -> Table {
-    Table { name, ring: Some(ring) }
+const fn turning(relation: Relation, ring: Ring) -> Table {
+    Table { name: name_of(relation), ring: Some(ring) }
 }
 
 const fn plain(name: &'static str) -> Table {
     Table { name, ring: None }
 }
 
-/// The tables in the order in which statements touch and lock them: prune locks children in this
-/// order, and reads of several tables name them in it.
+/// The tables in the lock order that [`Relation`] defines. Reads of several tables name them in
+/// this order too.
 pub const TABLES: &[Table] = &[
-    turning("ready_entries", Ring::Queue),
-    turning("ready_tombstones", Ring::Queue),
-    turning("ready_claim_attempt_batches", Ring::Queue),
-    turning("receipt_completion_batches", Ring::Queue),
-    turning("receipt_completion_tombstones", Ring::Queue),
-    turning("done_entries", Ring::Queue),
-    turning("queue_terminal_count_deltas", Ring::Queue),
-    turning("lease_claim_batches", Ring::Claim),
-    turning("lease_claims", Ring::Claim),
-    turning("lease_claim_closure_batches", Ring::Claim),
-    turning("lease_claim_closures", Ring::Claim),
-    turning("leases", Ring::Lease),
+    turning(Relation::Ready, Ring::Queue),
+    turning(Relation::Tombstones, Ring::Queue),
+    turning(Relation::Evidence, Ring::Queue),
+    turning(Relation::Completions, Ring::Queue),
+    turning(Relation::HiddenCompletions, Ring::Queue),
+    turning(Relation::History, Ring::Queue),
+    turning(Relation::Deltas, Ring::Queue),
+    turning(Relation::ClaimBatches, Ring::Claim),
+    turning(Relation::Claims, Ring::Claim),
+    turning(Relation::ClosureBatches, Ring::Claim),
+    turning(Relation::Closures, Ring::Claim),
+    turning(Relation::Leases, Ring::Lease),
     plain("attempt_state"),
     plain("deferred_jobs"),
-    plain("queue_terminal_live_counts"),
+    plain(name_of(Relation::Counters)),
     plain("queue_terminal_rollups"),
     plain("terminal_count_trust"),
     plain("queues"),
@@ -52,7 +53,7 @@ pub const TABLES: &[Table] = &[
     plain("attempt_progress"),
     plain("job_keys"),
     plain("pauses"),
-    plain("dead_letter_queues"),
+    plain(name_of(Relation::RetentionSettings)),
     plain("dead_letter_ring_state"),
     plain("dead_letter_ring_slots"),
     plain("schedules"),
@@ -68,34 +69,28 @@ pub const TABLES: &[Table] = &[
     plain("schema_migrations"),
 ];
 
-/// The tables of the queue ring that have slots for dead letters, too.
-const HISTORY: [&str; 2] = ["done_entries", "queue_terminal_count_deltas"];
-
-impl Table {
-    /// Whether slots of `ring` are partitions of the table.
-    pub(crate) fn is_in(&self, ring: Ring) -> bool {
-        match ring {
-            Ring::DeadLetter => HISTORY.contains(&self.name),
-            Ring::Queue | Ring::Lease | Ring::Claim => self.ring == Some(ring),
-        }
+/// The table's name, without the schema.
+pub(crate) const fn name_of(relation: Relation) -> &'static str {
+    match relation {
+        Relation::Ready => "ready_entries",
+        Relation::Tombstones => "ready_tombstones",
+        Relation::Evidence => "ready_claim_attempt_batches",
+        Relation::Completions => "receipt_completion_batches",
+        Relation::HiddenCompletions => "receipt_completion_tombstones",
+        Relation::History => "done_entries",
+        Relation::Deltas => "queue_terminal_count_deltas",
+        Relation::ClaimBatches => "lease_claim_batches",
+        Relation::Claims => "lease_claims",
+        Relation::ClosureBatches => "lease_claim_closure_batches",
+        Relation::Closures => "lease_claim_closures",
+        Relation::Leases => "leases",
+        Relation::Counters => "queue_terminal_live_counts",
+        Relation::RetentionSettings => "dead_letter_queues",
     }
 }
 
-/// A ring table's child for one slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Child {
-    pub(crate) table: &'static str,
-    slot: Slot,
-}
-
-impl core::fmt::Display for Child {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "{}_{}", self.table, self.slot.0)
-    }
-}
-
-/// The children of a slot, in lock order.
-pub(crate) fn children(ring: Ring, slot: Slot) -> impl Iterator<Item = Child> {
-    let of_ring = TABLES.iter().filter(move |t| t.is_in(ring));
-    of_ring.map(move |t| Child { table: t.name, slot })
+/// The name of the table's partition for `slot`, or of the table itself.
+pub(crate) fn name_in(relation: Relation, slot: Option<Slot>) -> String {
+    let name = name_of(relation);
+    slot.map_or_else(|| name.to_owned(), |slot| format!("{name}_{}", slot.0))
 }

@@ -147,10 +147,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::LockRing { ring } => sql.bind(sql!("LockRing").of(*ring), values![]),
         Step::ObserveRing { ring } => sql.bind(sql!("ObserveRing").of(*ring), values![]),
         Step::LockSlot { ring, slot } => sql.bind(sql!("LockSlot").of(*ring), values![slot.0]),
-        Step::ExcludeWriters { slot, timeout_ms } => {
-            locks::exclude_writers(sql, *slot, *timeout_ms)
+        Step::ExcludeWriters { timeout_ms, .. } => {
+            locks::take(sql, sql!("ExcludeWriters"), step, *timeout_ms)
         }
-        Step::Exclude { ring, slot, timeout_ms } => locks::exclude(sql, *ring, *slot, *timeout_ms),
+        Step::Exclude { timeout_ms, .. } => locks::take(sql, sql!("Exclude"), step, *timeout_ms),
         Step::Probe { gate } => probe(sql, *gate),
         Step::CountClaims { slot } => sql.bind(sql!("CountClaims").in_slot(*slot), values![]),
         Step::MeasureWaiting { slot } => sql
@@ -190,10 +190,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!("ObserveLoadsDeadLetter").of(Ring::DeadLetter), values![])
         }
         Step::FindDeltas => sql.bind(sql!("FindDeltas"), values![DEAD_LETTER_DELTAS_MIN]),
-        Step::ExcludeDeltas { slot, timeout_ms } => locks::exclude_deltas(sql, *slot, *timeout_ms),
+        Step::ExcludeDeltas { timeout_ms, .. } => {
+            locks::take(sql, sql!("ExcludeDeltas"), step, *timeout_ms)
+        }
         Step::FoldDeltas { slot } => sql.bind(sql!("FoldDeltas").in_slot(*slot), values![]),
         Step::TruncateDeltas { slot } => locks::truncate_deltas(sql, *slot),
-        Step::ExcludeCounters { timeout_ms } => locks::exclude_counters(sql, *timeout_ms),
+        Step::ExcludeCounters { timeout_ms } => {
+            locks::take(sql, sql!("ExcludeCounters"), step, *timeout_ms)
+        }
         Step::RebuildCounters => sql.plan_and_bind(sql!("RebuildCounters"), values![]),
         Step::SetTrust { trusted } => sql.bind(sql!("SetTrust"), values![*trusted]),
         Step::ReadCounts { queue } => sql.bind(sql!("ReadCounts"), values![queue.as_str()]),
@@ -336,7 +340,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!("KeepDeadLetters"), values![queue.as_str(), *on, *completed])
         }
         Step::ReadRetention => sql.bind(sql!("ReadRetention"), values![]),
-        Step::LockRetention { timeout_ms } => locks::lock_retention(sql, *timeout_ms),
+        Step::LockRetention { timeout_ms } => {
+            locks::take(sql, sql!("LockRetention"), step, *timeout_ms)
+        }
         Step::StoreRetention { dead_letters, span, only_raises } => {
             let jobs = if *dead_letters { "dead_letter" } else { "failed" };
             sql.bind(sql!("StoreRetention"), values![jobs, span.map(|s| s.us()), *only_raises])

@@ -2,11 +2,12 @@
 
 use std::fmt::Display;
 
+use awa_core::locks::Relation;
 use awa_core::{Ring, SchemaName, Slot};
 
 use crate::names::dollar_quote;
 pub(crate) use crate::names::{quoted, quoted_literal};
-use crate::registry::TABLES;
+use crate::registry::name_of;
 
 /// The text of one `.sql` file, or of a leaf that several share.
 #[derive(Clone, Copy, Debug)]
@@ -116,14 +117,14 @@ impl Template {
         } else {
             ["desc", "b.last_seq", "b.first_seq"]
         };
-        let of_ring: Vec<_> =
-            TABLES.iter().filter(|t| ring.is_some_and(|ring| t.is_in(ring))).collect();
-        let tables: Vec<_> = of_ring.iter().map(|table| format!("('{}')", table.name)).collect();
+        let of_ring = ring.map_or(&[][..], Relation::of_ring);
+        let tables: Vec<_> =
+            of_ring.iter().map(|table| format!("('{}')", name_of(*table))).collect();
         let slot = slot.map_or_else(String::new, |slot| slot.0.to_string());
         let words: &Words<'_> = &[
             ("ring", &ring.map_or("", Ring::as_str)),
             ("tables", &tables.join(", ")),
-            ("first", &of_ring.first().map_or("", |table| table.name)),
+            ("first", &of_ring.first().map_or("", |table| name_of(*table))),
             ("in_slot", &if slot.is_empty() { String::new() } else { format!("_{slot}") }),
             ("slot", &slot),
             ("order", &order),

@@ -219,13 +219,6 @@ impl World {
         Ok(Reply::SlotsFound(slots))
     }
 
-    pub(crate) fn exclude_deltas(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
-        let got = self.hold(s, &[Rel::Deltas], slot, Mode::Exclusive);
-        let reply = self.bounded(s, got)?;
-        self.xid(s);
-        Ok(reply)
-    }
-
     pub(crate) fn write_counters(&mut self, s: SessionId, slot: Slot) -> Done<()> {
         self.locks.take(s, Key::LiveCounts, Mode::RowExclusive).map_err(Stop::Waits)?;
         self.lock(s, Key::Counters(slot))
@@ -262,18 +255,6 @@ impl World {
         let by = self.xid(s);
         self.clear(by, Rel::Deltas, slot);
         Ok(Reply::Truncated)
-    }
-
-    pub(crate) fn exclude_counters(&mut self, s: SessionId) -> Done<Reply> {
-        let mut got = Ok(());
-        for slot in self.slots_of(Ring::Queue).chain(self.slots_of(Ring::DeadLetter)) {
-            got = got.and_then(|()| self.hold(s, &[Rel::Done], slot, Mode::Share));
-            got = got.and_then(|()| self.hold(s, &[Rel::Deltas], slot, Mode::Exclusive));
-        }
-        got = got.and_then(|()| self.lock(s, Key::LiveCounts));
-        let reply = self.bounded(s, got)?;
-        self.xid(s);
-        Ok(reply)
     }
 
     pub(crate) fn rebuild_counters(&mut self, s: SessionId) -> Done<Reply> {

@@ -1,8 +1,8 @@
 //! The stored retention.
 
-use awa_core::{Reply, Span, StoredRetention};
+use awa_core::{Reply, Span, Step, StoredRetention};
 
-use super::lock::{Key, SessionId};
+use super::lock::SessionId;
 use super::rows::Retention;
 use super::{Done, World};
 
@@ -18,9 +18,9 @@ impl World {
         Reply::RetentionRead(stored)
     }
 
-    pub(crate) fn lock_retention(&mut self, s: SessionId) -> Done<Reply> {
+    pub(crate) fn lock_retention(&mut self, s: SessionId, step: &Step) -> Done<Reply> {
         self.txn(s).bounded = true;
-        self.lock(s, Key::Retention)?;
+        self.lock_tables(s, step)?;
         Ok(Reply::Locked)
     }
 

@@ -105,21 +105,6 @@ impl World {
     }
 
     /// Locks in `SHARE` mode: no row can be added, readers and claims go on.
-    pub(crate) fn exclude_writers(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
-        let written = [Rel::Ready, Rel::Done, Rel::Hidden];
-        let ring = Ring::of_history(slot);
-        let written = written.into_iter().filter(|rel| rel.rings().contains(&ring));
-        let got = self.hold(s, &written.collect::<Vec<_>>(), slot, Mode::Share);
-        self.bounded(s, got)
-    }
-
-    pub(crate) fn exclude(&mut self, s: SessionId, ring: Ring, slot: Slot) -> Done<Reply> {
-        let got = self.hold(s, Rel::of_ring(ring), slot, Mode::Exclusive);
-        let reply = self.bounded(s, got)?;
-        self.xid(s);
-        Ok(reply)
-    }
-
     pub(crate) fn truncate(&mut self, s: SessionId, ring: Ring, slot: Slot) -> Done<Reply> {
         self.hold(s, Rel::of_ring(ring), slot, Mode::Exclusive)?;
         let has_history = matches!(ring, Ring::Queue | Ring::DeadLetter);

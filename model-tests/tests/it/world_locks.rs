@@ -354,3 +354,13 @@ fn queues_are_declared_once_and_grow() {
     w.begin(A);
     assert!(matches!(w.apply(A, &Step::EnqueueReady { jobs: vec![wrong] }), Applied::Raised(_)));
 }
+
+/// Law 14.
+#[test]
+fn steps_that_lock_tables_list_their_locks_in_lock_order() {
+    for step in awa_model_tests::samples::one_of_each().unwrap() {
+        let locks = step.table_locks();
+        assert_eq!(step.locks_tables(), !locks.is_empty(), "{step}");
+        assert!(locks.is_sorted_by_key(|lock| (lock.relation, lock.slot)), "{step}");
+    }
+}
