@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+pub mod admission;
 mod cancel_request;
 mod compat;
 mod damage;

@@ -1,14 +1,15 @@
 //! Attempts of this worker that are to be cancelled. The answers to its heartbeats name them; a notification only has the
 //! next heartbeat sent at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::admission::CancelCheck;
 use awa_driver::core::ask::FindAttempt;
 use awa_driver::core::ops::{CancelClaimed, ClaimOutcome};
-use awa_driver::core::{AttemptId, ClaimedJob, Receipt, Refusal, Span, WorkerId};
+use awa_driver::core::{AttemptId, ClaimedJob, Refusal, Span, WorkerId};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -101,36 +102,32 @@ pub(crate) async fn honour_cancels(
     mut outcome: Result<ClaimOutcome, Refusal>,
     is_covered: impl Fn(Instant) -> bool,
 ) -> Result<ClaimOutcome, Refusal> {
-    if let Ok(ClaimOutcome::Claimed { jobs, requests: true, attempted_at, .. }) = &mut outcome {
-        let mut has_failed = false;
-        while !jobs.is_empty() && is_covered(Instant::now()) {
-            let Err(error) = leave_cancelled(client, jobs, *attempted_at, has_failed).await else {
-                break;
-            };
-            client.log_failed("looking whether claimed jobs are cancelled", &error);
-            has_failed = true;
-            tokio::time::sleep(LOOK_AGAIN).await;
+    if let Ok(ClaimOutcome::Claimed { jobs, requests, attempted_at, .. }) = &mut outcome {
+        let mut check = CancelCheck::new(*requests);
+        while check.is_due(jobs, || is_covered(Instant::now())) {
+            if let Err(error) = leave_cancelled(client, &mut check, jobs, *attempted_at).await {
+                client.log_failed("looking whether claimed jobs are cancelled", &error);
+                check.handle_failed();
+                tokio::time::sleep(LOOK_AGAIN).await;
+            }
         }
     }
     outcome
 }
 
-/// Ends the attempts of those jobs that are to be cancelled, and leaves these out. If this `has_failed` before, some may have ended then
-/// without an answer.
+/// Sends the requests of one check.
 async fn leave_cancelled(
     client: &Client,
+    check: &mut CancelCheck,
     jobs: &mut Vec<ClaimedJob>,
     claimed_at: awa_driver::core::Instant,
-    has_failed: bool,
 ) -> Result<(), Error> {
     let receipts = jobs.iter().map(|job| job.receipt).collect();
     let cancelled = client.run_settled(CancelClaimed { receipts }.claimed_at(claimed_at)).await?;
-    jobs.retain(|job| !cancelled.contains(&job.receipt));
-    if has_failed {
+    if check.handle_cancelled(jobs, &cancelled) {
         let find: Vec<_> = jobs.iter().map(|job| FindAttempt { job: job.receipt.job }).collect();
         let found = client.run_settled(find).await?.into_iter().flatten();
-        let open: BTreeSet<Receipt> = found.map(|(receipt, _)| receipt).collect();
-        jobs.retain(|job| open.contains(&job.receipt));
+        check.handle_open(jobs, found.map(|(receipt, _)| receipt));
     }
     Ok(())
 }

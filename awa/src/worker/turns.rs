@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::admission::{Admission, admit_keyed, starts_with_successor};
 use awa_driver::core::ask::LocateJob;
-use awa_driver::core::ops::{
-    AWAITS_PRODUCERS, Finished, KeyedStart, OUT_OF_TURN, StartKeyed, producer_waits,
-};
-use awa_driver::core::{ClaimedJob, JobId, Kind, Location, NewJob, Refusal, Until};
+use awa_driver::core::ops::{AWAITS_PRODUCERS, Finished, KeyedStart, StartKeyed};
+use awa_driver::core::{ClaimedJob, JobId, Kind, Location, NewJob, Refusal};
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::time::{Instant, timeout};
 
@@ -33,29 +32,23 @@ const PREDECESSORS: &str = "predecessors";
 /// this one. `None`: the handler may run.
 pub(super) async fn refused(client: &Client, job: &HeldJob, turn: Turn) -> Option<Finished> {
     let asked = Instant::now();
-    let waits = put_off_before(job, |why| why == AWAITS_PRODUCERS);
-    match start(client, job, turn, waits).await {
-        Ok(Ok(KeyedStart::Run { .. })) => {
-            // A process that was frozen meanwhile may have been given up, and its turn with it.
-            let is_late = asked.elapsed() > client.heartbeats().beat_every.into();
-            is_late.then(|| Finished::out_of_turn(job, 1))
-        }
-        Ok(Ok(KeyedStart::Replaced { by })) => {
-            Some(Finished::cancelled(job, replaced_by(job, by).as_bytes()))
-        }
-        Ok(Ok(_out_of_turn)) => {
-            let times = put_off_before(job, |why| why == OUT_OF_TURN) + 1;
-            Some(Finished::out_of_turn(job, times))
-        }
+    let started = start(client, job, turn).await;
+    match &started {
+        Ok(Ok(_)) => {}
         Ok(Err(refusal)) => {
             tracing::debug!(job = job.receipt.job.0, %refusal, "a producer has the job's unique key");
-            Some(Finished::awaits_producers(job, waits.saturating_add(1)))
         }
-        // The turn may have been taken: then it ends with this attempt.
-        Err(error) => {
-            client.log_failed("asking whether a job may run", &error);
-            Some(Finished::out_of_turn(job, 1))
+        Err(error) => client.log_failed("asking whether a job may run", error),
+    }
+    let (took, beat_every) = (asked.elapsed().into(), client.heartbeats().beat_every);
+    let deferrals = |reason: &str| put_off_before(job, |why| why == reason);
+    match admit_keyed(started.ok(), took, beat_every, deferrals) {
+        Admission::Run => None,
+        Admission::Replaced { by } => {
+            Some(Finished::cancelled(job, replaced_by(job, by).as_bytes()))
         }
+        Admission::OutOfTurn { times } => Some(Finished::out_of_turn(job, times)),
+        Admission::AwaitsProducers { times } => Some(Finished::awaits_producers(job, times)),
     }
 }
 
@@ -64,7 +57,6 @@ async fn start(
     client: &Client,
     job: &HeldJob,
     Turn { key, until }: Turn,
-    waits: u32,
 ) -> Result<Result<KeyedStart, Refusal>, Error> {
     let claim = job.attempt_id().claim();
     let start = |wait_ms| StartKeyed::new(key, until, job.receipt, wait_ms).in_claim(claim);
@@ -76,11 +68,14 @@ async fn start(
     {
         started = client.run(start(WAIT_MS)).await?;
     }
-    if started.is_ok() || until == Until::Replaced {
+    if started.is_ok() {
         return Ok(started);
     }
+    let waits = put_off_before(job, |why| why == AWAITS_PRODUCERS);
     let payload = job.payload.as_deref().and_then(successor_payload);
-    let Some((_, payload)) = payload.filter(|(before, _)| waits >= producer_waits(*before)) else {
+    let Some((_, payload)) =
+        payload.filter(|(before, _)| starts_with_successor(until, waits, *before))
+    else {
         return Ok(started);
     };
     let Ok(Some(Location::Running(at))) = client.run(LocateJob { job: job.receipt.job }).await?

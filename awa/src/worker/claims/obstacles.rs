@@ -1,5 +1,6 @@
 //! Handles what can block a claim: a frozen holder of the lane, or unreadable jobs.
 
+use awa_driver::core::admission::{ClaimRecovery, recover_claim};
 use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
 use awa_driver::core::{HistoryId, LaneId, Refusal, Span, Window, WorkerId, limits};
 use awa_driver::{Checkout, Error};
@@ -31,16 +32,21 @@ pub(super) async fn claim_readable(
         let claim = Claim::new(lane, from.clone(), rows.into(), bytes_max, deadline)?.by(worker);
         let error = match session.run(claim.locking(lock).verifying(history)).await {
             Ok(outcome) => return Ok((from, outcome)),
-            Err(error) if error.is_invalid_data() => error,
-            Err(error) => return Err(error),
+            Err(error) => error,
         };
-        let ended = session.run(FailUnclaimable::new(lane, rows.into())?).await?;
-        let ended = ended.map_err(|refusal| Error::refused("end unreadable jobs", refusal))?;
-        if ended.is_empty() {
-            return Err(error);
+        let mut failed = None;
+        loop {
+            match recover_claim(error.is_invalid_data(), failed.as_deref()) {
+                ClaimRecovery::FailUnreadable => {
+                    let ended = session.run(FailUnclaimable::new(lane, rows.into())?).await?;
+                    failed = Some(ended.map_err(|why| Error::refused("end unreadable jobs", why))?);
+                }
+                ClaimRecovery::ClaimAgain => break,
+                ClaimRecovery::GiveUp => return Err(error),
+            }
         }
         let error = format!("{error:#}");
-        for job in ended {
+        for job in failed.into_iter().flatten() {
             tracing::warn!(%job, %error, "a job failed permanently: no claim can take it");
         }
         from = Window::default();
