@@ -12,7 +12,7 @@ use crate::conformance::tokio_postgres;
 
 const LEASE: Span = Span::from_secs(30);
 
-fn run<O: Operation + Clone>(storage: &mut impl Storage, operation: O) -> O::Outcome {
+pub(crate) fn run<O: Operation + Clone>(storage: &mut impl Storage, operation: O) -> O::Outcome {
     storage.run(operation, &mut Acts::all()).unwrap()
 }
 

@@ -3,3 +3,4 @@
 
 mod conformance;
 mod installation;
+mod sequences;
