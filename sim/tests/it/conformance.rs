@@ -42,7 +42,7 @@ fn sqlx_0_9() -> Conformance {
 /// agree with the Ledger. Evidence ranges, batch numbers and positions are equal, too.
 #[tokio::test]
 async fn tokio_postgres_conforms() {
-    tokio_postgres(false).regressions(REGRESSIONS).run().await.unwrap();
+    tokio_postgres(false).histories(2).run().await.unwrap();
 }
 
 /// Behind a pooler, statements have no names and the frequent steps are function calls.
@@ -191,5 +191,15 @@ mod slow {
     #[ignore = "slow tier"]
     async fn workers_run_on_sqlx_0_9() {
         sqlx_0_9().only("workers").run().await.unwrap();
+    }
+
+    #[tokio::test]
+    #[ignore = "slow tier"]
+    async fn workers_run_on_sqlx_without_listen() {
+        let suite = Conformance::new(|url| async move {
+            let pool = sqlx_postgres_0_8::PgPool::connect(&url).await.unwrap();
+            awa_sqlx::driver(pool).without_listen()
+        });
+        suite.only("workers").run().await.unwrap();
     }
 }
