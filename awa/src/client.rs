@@ -29,6 +29,7 @@ mod yielding;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -113,6 +114,8 @@ struct Shared {
     commits: commits::Commits,
     groups: group::Groups,
     large_counts: queues::LargeCounts,
+    /// Whether the last request to a borrowed pool failed.
+    is_exhausted: AtomicBool,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
 }
@@ -145,6 +148,7 @@ impl Client {
             commits: commits::Commits::default(),
             groups: group::Groups::default(),
             large_counts: queues::LargeCounts::default(),
+            is_exhausted: AtomicBool::new(false),
             schedule_offset: Mutex::default(),
         };
         Self {

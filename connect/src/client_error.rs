@@ -56,6 +56,11 @@ impl ClientError {
     }
 
     #[doc(hidden)]
+    pub fn is_before_commit(&self) -> bool {
+        self.is_before_commit
+    }
+
+    #[doc(hidden)]
     pub fn server(&self) -> Option<&ServerError> {
         self.server.as_deref()
     }

@@ -166,14 +166,16 @@ struct Running<'a, 'c> {
     error: Option<Error>,
     /// Whether an exchange was abandoned, so that nothing more can be sent.
     is_silent: bool,
+    /// Whether a lock was not granted in time.
+    has_timed_out: bool,
 }
 
 impl<'a, 'c> Running<'a, 'c> {
     fn new(checkout: &'a mut Checkout<'c>, is_read_only: bool) -> Result<Self, Error> {
         checkout.begin_call()?;
         let (traits, at) = (crate::flush::Traits::new(is_read_only), String::from("begin"));
-        let (has_begun, is_open, is_silent) = (false, false, false);
-        Ok(Self { checkout, traits, has_begun, is_open, at, error: None, is_silent })
+        let (has_begun, is_open, is_silent, has_timed_out) = (false, false, false, false);
+        Ok(Self { checkout, traits, has_begun, is_open, at, error: None, is_silent, has_timed_out })
     }
 
     async fn send(&mut self, steps: &[Step], close: Close) -> Result<Vec<Reply>, Error> {
@@ -188,6 +190,7 @@ impl<'a, 'c> Running<'a, 'c> {
         self.is_silent = sent.is_err();
         let Flushed { replies, is_open } = sent.map_err(|silence| flush.lost(silence))??;
         self.is_open = is_open;
+        self.has_timed_out |= replies.last() == Some(&Reply::Refused(Refusal::LockTimeout));
         Ok(replies)
     }
 
@@ -204,7 +207,15 @@ impl<'a, 'c> Running<'a, 'c> {
         {
             tracing::debug!(%error, "no rollback after an error");
         }
-        self.checkout.is_busy = self.is_open;
+        // If the server has become a standby, a new connection may reach the primary.
+        let is_standby =
+            self.error.as_ref().is_some_and(Error::is_read_only) && !self.traits.is_read_only;
+        let is_watched = self.checkout.connection.is_watched();
+        self.checkout.is_busy = self.is_open || (is_standby && !is_watched);
+        // A watched connection does this itself.
+        if self.has_timed_out && self.traits.may_write && !is_watched && !self.checkout.is_busy {
+            Box::pin(self.checkout.end_stalled(self.traits.refused())).await;
+        }
         self.error.map_or(Ok(self.at), Err)
     }
 }

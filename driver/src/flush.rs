@@ -33,6 +33,8 @@ pub(crate) struct Replies {
     pub(crate) replies: Vec<Reply>,
     /// Whether the transaction has failed: it can only be rolled back.
     pub(crate) aborted: bool,
+    /// Whether it failed before the last statement was sent.
+    pub(crate) is_cut_short: bool,
 }
 
 /// Why a flush gave no replies.
@@ -154,12 +156,14 @@ fn read_answers<R: Row>(
                 .map_err(|Misshapen { what }| Broken::Misshapen { step: step.to_string(), what })?,
         );
     }
-    let Some((at, source)) = answers.failed else { return Ok(Replies { replies, aborted: false }) };
+    let Some((at, source)) = answers.failed else {
+        return Ok(Replies { replies, aborted: false, is_cut_short: false });
+    };
     if let Some(refusal) = refusal(&source) {
         // If COMMIT was refused, nothing was committed: the refusal replaces the last reply.
         replies.truncate(steps.len().saturating_sub(1));
         replies.push(Reply::Refused(refusal));
-        return Ok(Replies { replies, aborted: true });
+        return Ok(Replies { replies, aborted: true, is_cut_short: source.is_before_commit() });
     }
     if lacks_open_slot(&source) {
         return Err(Broken::NoOpenSlot);

@@ -200,9 +200,8 @@ impl Session {
             replies.extend(piece.replies);
             if piece.aborted {
                 self.refused_at = Some(Instant::now());
-                let refused =
-                    if flush.traits.locks_tables { Refused::Table } else { Refused::Lock };
-                self.refused = flush.traits.may_write.then_some(refused);
+                self.refused = flush.traits.may_write.then_some(flush.traits.refused());
+                close = if piece.is_cut_short { Close::Later } else { close };
                 break;
             }
         }

@@ -96,16 +96,24 @@ macro_rules! pool {
                 let own = options.connect_lazy_with((*target).clone());
                 // A pool retries after "too many connections" and reports only a timeout. Heartbeats
                 // need the real error, to fall back on pooled connections.
+                let mut refusal = None;
                 let diagnose = async {
                     sleep(DIAGNOSE_AFTER.min(limit / 2)).await;
-                    target.connect().await.map(drop)
+                    let error = target.connect().await.err()?;
+                    let error = pool_error(CONNECTING, &own, error);
+                    if !error.is_connection_limit() {
+                        return Some(error);
+                    }
+                    // The pool's own attempt may hold the last free connection, and still succeed.
+                    refusal = Some(error);
+                    None
                 };
                 let opened = tokio::select! {
                     biased;
                     opened = connect(own.clone()) => opened,
-                    Err(error) = diagnose => Err(error),
+                    Some(error) = diagnose => return Err(error),
                 };
-                opened.map_err(|error| pool_error(CONNECTING, &own, error))
+                opened.map_err(|error| refusal.unwrap_or_else(|| pool_error(CONNECTING, &own, error)))
             }
 
             fn pool_error(doing: &str, pool: &PgPool, error: SqlxError) -> Error {
@@ -140,15 +148,7 @@ macro_rules! pool {
                     &'a mut self,
                     flush: Flush<'a>,
                 ) -> BoxFuture<'a, Result<Flushed, Error>> {
-                    Box::pin(async move {
-                        let flushed = flush.send(Sqlx(self.raw())).await;
-                        // The server has become a standby; a new connection may reach the primary.
-                        if flushed.as_ref().is_err_and(Error::is_read_only) && !flush.is_read_only()
-                        {
-                            self.discard();
-                        }
-                        flushed
-                    })
+                    Box::pin(flush.send(Sqlx(self.raw())))
                 }
 
                 fn query<'a>(

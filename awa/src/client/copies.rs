@@ -1,7 +1,7 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
 use awa_driver::core::ask::{AcceptCopy, ExpectCopies, ReadHome, Wake};
-use awa_driver::core::{HomeAction, Instant};
+use awa_driver::core::{Home, HomeAction, Instant};
 use awa_driver::{Error, Inspection};
 
 use crate::client::Client;
@@ -81,10 +81,9 @@ impl Client {
     }
 
     /// Accepts a copy if the server made it and it has no unfinished jobs, such as a database for a test. Not a replica: its jobs may still come.
-    pub(super) async fn accept_for_test(&self) {
+    pub(super) async fn accept_for_test(&self, home: Result<Home, Error>) {
         let accept = async {
-            let home = self.run_settled(ReadHome).await?;
-            if home.is_accepted_when_empty() && self.unfinished().await? == 0 {
+            if home?.is_accepted_when_empty() && self.unfinished().await? == 0 {
                 self.run_settled(AcceptCopy).await?;
             }
             Ok::<_, Error>(())

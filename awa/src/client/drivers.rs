@@ -2,13 +2,19 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use awa_driver::core::SchemaName;
+use awa_driver::core::ask::ReadHome;
 use awa_driver::{Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql};
+use tokio::time::timeout;
 
 use super::{Client, ClientOptions, connector};
 use crate::process::{Host, Process};
+
+/// The longest wait for a connection of a borrowed pool, which may have no limit of its own.
+const FREE_WITHIN: Duration = Duration::from_secs(30);
 
 impl Client {
     /// Connects to the installation in `schema`, which must already be [migrated](crate::migrate).
@@ -48,8 +54,20 @@ impl Client {
     /// # Errors
     /// Same as [`Client::connect`].
     pub async fn with_driver(driver: impl Driver, schema: &str) -> Result<Self, Error> {
-        let sql = Sql::new(SchemaName::new(schema)?);
-        Self::new(Arc::new(driver), sql, ClientOptions::default()).checked().await
+        Self::with_driver_options(driver, schema, ClientOptions::default()).await
+    }
+
+    /// Like [`Client::with_driver`], with options. Only `answer_within` applies: the driver has its own
+    /// pool settings. Calls time out after five times that duration.
+    ///
+    /// # Errors
+    /// Same as [`Client::connect`].
+    pub async fn with_driver_options(
+        driver: impl Driver,
+        schema: &str,
+        options: ClientOptions,
+    ) -> Result<Self, Error> {
+        Self::new(Arc::new(driver), Sql::new(SchemaName::new(schema)?), options).checked().await
     }
 
     /// Returns a client that runs its tasks in a simulated process. Intended for `awa-sim`.
@@ -72,12 +90,20 @@ impl Client {
     }
 
     async fn checked(self) -> Result<Self, Error> {
+        // Awa's own pool stays empty until it is used. On a borrowed pool, a producer opens no other connection.
+        let within = self.options().answer_within;
+        let mut connection = match self.sessions() {
+            Some(own) => Checkout::new(own.connect(within).await?, self.sql(), within),
+            None => self.checkout().await?,
+        };
         if self.driver().is_postgres() {
-            let mut connection = self.checkout().await?;
             connection.check().await?;
             connection.report_sequences_behind().await;
         }
-        self.accept_for_test().await;
+        let home = connection.run(ReadHome).await;
+        drop(connection);
+        self.accept_for_test(home.and_then(|home| home.map_err(|r| Error::refused("read", r))))
+            .await;
         Ok(self)
     }
 
@@ -109,8 +135,24 @@ impl Client {
     async fn acquire(&self, is_for_claims: bool) -> Result<Checkout<'_>, Error> {
         let mut need = Need::default();
         (need.patience, need.is_for_claims) = (self.patience, is_for_claims);
-        let connection = self.driver().acquire(need).await?;
-        Ok(Checkout::new(connection, self.sql(), self.options().answer_within))
+        let mut acquired = self.driver().acquire(need);
+        let connection = if self.sessions().is_some() || !self.driver().is_postgres() {
+            acquired.await
+        } else {
+            let overdue = |_| Err(Error::overdue("wait for a free connection", FREE_WITHIN));
+            let connection = timeout(FREE_WITHIN, &mut acquired).await.unwrap_or_else(overdue);
+            self.shared.is_exhausted.store(connection.is_err(), Ordering::Relaxed);
+            connection
+        };
+        Ok(Checkout::new(connection?, self.sql(), self.options().answer_within))
+    }
+
+    /// Whether the pool had no connection to give when it was last asked.
+    pub(crate) fn is_starved(&self) -> bool {
+        match self.sessions() {
+            Some(own) => own.starvation().is_starved(),
+            None => self.shared.is_exhausted.load(Ordering::Relaxed),
+        }
     }
 }
 

@@ -39,8 +39,9 @@ impl Candidate {
 
     /// Takes or renews the lease; zero gives it back. Borrows a pooled connection if the server has none to spare.
     async fn ask(&mut self, lease: Span) -> Result<Lease, Error> {
+        // A process without pooled connections cannot do maintenance, so it must not keep the lease on its own.
         // Connecting has no time limit here: each address has its own, since the first may be dead and the next alive.
-        let own = if self.client.sessions().is_some_and(|pool| pool.starvation().is_starved()) {
+        let own = if self.client.is_starved() {
             self.own.close();
             None
         } else {

@@ -365,13 +365,15 @@ impl Sender {
             Ok(Answer { silent_for, cancels, era }) => {
                 self.heartbeat.handle_confirmed(silent_for, now);
                 self.confirmed.send_replace(Instant::now());
+                // That query may have lost the connection.
+                let has_failed = cancels.is_none();
                 if let Some(cancels) = cancels {
                     self.cancels.handle_answer(cancels);
                 }
                 if self.has_failed || self.era != era {
                     self.holdings.handle_reconnected();
                 }
-                (self.era, self.has_failed) = (era, false);
+                (self.era, self.has_failed) = (era, has_failed);
             }
             Err(error) => {
                 self.heartbeat.handle_failed(now);

@@ -1,5 +1,6 @@
 //! What a driver is asked to flush, and what it returns.
 
+use awa_connect::stalled::Refused;
 use awa_core::{Reply, Step};
 use awa_sqlgen::{Sql, Statement};
 
@@ -28,15 +29,20 @@ pub(crate) enum Close {
 /// What is known of a transaction from its steps so far.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Traits {
-    is_read_only: bool,
+    pub(crate) is_read_only: bool,
     pub(crate) may_write: bool,
     pub(crate) is_long: bool,
-    pub(crate) locks_tables: bool,
+    locks_tables: bool,
 }
 
 impl Traits {
     pub(crate) const fn new(is_read_only: bool) -> Self {
         Self { is_read_only, may_write: false, is_long: false, locks_tables: false }
+    }
+
+    /// What a lock timeout was about.
+    pub(crate) const fn refused(self) -> Refused {
+        if self.locks_tables { Refused::Table } else { Refused::Lock }
     }
 
     pub(crate) fn note(&mut self, steps: &[Step]) {

@@ -1,8 +1,9 @@
 //! Prepares every statement on the migrated schema, and checks that they call only PostgreSQL's own functions.
 
-use awa_core::SchemaName;
+use awa_core::ask::ReadPauses;
+use awa_core::{Refusal, SchemaName};
 use awa_devpg::Server;
-use awa_driver::{Connector, Sql, migrate};
+use awa_driver::{Connector, Session, Sql, Statements, migrate};
 use awa_model_tests::samples::one_of_each;
 use awa_sqlgen::Mode;
 
@@ -36,6 +37,23 @@ async fn every_statement_prepares_on_the_migrated_schema() {
         }
     }
     assert!(prepared > 40);
+}
+
+/// The COMMIT of such a flush is never sent, so the session has to roll back.
+#[tokio::test]
+async fn a_lock_timeout_while_preparing_leaves_no_transaction_open() {
+    let server = Server::shared().unwrap();
+    let connect = async || Connector::from_text(server.url()).unwrap().connect().await.unwrap();
+    let (mut holder, own) = (connect().await, connect().await);
+    let schema = SchemaName::new("refused_parse").unwrap();
+    migrate(&mut holder, &schema).await.unwrap();
+    own.batch_execute("set lock_timeout = '10ms'").await.unwrap();
+    let mut session = Session::new(own, Sql::new(schema), Statements::Named);
+
+    holder.batch_execute("begin; lock table refused_parse.pauses").await.unwrap();
+    assert_eq!(session.run(ReadPauses).await.unwrap(), Err(Refusal::LockTimeout));
+    holder.batch_execute("rollback").await.unwrap();
+    assert_eq!(session.run(ReadPauses).await.unwrap(), Ok(Vec::new()));
 }
 
 /// H85: statements that are sent by themselves or in a producer's transaction, where anybody's

@@ -121,12 +121,7 @@ impl Connection for Held<'_> {
     fn flush<'a>(&'a mut self, flush: Flush<'a>) -> BoxFuture<'a, Result<Flushed, Error>> {
         Box::pin(async move {
             let client = self.owner.client().map_err(|error| Error::postgres("flush", error))?;
-            let flushed = flush.send(self.prepared.on(&**client)).await;
-            // The server has become a standby; a new connection may reach the primary.
-            if flushed.as_ref().is_err_and(Error::is_read_only) && !flush.is_read_only() {
-                self.discard();
-            }
-            flushed
+            flush.send(self.prepared.on(&**client)).await
         })
     }
 

@@ -131,11 +131,11 @@ async fn a_leader_outlives_its_connection() {
     let service = service(&bench, HOUR).await;
     until(&service, |s| s.leading).await;
     let (holder, watch) = (leader(&bench).await, service.watch());
-    let asks = "from pg_stat_activity where datname = current_database() and query ~ 'leadership'
-                 and pid <> pg_backend_pid()";
+    let others = "select count(pg_terminate_backend(pid, 60000)) from pg_stat_activity
+                   where datname = current_database() and backend_type = 'client backend'
+                     and pid <> pg_backend_pid()";
     for _ in 0..2 {
-        bench.until(&format!("select count(*) {asks}"), |n| n > 0).await;
-        bench.kill(bench.number(&format!("select max(pid) {asks}")).await as i32).await;
+        bench.until(others, |n| n > 0).await;
         let begun = bench.number("select extract(epoch from expires_at) from S.leadership").await;
         let renewed = "select extract(epoch from expires_at) from S.leadership";
         bench.until(renewed, |at| at > begun).await;
@@ -174,6 +174,9 @@ async fn rings_turn_by_policy_with_the_services_own_floor() {
         bench.fail(3).await;
         bench.enqueue(2).await;
         bench.complete(2).await;
+        // The database is cloned from a template, which may be minutes old.
+        bench.execute("update S.queue_ring_slots set opened_at = now()").await;
+        bench.execute("update S.claim_ring_slots set opened_at = now()").await;
         let service = service(&bench, failed_retention).await;
         let observed = until(&service, |s| s.rings.len() == awa::engine::Ring::ALL.len()).await;
         assert_eq!((observed.rotated, observed.pruned), (0, 0), "nothing is old yet");
