@@ -48,6 +48,7 @@
 //! the occurrences that are due. To test a schedule, drain, [`advance`] the clock, and drain again.
 
 mod database;
+mod disturb;
 mod drain;
 mod memory;
 
@@ -58,9 +59,11 @@ use std::time::Duration;
 
 use awa_driver::core::ask::{ListJobs, LoadJob};
 use awa_driver::core::{Field, JobFilter, JobRow, JobState, Kind, ListFilter, UserError};
+use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Executor};
 pub use awa_model_tests::world::World;
 pub use database::Database;
+pub use disturb::disturb;
 pub use memory::{Memory, MemoryTransaction};
 use serde::de::DeserializeOwned;
 
@@ -232,11 +235,12 @@ pub fn cancel(attempt: &Attempt) {
     attempt.cancel_alone();
 }
 
-/// Advances time for deferred jobs and schedules.
+/// Advances time for deferred jobs, schedules, pauses, tokens and keys held for a period.
 ///
-/// In memory, this moves the clock. On a real server, it moves the jobs' run times earlier and
+/// In memory, this moves the clock. On a real server, it moves their stored times earlier and
 /// offsets the schedules of workers that use this client or its clones. Workers on other clients
-/// are unaffected; use [`Client::run_schedule`] for them.
+/// are unaffected; use [`Client::run_schedule`] for them. A role that may not update keys and pauses
+/// gets a warning, and they stay as they are.
 ///
 /// # Errors
 /// Fails on a database error.
@@ -244,6 +248,12 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
     if let Some(memory) = client.driver_as::<Memory>() {
         memory.with_world(|world| world.now = world.now.after(by.into()));
         return Ok(());
+    }
+    match client.checkout().await?.query("advance time", &client.sql().pass_time(by.into())).await {
+        Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+            tracing::warn!(%error, "this role cannot advance time for keys, tokens and pauses");
+        }
+        passed => drop(passed?),
     }
     *client.schedule_offset() += by;
     let now = client.database_time().await?;

@@ -1,6 +1,9 @@
-//! Statements that make and drop whole databases, for tests.
+//! Statements for tests. Most make and drop whole databases.
+
+use awa_core::Span;
 
 use crate::Sql;
+use crate::session::question;
 use crate::template::{quoted, quoted_literal, template};
 
 /// None of them can run in a transaction with others.
@@ -29,6 +32,12 @@ impl Sql {
     #[must_use]
     pub fn drop_database(name: &str) -> String {
         template!("session/DropDatabase").spell_alone(&[("name", &quoted(name))])
+    }
+
+    /// Lets time pass for unique keys, tokens and pauses that expire.
+    #[must_use]
+    pub fn pass_time(&self, span: Span) -> String {
+        question(&template!("session/PassTime").spell_with(self.schema(), &[("us", &span.us())]))
     }
 
     /// Asks whether there is a database. One row, one boolean.

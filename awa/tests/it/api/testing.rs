@@ -1,5 +1,6 @@
 //! Tools for the tests of services, which must behave the same in memory and on PostgreSQL.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::{
@@ -236,4 +237,85 @@ async fn each_test_can_have_a_database_of_its_own() {
         refused.to_string().contains("does not exist") || !refused.is_connection(),
         "{refused:#}"
     );
+}
+
+#[tokio::test]
+async fn memory_and_postgres_agree_on_the_default_queue_and_on_what_expires() {
+    let bench = Bench::new().await;
+    let owner = Client::connect(&bench.url, &bench.schema).await.unwrap();
+    for client in [testing::client(&["q"]).await.unwrap(), owner] {
+        client.enqueue(Job::new("plain", &1)).await.unwrap();
+        assert_eq!(client.counts("default").await.unwrap().available, 1);
+
+        let keyed = |until| [step(6).job().key(&format!("{until:?}")).unique(until)];
+        let until = awa::system_time(client.database_time().await.unwrap()) + 48 * HOUR;
+        client.pause(Some("q"), "ada", "for two days", Some(until)).await.unwrap();
+        client.pause(Some("default"), "ada", "for good", None).await.unwrap();
+        let observe = async || {
+            let daily = client.enqueue_keyed(keyed(Until::For(24 * HOUR))).await.unwrap();
+            let forever = client.enqueue_keyed(keyed(Until::Forever)).await.unwrap();
+            let once = client.enqueue_once("token", [step(7)]).await.unwrap();
+            let is_new =
+                [daily, forever, once].map(|o| matches!(o[0], awa::EnqueueOutcome::New(_)));
+            (is_new, client.pauses().await.unwrap().len())
+        };
+        assert_eq!(observe().await, ([true; 3], 2));
+        testing::advance(&client, 25 * HOUR).await.unwrap();
+        assert_eq!(observe().await, ([true, false, true], 2));
+        testing::advance(&client, 25 * HOUR).await.unwrap();
+        assert_eq!(observe().await, ([true, false, true], 1));
+    }
+}
+
+/// Returns the log of a handler that has an effect before and after an `await`.
+async fn disturbed(seed: u64) -> Vec<(&'static str, u8)> {
+    let (client, log) = (testing::client(&["q"]).await.unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let ids = client.enqueue_many((6..9).map(step)).await.unwrap();
+    let written = Arc::clone(&log);
+    let worker = Worker::new(client.clone()).queue("q", 1).handler(move |step: Step| {
+        let log = Arc::clone(&written);
+        async move {
+            log.lock().unwrap().push(("begin", step.number));
+            tokio::task::yield_now().await;
+            log.lock().unwrap().push(("end", step.number));
+            Ok::<_, Failure>(())
+        }
+    });
+    testing::drain(testing::disturb(worker, seed)).await.unwrap();
+    for id in ids {
+        let row = client.load(id).await.unwrap().unwrap();
+        assert_eq!((row.state, row.attempt.0), (JobState::Completed, 1));
+    }
+    log.lock().unwrap().clone()
+}
+
+#[tokio::test]
+async fn a_seed_repeats_reorders_and_interrupts_handlers() {
+    let mut logs = Vec::new();
+    for seed in 0..20 {
+        logs.push(disturbed(seed).await);
+        assert_eq!(logs.last(), Some(&disturbed(seed).await));
+    }
+    let times = |log: &[(&str, u8)], what| log.iter().filter(|entry| **entry == (what, 6)).count();
+    assert!(logs.iter().any(|log| times(log, "end") > 1), "repeated");
+    assert!(logs.iter().any(|log| times(log, "begin") > times(log, "end")), "interrupted");
+    assert!(logs.iter().any(|log| log[0] != ("begin", 6)), "reordered");
+}
+
+#[tokio::test]
+async fn a_transaction_must_be_of_the_clients_kind_of_database() {
+    let (bench, memory) = (Bench::new().await, testing::driver(testing::World::default()));
+    let in_memory = Client::with_driver(memory.clone(), "awa").await.unwrap();
+    in_memory.declare_queue("q", 1).await.unwrap();
+    let mut transaction = memory.transaction().await;
+    let errors = [
+        bench.client.enqueue(step(6)).tx(&mut transaction).await.unwrap_err(),
+        in_memory.enqueue(step(6)).tx(&bench.sql).await.unwrap_err(),
+    ];
+    assert_eq!(errors.each_ref().map(awa::Error::as_user_error), [Some(&UserError::InMemory); 2]);
+
+    in_memory.enqueue(step(6).job().run_in(HOUR)).tx(&mut transaction).await.unwrap();
+    assert_eq!(testing::enqueued::<Step>(&in_memory).await.unwrap(), []);
+    transaction.commit().unwrap();
+    assert_eq!(testing::enqueued::<Step>(&in_memory).await.unwrap(), [step(6)]);
 }
