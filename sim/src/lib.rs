@@ -1,6 +1,7 @@
 //! Test tools for Awa: a conformance suite for drivers, and a fleet simulator.
 
 mod conformance;
+pub mod fleet;
 
 pub use conformance::{Conformance, ConformanceError, conformance};
 #[doc(hidden)]

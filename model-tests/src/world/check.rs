@@ -228,6 +228,15 @@ impl World {
         self.places(&self.committed()).into_iter().map(|place| (place.job, place.state)).collect()
     }
 
+    /// Those of the `wanted` jobs that are committed and have their body. Takes no locks.
+    #[must_use]
+    pub fn job_rows(&self, wanted: impl Fn(JobId) -> bool) -> Vec<awa_core::JobRow> {
+        self.places_of(&self.committed(), &wanted)
+            .into_iter()
+            .filter_map(|place| place.row)
+            .collect()
+    }
+
     /// Jobs ever enqueued, and jobs that an operator deleted, committed.
     #[must_use]
     pub const fn tally(&self) -> (i64, i64) {

@@ -151,12 +151,17 @@ impl World {
 
     /// Every job in every place where it is. In declared lanes only, since the engine's queries join with them.
     pub(crate) fn places(&self, view: &View) -> Vec<Found> {
+        self.places_of(view, &|_| true)
+    }
+
+    /// Like [`World::places`], for the `wanted` jobs.
+    pub(crate) fn places_of(&self, view: &View, wanted: &dyn Fn(JobId) -> bool) -> Vec<Found> {
         let bodies = self.bodies(view);
         let lanes: BTreeMap<LaneId, &LaneRow> =
             self.tables.lanes.seen(view).map(|l| (l.lane, l)).collect();
         let mut all = Vec::new();
         let mut spent: BTreeMap<LaneId, Ranges> = BTreeMap::new();
-        for r in self.tables.ready.seen(view) {
+        for r in self.tables.ready.seen(view).filter(|r| wanted(r.job)) {
             let gone = spent.entry(r.lane).or_insert_with(|| self.spent(view, r.lane));
             let Some(lane) = lanes.get(&r.lane).filter(|_| !gone.has(r.seq.0)) else { continue };
             let at = ReadyRef { slot: r.at.slot, lane: r.lane, lane_seq: r.seq };
@@ -174,6 +179,9 @@ impl World {
             .collect();
         for (receipt, (c, place)) in self.open_claims(view, |_| true) {
             let (taken, Some(lane)) = (&c.jobs[place], lanes.get(&c.lane)) else { continue };
+            if !wanted(taken.job) {
+                continue;
+            }
             let (attempted_at, finalized_at) = (Some(c.claimed_at), None);
             let (attempt, run_lease) = (taken.attempt, taken.run_lease);
             let body = ready_of(&bodies, c.ready, c.lane, taken.seq).map(|r| &*r.body);
@@ -187,7 +195,7 @@ impl World {
             }
             all.push(job);
         }
-        for d in self.tables.deferred.seen(view) {
+        for d in self.tables.deferred.seen(view).filter(|d| wanted(d.job)) {
             let Some(lane) = lanes.get(&d.lane) else { continue };
             let (attempt, run_lease, finalized_at) = (d.attempt, d.run_lease, None);
             let life = Life { attempt, run_lease, attempted_at: d.attempted_at, finalized_at };
@@ -196,7 +204,7 @@ impl World {
             job.row.iter_mut().for_each(|row| row.run_at = d.run_at);
             all.push(job);
         }
-        self.terminal_places(view, &lanes, &bodies, &mut all);
+        self.terminal_places(view, &lanes, &bodies, wanted, &mut all);
         all
     }
 
@@ -205,6 +213,7 @@ impl World {
         view: &View,
         lanes: &BTreeMap<LaneId, &LaneRow>,
         bodies: &Bodies<'_>,
+        wanted: &dyn Fn(JobId) -> bool,
         all: &mut Vec<Found>,
     ) {
         let hidden: BTreeSet<_> =
@@ -212,7 +221,7 @@ impl World {
         for c in self.tables.compact.seen(view) {
             let Some(lane) = lanes.get(&c.lane) else { continue };
             for (taken, attempted_at) in &c.jobs {
-                if hidden.contains(&(c.at, c.lane, taken.seq)) {
+                if !wanted(taken.job) || hidden.contains(&(c.at, c.lane, taken.seq)) {
                     continue;
                 }
                 let (attempt, run_lease) = (taken.attempt, taken.run_lease);
@@ -223,7 +232,7 @@ impl World {
                 all.push(found(lane, taken.job, Location::Compact(at), body, life));
             }
         }
-        for d in self.tables.done.seen(view) {
+        for d in self.tables.done.seen(view).filter(|d| wanted(d.job)) {
             let Some(lane) = lanes.get(&d.lane) else { continue };
             let (attempt, run_lease) = (d.attempt, d.run_lease);
             let (attempted_at, finalized_at) = (d.attempted_at, Some(d.finalized_at));

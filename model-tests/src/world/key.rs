@@ -34,10 +34,12 @@ impl World {
         if self.mutation == Mutation::KeyWinnerBelieved {
             view.snapshot = everything();
         }
-        let places = self.places(&view);
-        let rows = self.tables.keys.seen(&view).filter(|row| keys.contains(&row.key));
+        let rows = || self.tables.keys.seen(&view).filter(|row| keys.contains(&row.key));
+        let mut jobs: Vec<JobId> = rows().filter_map(|row| row.job).collect();
+        jobs.sort();
+        let places = self.places_of(&view, &|job| jobs.binary_search(&job).is_ok());
         let runs = |row: &KeyRow| row.turn.and_then(|turn| self.job_of(&view, turn));
-        let held = rows.filter(|row| self.is_held(row, &places, asked, runs(row)));
+        let held = rows().filter(|row| self.is_held(row, &places, asked, runs(row)));
         let mut holders: Vec<_> = held.filter_map(|row| Some((row.key, row.job?))).collect();
         holders.sort();
         holders

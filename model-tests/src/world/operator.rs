@@ -31,8 +31,13 @@ impl World {
         Ok(self.places(&self.view(s)).into_iter().filter(fits).collect())
     }
 
+    fn found_job(&mut self, s: SessionId, job: JobId) -> Done<Vec<Found>> {
+        self.read(s, PLACES)?;
+        Ok(self.places_of(&self.view(s), &|other| other == job))
+    }
+
     pub(crate) fn locate(&mut self, s: SessionId, job: JobId) -> Done<Reply> {
-        let found = self.found(s, |f| f.job == job)?;
+        let found = self.found_job(s, job)?;
         Ok(Reply::Located(found.first().map(|f| f.at)))
     }
 
@@ -47,7 +52,7 @@ impl World {
     }
 
     pub(crate) fn load(&mut self, s: SessionId, job: JobId) -> Done<Reply> {
-        let found = self.found(s, |f| f.job == job)?;
+        let found = self.found_job(s, job)?;
         let Some(first) = found.into_iter().next() else { return Ok(Reply::JobLoaded(None)) };
         Ok(match first.row {
             Some(mut row) => {

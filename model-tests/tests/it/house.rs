@@ -205,6 +205,29 @@ fn core_knows_no_clock_no_chance_no_sql() {
     }
 }
 
+/// The fleet simulator replays a seed only if it schedules every task and tokio chooses nothing at random.
+#[test]
+fn the_library_leaves_no_choice_to_tokio() {
+    for file in sources(&root().join("awa/src"), "rs") {
+        // The first spawns for all others; the rest run only on a server, or in tests.
+        let exempt = ["process.rs", "compat.rs", "database.rs", "tests.rs"];
+        if exempt.iter().any(|name| file.ends_with(name)) {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        let shipped = text.split("#[cfg(test)]").next().unwrap().lines();
+        let code: String = shipped.map(str::trim).filter(|line| !line.starts_with("//")).collect();
+        assert_eq!(
+            code.matches("select! {").count(),
+            code.matches("select! {biased;").count(),
+            "{file:?}"
+        );
+        for word in ["tokio::spawn(", "RandomState", "HashMap", "HashSet"] {
+            assert!(!code.contains(word), "{}: {word}", file.display());
+        }
+    }
+}
+
 #[test]
 fn sql_stands_only_in_sql_files() {
     for room in ["connect/src", "driver/src", "awa/src", "cli/src", "page/src", "sqlgen/src"] {

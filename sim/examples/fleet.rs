@@ -1,0 +1,48 @@
+//! Simulates a range of seeds and prints each violation, then the totals and the speed.
+//!
+//! Usage: `fleet FIRST LAST [MINUTES [WORKERS]]`
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use awa_sim::fleet::Fleet;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> Result<ExitCode, Box<dyn Error>> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [first, last, options @ ..] = &args[..] else {
+        return Err("usage: fleet FIRST LAST [MINUTES [WORKERS]]".into());
+    };
+    let (begun, mut simulated, mut jobs) = (Instant::now(), Duration::ZERO, 0);
+    let (mut faults, mut violations) = (BTreeMap::<_, u64>::new(), 0);
+    for seed in first.parse()?..=last.parse()? {
+        let mut fleet = Fleet::new(seed);
+        if let Some(minutes) = options.first() {
+            fleet = fleet.duration(Duration::from_secs(60) * minutes.parse()?);
+        }
+        if let Some(workers) = options.get(1) {
+            fleet = fleet.workers(workers.parse()?);
+        }
+        match fleet.run() {
+            Ok(report) => {
+                (simulated, jobs) = (simulated + report.simulated, jobs + report.jobs);
+                report.faults.iter().for_each(|(fault, n)| *faults.entry(*fault).or_default() += n);
+            }
+            Err(violation) => {
+                println!("{violation}");
+                violations += 1;
+            }
+        }
+    }
+    let (hours, speed) =
+        (simulated.as_secs_f64() / 3600.0, simulated.div_duration_f64(begun.elapsed()));
+    println!(
+        "{violations} violations; {jobs} jobs in {hours:.1} hours, at {speed:.0} times real time"
+    );
+    println!("{faults:?}");
+    Ok(if violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}

@@ -1,0 +1,158 @@
+//! A deterministic simulation of a fleet: the shipped [`awa::Client`] and [`awa::Worker`] on an
+//! in-memory database, under virtual time.
+//!
+//! A seed chooses the workload, the faults and the order in which tasks run, so a failing seed
+//! replays exactly.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! let fleet = awa_sim::fleet::Fleet::new(7).duration(Duration::from_secs(20));
+//! let report = fleet.run().unwrap_or_else(|violation| panic!("{violation}"));
+//! assert!(report.jobs > 0);
+//! ```
+
+mod audit;
+mod errors;
+mod faults;
+mod handler;
+mod network;
+mod operator;
+mod oracle;
+mod producer;
+mod random;
+mod scheduler;
+mod stage;
+mod trace;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use faults::Fault;
+use random::Random;
+use stage::Stage;
+use tokio::time::Instant;
+
+/// The settings of one simulation. The seed chooses whatever is not set.
+#[derive(Clone, Debug)]
+pub struct Fleet {
+    seed: u64,
+    workers: u64,
+    duration: Duration,
+    faults: BTreeSet<Fault>,
+    /// The mean time between two calls of a producer.
+    enqueue_every: Duration,
+    /// Whether connections go through a transaction pooler, which hides failovers.
+    is_pooled: bool,
+}
+
+impl Fleet {
+    /// Two to five workers for five minutes, with about half of the kinds of fault.
+    #[must_use]
+    pub fn new(seed: u64) -> Self {
+        let random = Random::new(seed);
+        Self {
+            seed,
+            workers: random.within(2..=5),
+            duration: Duration::from_secs(300),
+            faults: Fault::ALL.iter().copied().filter(|_| random.percent(50)).collect(),
+            enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
+            is_pooled: random.percent(30),
+        }
+    }
+
+    /// Sets the number of worker processes.
+    #[must_use]
+    pub fn workers(self, workers: std::num::NonZeroU8) -> Self {
+        Self { workers: workers.get().into(), ..self }
+    }
+
+    /// Sets how long producers and faults go on. The run then continues until all jobs have finished.
+    #[must_use]
+    pub fn duration(self, duration: Duration) -> Self {
+        Self { duration, ..self }
+    }
+
+    /// Sets the kinds of fault to inject.
+    #[must_use]
+    pub fn faults(self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        Self { faults: faults.into_iter().collect(), ..self }
+    }
+
+    /// Runs the simulation on the current thread.
+    ///
+    /// # Errors
+    /// Returns the first guarantee that did not hold.
+    ///
+    /// # Panics
+    /// Panics if called inside a tokio runtime, or if no runtime can be created.
+    pub fn run(&self) -> Result<Report, Violation> {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_time().start_paused(true).build();
+        let runtime = runtime.unwrap_or_else(|error| panic!("cannot create a runtime: {error}"));
+        runtime.block_on(async {
+            let (stage, begun) = (Stage::new(self.clone()), Instant::now());
+            let _errors =
+                tracing::subscriber::set_default(errors::Errors(Arc::clone(&stage.oracle)));
+            stage.play().await;
+            let mut oracle = stage.oracle.lock();
+            match oracle.violation.take() {
+                Some((what, trace)) => Err(Violation { seed: self.seed, what, trace }),
+                None => Ok(Report {
+                    simulated: begun.elapsed(),
+                    jobs: oracle.stored.len() as u64,
+                    attempts: oracle.attempts,
+                    faults: std::mem::take(&mut oracle.faults),
+                    digest: oracle.trace.digest(),
+                }),
+            }
+        })
+    }
+}
+
+/// What happened in a run in which every guarantee held.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// The virtual time that passed.
+    pub simulated: Duration,
+    /// The jobs that were stored and finished.
+    pub jobs: u64,
+    /// The handlers that started.
+    pub attempts: u64,
+    /// How often each kind of fault was injected.
+    pub faults: BTreeMap<Fault, u64>,
+    /// A hash of all events and their times. Equal settings give equal digests.
+    pub digest: u64,
+}
+
+/// A guarantee that did not hold. It displays with the events that led to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    seed: u64,
+    what: String,
+    trace: Vec<String>,
+}
+
+impl Violation {
+    /// What went wrong, without the trace.
+    #[must_use]
+    pub fn summary(&self) -> &str {
+        &self.what
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "seed {}: {}", self.seed, self.what)?;
+        self.trace.iter().try_for_each(|event| write!(f, "\n  {event}"))
+    }
+}
+
+impl std::error::Error for Violation {}
+
+fn locked<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,145 @@
+//! The state that all parts of a simulation share, and the course of a run.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use awa::testing::{Memory, World};
+use awa::{Client, Error};
+use tokio::time::{Instant, sleep};
+
+use super::faults::{Fault, Nemesis};
+use super::network::Network;
+use super::oracle::SharedOracle;
+use super::random::Random;
+use super::scheduler::{Process, Scheduler};
+use super::{Fleet, operator, producer};
+
+/// The queues. The first has two shards, and the second keeps dead letters.
+pub(super) const QUEUES: [&str; 2] = ["a", "b"];
+pub(super) const FAILED_RETENTION: Duration = Duration::from_secs(120);
+/// How long jobs have to finish after the last fault. Retries back off, and each death costs up to 45 s.
+const SETTLE_WITHIN: Duration = Duration::from_secs(1_800);
+
+pub(super) struct Stage {
+    pub(super) fleet: Fleet,
+    pub(super) memory: Memory,
+    pub(super) random: Random,
+    pub(super) scheduler: Arc<Scheduler>,
+    pub(super) oracle: Arc<SharedOracle>,
+    /// Whether producers and faults have stopped.
+    is_calm: AtomicBool,
+}
+
+impl Stage {
+    pub(super) fn new(fleet: Fleet) -> Arc<Self> {
+        let random = Random::new(!fleet.seed);
+        Arc::new(Self {
+            // Small rings wrap around sooner, and cost fewer locks.
+            memory: awa::testing::driver(World::new(6, 2, 4)),
+            scheduler: Scheduler::new(random.next()),
+            oracle: Arc::new(SharedOracle::new()),
+            is_calm: AtomicBool::new(false),
+            fleet,
+            random,
+        })
+    }
+
+    pub(super) fn is_calm(&self) -> bool {
+        self.is_calm.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn injects(&self, fault: Fault) -> bool {
+        self.fleet.faults.contains(&fault) && !self.is_calm()
+    }
+
+    pub(super) async fn client(
+        &self,
+        process: &Process,
+        network: Network,
+    ) -> Result<Client, Error> {
+        Ok(Client::with_driver(network, "awa").await?.on_host(Arc::new(process.clone())))
+    }
+
+    /// Compares the database with what was observed.
+    pub(super) fn audit(&self) {
+        self.memory.with_world(|world| self.oracle.lock().audit(world));
+    }
+
+    /// Runs the simulation to its end or its first violation.
+    pub(super) async fn play(self: &Arc<Self>) {
+        tokio::spawn(Arc::clone(&self.scheduler).run());
+        let process = self.scheduler.start_process();
+        let directed = process.spawn(Arc::clone(self).direct(process.clone())).await;
+        let failure = match directed {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => format!("a call failed although no fault was active: {error:#}"),
+            Err(error) => format!("the simulation ended early: {error}"),
+        };
+        self.oracle.lock().violate(&[], failure);
+    }
+
+    async fn direct(self: Arc<Self>, process: Process) -> Result<(), Error> {
+        let admin = Client::with_driver(self.memory.clone(), "awa").await?;
+        let admin = admin.on_host(Arc::new(process));
+        admin.declare_queue(QUEUES[0], 2).await?;
+        admin.declare_queue(QUEUES[1], 1).await?;
+        admin.keep_dead_letters(QUEUES[1], self.random.percent(50)).await?;
+
+        let mut nemesis = Nemesis::new(&self);
+        let mut users = Vec::new();
+        for is_operator in [false, false, true] {
+            let (stage, process) = (Arc::clone(&self), self.scheduler.start_process());
+            let client = self.client(&process, Network::new(&self)).await?;
+            users.push(if is_operator {
+                process.spawn(operator::operate(stage, client))
+            } else {
+                process.spawn(producer::produce(stage, client, process.clone()))
+            });
+        }
+        let end = Instant::now() + self.fleet.duration;
+        while Instant::now() < end && self.is_sound() {
+            nemesis.step().await;
+        }
+        self.is_calm.store(true, Ordering::Relaxed);
+        for user in users {
+            if let Err(error) = user.await {
+                self.oracle.lock().violate(&[], format!("a client ended early: {error}"));
+            }
+        }
+        for queue in QUEUES {
+            admin.resume(Some(queue)).await?;
+        }
+        self.settle(&mut nemesis).await;
+        nemesis.stop_workers().await;
+        self.conclude(&admin).await
+    }
+
+    fn is_sound(&self) -> bool {
+        self.oracle.lock().violation.is_none()
+    }
+
+    /// Waits until no job is unfinished.
+    async fn settle(&self, nemesis: &mut Nemesis) {
+        let give_up = Instant::now() + SETTLE_WITHIN;
+        while self.is_sound() {
+            nemesis.supervise();
+            sleep(Duration::from_secs(2)).await;
+            let Some(row) = self.memory.with_world(|world| self.oracle.lock().audit(world)) else {
+                return;
+            };
+            if Instant::now() >= give_up {
+                self.oracle.lock().never_finished(&row);
+            }
+        }
+    }
+
+    async fn conclude(&self, admin: &Client) -> Result<(), Error> {
+        let mut counts = Vec::new();
+        for queue in QUEUES {
+            counts.push(admin.counts(queue).await?);
+        }
+        self.memory.with_world(|world| self.oracle.lock().conclude(world, &counts));
+        Ok(())
+    }
+}

@@ -1,0 +1,33 @@
+//! Fixed seeds of the fleet simulator. `sim/examples/fleet.rs` searches for new failures.
+
+use std::time::Duration;
+
+use awa_sim::fleet::{Fault, Fleet, Report};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn passes(fleet: &Fleet) -> Report {
+    fleet.run().unwrap_or_else(|violation| panic!("{violation}"))
+}
+
+#[test]
+fn a_seed_replays_exactly() {
+    let run = |seed| passes(&Fleet::new(seed).duration(MINUTE / 2).faults(Fault::ALL.to_vec()));
+    let first = run(1);
+    assert!(first.jobs > 0 && !first.faults.is_empty(), "{first:?}");
+    assert_eq!(run(1), first);
+    assert_ne!(run(2).digest, first.digest);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn guarantees_hold_under_every_kind_of_fault() {
+        let reports: Vec<_> = (1..=8).map(|seed| passes(&Fleet::new(seed))).collect();
+        for fault in Fault::ALL {
+            assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
+        }
+    }
+}
