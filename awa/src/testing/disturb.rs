@@ -1,15 +1,15 @@
 //! Repeats, reorders and interrupts handlers, to find those that are not idempotent.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
-use std::task::Poll;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Wake, Waker};
 
 use awa_driver::core::JobId;
 use sha2::{Digest, Sha256};
+use tokio::sync::Notify;
 
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::handler::Attempt;
 use crate::handler::layer::Next;
@@ -52,12 +52,13 @@ const ROUNDS: u8 = 3;
 #[must_use]
 pub fn disturb(worker: Worker, seed: u64) -> Worker {
     let rounds = Mutex::new(BTreeMap::<JobId, u8>::new());
+    let client = worker.client.clone();
     worker.layer(move |attempt, next| {
         let mut rounds = rounds.lock().unwrap_or_else(PoisonError::into_inner);
         let round = rounds.entry(attempt.job()).or_default();
         let disturbance = Disturbance::choose(seed, attempt.job(), *round);
         *round = round.saturating_add(1);
-        run(disturbance, attempt, next)
+        run(client.clone(), disturbance, attempt, next)
     })
 }
 
@@ -85,6 +86,7 @@ impl Disturbance {
 }
 
 async fn run(
+    client: Client,
     disturbance: Option<Disturbance>,
     attempt: Attempt,
     next: Next,
@@ -93,18 +95,30 @@ async fn run(
     tracing::info!(?disturbance, "disturbing a handler");
     match disturbance {
         Disturbance::Postpone => {}
-        Disturbance::Repeat => drop(next.run(attempt).await),
-        Disturbance::Interrupt(mut waits) => {
-            let mut handler = pin!(next.run(attempt));
-            poll_fn(|context| {
-                if handler.as_mut().poll(context).is_ready() || waits == 0 {
-                    return Poll::Ready(());
-                }
-                waits -= 1;
-                Poll::Pending
-            })
-            .await;
-        }
+        Disturbance::Repeat => drop(next.run(attempt.clone()).await),
+        Disturbance::Interrupt(waits) => interrupt(next.run(attempt.clone()), waits).await,
     }
-    Err(Failure::snooze(Duration::ZERO))
+    // This changes nothing if the handler has committed its own success.
+    client.hand_back(&attempt, "disturbed by a test").await?;
+    Ok(())
+}
+
+/// Runs `handler` until it has to wait again after `waits` wake-ups.
+async fn interrupt(handler: impl Future, mut waits: u8) {
+    let mut handler = pin!(handler);
+    // The task is also polled for other reasons, which must not count.
+    let woken = Arc::new(Woken(Notify::new()));
+    let waker = Waker::from(Arc::clone(&woken));
+    while handler.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() && waits > 0 {
+        waits -= 1;
+        woken.0.notified().await;
+    }
+}
+
+struct Woken(Notify);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
 }

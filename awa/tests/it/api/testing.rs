@@ -242,7 +242,9 @@ async fn each_test_can_have_a_database_of_its_own() {
 #[tokio::test]
 async fn memory_and_postgres_agree_on_the_default_queue_and_on_what_expires() {
     let bench = Bench::new().await;
-    let owner = Client::connect(&bench.url, &bench.schema).await.unwrap();
+    awa::migrate(&bench.url, "fresh").await.unwrap();
+    let owner = Client::connect(&bench.url, "fresh").await.unwrap();
+    owner.declare_queue("q", 1).await.unwrap();
     for client in [testing::client(&["q"]).await.unwrap(), owner] {
         client.enqueue(Job::new("plain", &1)).await.unwrap();
         assert_eq!(client.counts("default").await.unwrap().available, 1);
@@ -318,4 +320,27 @@ async fn a_transaction_must_be_of_the_clients_kind_of_database() {
     assert_eq!(testing::enqueued::<Step>(&in_memory).await.unwrap(), []);
     transaction.commit().unwrap();
     assert_eq!(testing::enqueued::<Step>(&in_memory).await.unwrap(), [step(6)]);
+}
+
+/// The drain's heartbeats poll a slow handler's task too.
+#[tokio::test(start_paused = true)]
+async fn a_slow_handler_is_interrupted_at_each_of_its_waits() {
+    let reached = Arc::new(Mutex::new(Vec::new()));
+    for seed in 0..60 {
+        let (client, log) = (testing::client(&["q"]).await.unwrap(), Arc::clone(&reached));
+        client.enqueue(step(6)).await.unwrap();
+        let worker = Worker::new(client).queue("q", 1).handler(move |_: Step| {
+            let log = Arc::clone(&log);
+            log.lock().unwrap().push(0);
+            async move {
+                for _ in 0..4 {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    *log.lock().unwrap().last_mut().unwrap() += 1;
+                }
+                Ok::<_, Failure>(())
+            }
+        });
+        testing::drain(testing::disturb(worker, seed)).await.unwrap();
+    }
+    assert!((0..=4).all(|waits| reached.lock().unwrap().contains(&waits)), "{reached:?}");
 }
