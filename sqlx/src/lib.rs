@@ -56,8 +56,8 @@ mod pool;
 /// Behind a transaction pooler, call [`SqlxDriver::without_listen`].
 ///
 /// A connection returns to the pool only between transactions; if a call is dropped, its connection
-/// is closed. A pool timeout and a closed pool are connection errors (`awa::Error::is_connection`),
-/// so shut workers down before closing the pool.
+/// is closed. A pool timeout, unlike a closed pool, is a connection error (`awa::Error::is_connection`).
+/// Workers retry either way, so shut them down before closing the pool.
 #[must_use]
 pub fn driver<P>(pool: P) -> SqlxDriver<P>
 where

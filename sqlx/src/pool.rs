@@ -122,7 +122,8 @@ macro_rules! pool {
                         Error::overdue(doing, pool.options().get_acquire_timeout())
                     }
                     SqlxError::PoolClosed => {
-                        Error::postgres(doing, ClientError::of_client(true, error))
+                        // It never reopens, so this is no reason to retry.
+                        Error::postgres(doing, ClientError::of_client(false, error))
                     }
                     error => Error::postgres(doing, client_error(error)),
                 }

@@ -50,7 +50,7 @@ async fn a_dedicated_connection_has_the_pools_hook_but_not_its_limit() {
 }
 
 #[tokio::test]
-async fn pool_timeouts_and_closed_pools_are_connection_errors() {
+async fn a_pool_timeout_is_worth_retrying_and_a_closed_pool_is_not() {
     let pool = shared(one_connection().acquire_timeout(Duration::from_secs(3))).await;
     let driver = awa_sqlx::driver(pool.clone());
     let dedicated = driver.connect(WITHIN).await.unwrap();
@@ -64,7 +64,7 @@ async fn pool_timeouts_and_closed_pools_are_connection_errors() {
     assert!(!dedicated.is_reusable());
     let pooled = Client::with_driver(driver.clone(), "awa").await.err().unwrap();
     for error in [pooled, driver.connect(WITHIN).await.err().unwrap()] {
-        assert!(error.is_connection() && !error.is_outcome_unknown(), "{error:#}");
+        assert!(!error.is_connection() && !error.is_outcome_unknown(), "{error:#}");
         assert!(format!("{error:#}").contains("closed pool"), "{error:#}");
     }
     assert!(driver.without_listen().listen(&sql()).await.unwrap().is_none());
