@@ -410,6 +410,8 @@ impl Bench {
     /// Sessions of this database that wait for a lock; for one on the database itself nobody does, but those
     /// that notify, whose commits PostgreSQL lets pass one at a time in the whole server.
     pub async fn ungranted(&self) -> i64 {
+        // Inside a transaction, sessions that connect after the first look would stay invisible.
+        self.execute("select pg_stat_clear_snapshot()").await;
         self.number(
             "select count(distinct l.pid) from pg_locks l join pg_stat_activity a on a.pid = l.pid
               where not l.granted and a.datname = current_database()
