@@ -1,7 +1,6 @@
 //! The worker: handlers, heartbeats, schedules and shutdown.
 
 mod attempts;
-mod deadlines;
 mod delays;
 mod deploys;
 mod failover;

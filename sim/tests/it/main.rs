@@ -5,3 +5,4 @@ mod conformance;
 mod fleet;
 mod installation;
 mod sequences;
+mod timing;

@@ -1,0 +1,101 @@
+//! Workers with their production timeouts, on the in-memory database and under virtual time.
+
+use std::time::Duration;
+
+use awa::testing::{self, World};
+use awa::{Client, Failure, Job, JobId, JobState, RunningWorker, Worker};
+use tokio::time::sleep;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn client() -> Client {
+    let client = Client::with_driver(testing::driver(World::default()), "awa").await.unwrap();
+    client.declare_queue("default", 1).await.unwrap();
+    client
+}
+
+/// A worker whose handlers sleep for as many seconds as their args say.
+fn sleeper(client: &Client) -> Worker {
+    let handle = async |_, seconds: u32| {
+        sleep(SECOND * seconds).await;
+        Ok::<_, Failure>(())
+    };
+    Worker::new(client.clone())
+        .queue("default", 8)
+        .handler_of("usual", handle)
+        .handler_of("slow", handle)
+}
+
+async fn state(client: &Client, job: JobId) -> (JobState, i16) {
+    let row = client.load(job).await.unwrap().unwrap();
+    (row.state, row.attempt.0)
+}
+
+fn leads(worker: &RunningWorker) -> bool {
+    worker.maintenance().unwrap().stats().leading
+}
+
+/// H11: one kind may take longer than the worker's deadline, and the leader leaves its attempts alone.
+/// Kinds and jobs may also have shorter limits.
+#[tokio::test(start_paused = true)]
+async fn each_attempt_has_the_limit_of_its_kind_and_its_job() {
+    let client = client().await;
+    let worker =
+        sleeper(&client).deadline(Some(10 * SECOND)).kind_deadline("slow", Some(600 * SECOND));
+    let worker = worker.start().await.unwrap();
+    let job = |kind| Job::new(kind, &60).max_attempts(1);
+    let jobs = [job("usual"), job("slow").deadline(10 * SECOND), job("slow")];
+    let ids = client.enqueue_many(jobs).await.unwrap();
+
+    sleep(9 * SECOND).await;
+    assert_eq!(client.counts("default").await.unwrap().running, 3);
+    sleep(2 * SECOND).await;
+    for id in &ids[..2] {
+        let error = client.load(*id).await.unwrap().unwrap().last_error;
+        assert_eq!(error.as_deref(), Some("the handler did not finish by its deadline"));
+    }
+    sleep(50 * SECOND).await;
+    assert_eq!(worker.maintenance().unwrap().stats().rescued, 0);
+    let stats = worker.shutdown(SECOND).await.unwrap();
+    assert_eq!((stats.completed, stats.failed, stats.stale), (1, 2, 0), "{stats:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_leaders_job_restarts_within_45_seconds_and_not_within_25() {
+    let client = client().await;
+    let first = sleeper(&client).start().await.unwrap();
+    let job = client.enqueue(Job::new("usual", &200)).await.unwrap();
+    sleep(10 * SECOND).await;
+    let second = sleeper(&client).start().await.unwrap();
+    assert!(leads(&first));
+    drop(first);
+
+    sleep(24 * SECOND).await;
+    assert_eq!(state(&client, job).await, (JobState::Running, 1));
+    sleep(21 * SECOND).await;
+    assert_eq!(state(&client, job).await, (JobState::Running, 2));
+    assert!(leads(&second));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_lets_handlers_run_until_five_seconds_before_its_end() {
+    let client = client().await;
+    let worker = sleeper(&client).start().await.unwrap();
+    let ids = client.enqueue_many([20, 23].map(|s| Job::new("usual", &s))).await.unwrap();
+    sleep(SECOND).await;
+    worker.shutdown(25 * SECOND).await.unwrap();
+    assert_eq!(state(&client, ids[0]).await, (JobState::Completed, 1));
+    assert_eq!(state(&client, ids[1]).await, (JobState::Available, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_worker_starts_a_scheduled_job_on_time() {
+    let client = client().await;
+    let _worker = sleeper(&client).start().await.unwrap();
+    sleep(60 * SECOND).await;
+    let job = client.enqueue(Job::new("usual", &10).run_in(30 * SECOND)).await.unwrap();
+    sleep(29 * SECOND).await;
+    assert_eq!(state(&client, job).await, (JobState::Scheduled, 0));
+    sleep(2 * SECOND).await;
+    assert_eq!(state(&client, job).await, (JobState::Running, 1));
+}
