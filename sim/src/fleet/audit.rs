@@ -14,6 +14,9 @@ use super::trace::Subject;
 /// The longest time for which a fault goes on after its injection.
 const FAULT_LASTS: Duration = Duration::from_secs(62);
 
+/// How the error of a suspect begins that was running in three deaths.
+const BLAMED: &str = "the job probably kills its worker";
+
 /// A job that has finished at least once.
 pub(super) struct Stored {
     task: Task,
@@ -111,6 +114,11 @@ impl Oracle {
             && !self.cancelled.contains(&row.job)
         {
             return Some("is cancelled, but nobody has cancelled it");
+        }
+        // A documented limit: each new poison job kills twice before it is isolated, so several can frame a suspect.
+        let culprits = self.culprits.values().filter(|at| **at >= known.planned_at).count();
+        if culprits > 1 && row.last_error.as_ref().is_some_and(|error| error.starts_with(BLAMED)) {
+            return None;
         }
         // One death may count whoever caused it, and each other fault may cost one attempt.
         let own = match task.script {

@@ -37,6 +37,7 @@ impl SharedOracle {
             unseen: BTreeMap::new(),
             latest: awa::Instant::FIRST,
             disturbances: Vec::new(),
+            culprits: BTreeMap::new(),
             failovers: Vec::new(),
             active: BTreeMap::new(),
             workers: BTreeMap::new(),
@@ -65,6 +66,8 @@ pub(super) struct Oracle {
     pub(super) latest: awa::Instant,
     /// When faults were injected that may cost a healthy job an attempt.
     pub(super) disturbances: Vec<Instant>,
+    /// When each poison job last killed a worker.
+    pub(super) culprits: BTreeMap<u64, Instant>,
     /// The worker of each process.
     pub(super) workers: BTreeMap<i64, WorkerId>,
     /// The tick and time of each failover.
@@ -163,6 +166,7 @@ impl Oracle {
 
     pub(super) fn poisoned(&mut self, process: u32, number: u64) {
         self.count(Fault::Poison);
+        self.culprits.insert(number, Instant::now());
         self.trace.note(&[Subject::Fleet], format!("job {number} kills process {process}"));
         self.active.retain(|_, running| running.process != process);
     }
