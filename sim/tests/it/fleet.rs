@@ -25,7 +25,7 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn guarantees_hold_under_every_kind_of_fault() {
-        let reports: Vec<_> = (9..=16).map(|seed| passes(&Fleet::new(seed))).collect();
+        let reports: Vec<_> = (1..=28).map(|seed| passes(&Fleet::new(seed))).collect();
         for fault in Fault::ALL {
             assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
         }
