@@ -132,9 +132,11 @@ impl<'a> Checkout<'a> {
     }
 
     fn limit(&self, is_long: bool, upload_bytes: usize) -> Option<Duration> {
-        let patience = self.answer_within * if is_long { LONG_PATIENCE } else { PATIENCE };
+        // A time too long to represent means no limit.
+        let patience =
+            self.answer_within.checked_mul(if is_long { LONG_PATIENCE } else { PATIENCE })?;
         let upload = Duration::from_secs((upload_bytes / UPLOAD_BYTES_PER_S) as u64);
-        (!self.connection.is_watched()).then_some(patience + upload)
+        patience.checked_add(upload).filter(|_| !self.connection.is_watched())
     }
 }
 

@@ -99,3 +99,11 @@ async fn an_idle_worker_starts_a_scheduled_job_on_time() {
     sleep(2 * SECOND).await;
     assert_eq!(state(&client, job).await, (JobState::Running, 1));
 }
+
+#[tokio::test]
+async fn an_unlimited_response_time_does_not_overflow() {
+    let options = awa::ClientOptions { answer_within: Duration::MAX, ..Default::default() };
+    let driver = testing::driver(World::default());
+    let client = Client::with_driver_options(driver, "awa", options).await.unwrap();
+    assert_eq!(client.declare_queue("default", 1).await.unwrap(), 1);
+}

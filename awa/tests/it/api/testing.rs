@@ -252,7 +252,7 @@ async fn memory_and_postgres_agree_on_the_default_queue_and_on_what_expires() {
         let keyed = |until| [step(6).job().key(&format!("{until:?}")).unique(until)];
         let until = awa::system_time(client.database_time().await.unwrap()) + 48 * HOUR;
         client.pause(Some("q"), "ada", "for two days", Some(until)).await.unwrap();
-        client.pause(Some("default"), "ada", "for good", None).await.unwrap();
+        client.pause(Some("default"), "ada", "until resumed", None).await.unwrap();
         let observe = async || {
             let daily = client.enqueue_keyed(keyed(Until::For(24 * HOUR))).await.unwrap();
             let forever = client.enqueue_keyed(keyed(Until::Forever)).await.unwrap();
