@@ -10,7 +10,7 @@ from pathlib import Path
 
 import psycopg
 
-from . import build, catalog, dump, flags, programs, python_api, rust_api, transcript, upgrades
+from . import activation, build, catalog, dump, flags, programs, python_api, rust_api, transcript, upgrades
 from .build import Failed, Tree
 from .server import LOG, Database, private_server
 
@@ -34,6 +34,7 @@ CHECKS: dict[str, Check] = {
     "sql": catalog.check,
     "data": upgrades.check_data,
     "old-binary": upgrades.check_old_binary,
+    "activation": activation.check,
 }
 
 

@@ -1,5 +1,6 @@
 //! The client: enqueues jobs, reads them and operates on them.
 
+mod activation;
 mod bulk;
 mod cancel;
 mod commits;

@@ -242,10 +242,18 @@ impl Display for FailureError {
 
 impl Error for FailureError {}
 
-/// The failure that `error` or one of its causes was made of.
+/// The failure that `error` or one of its causes stands for. The caller supplies the message.
 fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
-    let causes = successors(Some(error), |&error| error.source());
-    causes.filter_map(|error| error.downcast_ref::<FailureError>()).map(|found| &found.0).next()
+    static UNSUPPORTED: Failure =
+        Failure { error: String::new(), how: Again::Elsewhere, by: By::Handler };
+    successors(Some(error), |&error| error.source()).find_map(|cause| {
+        // The job can run once the deploy is complete.
+        let user = cause.downcast_ref().and_then(crate::Error::as_user_error);
+        if let Some(crate::UserError::OlderPrograms { .. }) = user {
+            return Some(&UNSUPPORTED);
+        }
+        cause.downcast_ref::<FailureError>().map(|found| &found.0)
+    })
 }
 
 /// An error type that a [`Handler`](crate::Handler) can return: a [`Failure`], or any other error,

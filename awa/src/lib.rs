@@ -183,9 +183,9 @@ pub use awa_driver::core::ops::{
     PauseOutcome, RescheduleOutcome, RetryFailedOutcome,
 };
 pub use awa_driver::core::{
-    Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind, ListFilter, Pause,
-    QueueCounts, QueueName, RequestId, RoleName, Schedule, SchemaName, StoredRetention,
-    TerminalFilter, UnreadableJob, Until, UserError, WorkerId,
+    DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind,
+    ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule, SchemaName,
+    StoredRetention, TerminalFilter, UnreadableJob, Until, UserError, WorkerId,
 };
 pub use awa_driver::{
     Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,

@@ -1,5 +1,6 @@
 //! Runs each command: calls `awa` and reports the result.
 
+mod activation;
 mod cancel;
 mod copies;
 pub(crate) mod doctor;
@@ -123,6 +124,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Pause(options) => pause::pause(&place, &options).await,
         Command::Resume(options) => pause::resume(&place, &options).await,
         Command::AcceptCopy { in_advance } => copies::accept(&place, in_advance).await,
+        Command::Deactivate => activation::deactivate(&place).await,
         Command::Schedules => schedules::list(&place).await,
         Command::Schedule(change) => schedules::change(&place, change).await,
         Command::Rotate { ring } => rotate(&place, ring.into()).await,

@@ -189,6 +189,11 @@ pub(crate) enum Command {
         #[arg(long)]
         in_advance: bool,
     },
+    /// Let workers of release 618e84e run again, before a rollback.
+    ///
+    /// The first use of a feature that they would mishandle excludes them. While such a feature is
+    /// still in use, this command lists it, changes nothing and exits with 3.
+    Deactivate,
     /// List the cron schedules that workers have declared.
     Schedules,
     /// Pause, resume, run or remove a schedule.

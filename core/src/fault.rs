@@ -67,6 +67,9 @@ pub enum UserError {
     UnknownSchedule { name: String },
     /// The job has a setting that the SQL functions cannot store.
     NotInSql { field: Field },
+    /// The feature needs an activated installation, and programs of an older release still work or lead. `processes` names
+    /// them. A caller's transaction must be rolled back.
+    OlderPrograms { processes: String },
 }
 
 texts! {
@@ -235,6 +238,7 @@ impl fmt::Display for UserError {
             Self::InMemory => f.write_str("an in-memory queue runs no SQL and shares no transactions with PostgreSQL: use testing::Memory::transaction, or a client of a testing::Database"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
+            Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),
         }
     }
 }

@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+mod activation;
 pub mod admission;
 mod cancel_request;
 mod compat;
@@ -57,6 +58,7 @@ pub mod time;
 #[doc(hidden)]
 pub mod visibility;
 
+pub use activation::*;
 pub use cancel_request::*;
 #[allow(deprecated)]
 pub use compat::machine;

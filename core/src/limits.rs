@@ -119,3 +119,7 @@ pub const MARK_AGE_MAX: Span = Span::from_secs(45);
 pub const ROLLUP_SLOTS_MAX: usize = 4;
 /// Missed due times of a schedule that can get a job each.
 pub const CATCH_UP_MAX: i16 = 1_000;
+
+/// The protocol that this build records in its claims, heartbeats and leadership. Programs that record none are
+/// excluded from an activated installation.
+pub const PROTOCOL: i16 = 1;

@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use crate::activation::DeactivateOutcome;
 use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
@@ -254,6 +255,10 @@ replies! {
     PassedOverChecked { passed_over: bool };
     /// The requeued jobs, in their new order.
     JobsRequeued(jobs: Vec<Requeued>);
+    /// Whether the installation is activated.
+    ActivationRead { activated: bool };
+    /// The result of a deactivation.
+    Deactivated(outcome: DeactivateOutcome);
 }
 
 /// The result of a poll.

@@ -33,6 +33,7 @@ use crate::yielding::YieldState;
 mod gate;
 mod properties;
 mod rows {
+    pub(super) mod activation;
     pub(super) mod attempts;
     pub(super) mod recovery;
     pub(super) mod storage;
@@ -50,4 +51,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery] }
+table! { [storage attempts recovery activation] }

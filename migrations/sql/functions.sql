@@ -48,6 +48,8 @@ begin
 end
 {quote};
 
+{activation_functions}
+
 -- Identifies the server's history (docs/VISIBILITY.md, section 9). The result changes whenever committed transactions may
 -- have been undone. It is NULL on a standby and without a marker; `creates` adds a missing marker.
 create or replace function {schema}.history_id(creates boolean) returns bigint
@@ -1409,6 +1411,7 @@ declare
     'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
     'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
     'history_id(boolean)', 'announce_job(bigint)',
+    'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
     'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])',
     'cached_position(bigint)',
@@ -1443,7 +1446,7 @@ begin
   for entry in
     select p.oid::pg_catalog.regprocedure as function
       from pg_catalog.pg_proc p
-     where p.oid = any (own) and p.oid <> all (existing) and p.proname = any (keyed || asked)
+     where p.oid = any (own) and p.oid <> all (existing) and p.proname = any (keyed || asked || array['activate', 'deactivate'])
   loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
@@ -1480,6 +1483,8 @@ begin
         ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique', 'cached_enqueue']),
         ('ready_entries', 'SELECT', array['key_holders']),
         ('queues', 'INSERT', array['declare_queue']),
+        ('ready_entries', 'INSERT', array['activate']),
+        ('lease_claim_batches', 'INSERT', array['deactivate', 'activation_blockers']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
           'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])

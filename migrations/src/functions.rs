@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use awa_core::limits;
+use awa_core::runtime::heartbeat::HeartbeatTimes;
 
 /// The text of all functions and views, with placeholders only for names.
 pub(crate) fn template() -> String {
@@ -10,6 +11,7 @@ pub(crate) fn template() -> String {
         ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
+        ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
         ("ARGS_DEPTH_BYTES", &(2 * limits::ARGS_DEPTH_MAX)),
@@ -26,9 +28,11 @@ pub(crate) fn template() -> String {
         ("NUMBER_BYTES_MAX", &limits::NUMBER_BYTES_MAX),
         ("PRIORITY_DEFAULT", &limits::PRIORITY_DEFAULT),
         ("PRIORITY_MAX", &limits::PRIORITY_MAX),
+        ("PROTOCOL", &limits::PROTOCOL),
         ("RUN_AT_MAX", &limits::RUN_AT_MAX.rfc3339()),
         ("SHARDS_MAX", &limits::SHARDS_MAX),
         ("SHARD_LAST", &(limits::SHARDS_MAX - 1)),
+        ("SILENT_AFTER_US", &HeartbeatTimes::DEFAULT.silent_after.us()),
         ("STORED_BYTES_MAX", &limits::STORED_BYTES_MAX),
         ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),

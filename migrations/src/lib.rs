@@ -136,6 +136,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v048.sql"),
     },
+    Migration {
+        version: 49,
+        name: "activation",
+        oldest: 35,
+        template: include_str!("../sql/v049.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -364,7 +370,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 48);
+        assert_eq!(LATEST, 49);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

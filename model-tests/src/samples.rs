@@ -53,6 +53,9 @@ fn installation() -> Vec<Step> {
         Step::FindPassedOver { slot: SLOT },
         Step::CheckPassedOver { slot: SLOT, position: SEQ },
         Step::RequeuePassedOver { slot: SLOT, lane: LANE },
+        Step::Activate,
+        Step::ReadActivation,
+        Step::Deactivate,
     ]
 }
 

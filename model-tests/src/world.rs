@@ -9,6 +9,7 @@
 //!
 //! It is a plain value: equal Worlds behave alike, however they came about.
 
+mod activation;
 mod attempt;
 mod cancel;
 mod check;
@@ -84,6 +85,8 @@ pub enum Raised {
     BadJson(String),
     /// A claim would count an attempt that no `smallint` holds (H87).
     OutOfRange(JobId),
+    /// These programs of an older release prevent activation.
+    OlderPrograms(String),
 }
 
 /// Whether a bounded lock request waits while another session holds the lock.
@@ -379,6 +382,9 @@ impl World {
             Step::FindPassedOver { slot } => self.find_passed_over(s, *slot),
             Step::CheckPassedOver { slot, position } => self.check_passed_over(s, *slot, *position),
             Step::RequeuePassedOver { slot, lane } => self.requeue_passed_over(s, *slot, *lane),
+            Step::Activate => self.activate(s).map(|()| Reply::Executed),
+            Step::ReadActivation => Ok(Reply::ActivationRead { activated: self.is_activated(s)? }),
+            Step::Deactivate => self.deactivate(s),
         }
     }
 

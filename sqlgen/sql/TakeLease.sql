@@ -11,12 +11,12 @@ with present as (
    where l.expires_at between clock_timestamp() and clock_timestamp() + interval '1 min'
 ),
 granted as (
-  insert into {schema}.leadership as l (holder, expires_at, version, version_holder)
-  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 45, $1::bigint
+  insert into {schema}.leadership as l (holder, expires_at, version, version_holder, protocol)
+  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 45, $1::bigint, {protocol}
    where not exists (select from present where holder <> $1::bigint)
       on conflict (singleton) do update
      set holder = excluded.holder, expires_at = excluded.expires_at,
-         version = excluded.version, version_holder = excluded.version_holder
+         version = excluded.version, version_holder = excluded.version_holder, protocol = excluded.protocol
    where l.holder = excluded.holder
       or l.expires_at not between clock_timestamp() and clock_timestamp() + interval '1 min'
   returning true

@@ -188,6 +188,8 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::JobsRequeued => {
             Reply::JobsRequeued(each(rows, |row| installation::requeued(step, row))?)
         }
+        Kind::ActivationRead => Reply::ActivationRead { activated: only(rows)?.get("activated")? },
+        Kind::Deactivated => Reply::Deactivated(installation::deactivated(only(rows)?)?),
     })
 }
 

@@ -66,6 +66,7 @@ pub const TABLES: &[Table] = &[
     plain("leadership"),
     plain("schema_home"),
     plain("history_marker"),
+    plain("activations"),
     plain("schema_migrations"),
 ];
 

@@ -410,6 +410,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::RequeuePassedOver { slot, lane } => {
             sql.across_slots(sql!("RequeuePassedOver"), *slot, values![lane.0])
         }
+        Step::Activate => sql.bind(sql!("Activate"), values![]),
+        Step::ReadActivation => sql.bind(sql!("ReadActivation"), values![]),
+        Step::Deactivate => sql.bind(sql!("Deactivate"), values![]),
     }
 }
 

@@ -182,6 +182,7 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
             sequence(name, word)
         }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
+        "protocol" => awa_core::limits::PROTOCOL.to_string(),
         "quote" => dollar_quote("awa", name),
         _ => return None,
     })

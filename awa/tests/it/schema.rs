@@ -1,5 +1,6 @@
 //! Migrations, repairs and copies of an installation.
 
+mod activation;
 mod copies;
 mod damage;
 mod declare;

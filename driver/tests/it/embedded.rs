@@ -66,7 +66,8 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "Wake",
             "WakeCommitted",
             "ReadOwnXid",
-            "AppendRequests"
+            "AppendRequests",
+            "Activate"
         ]
     );
     for (level, words) in [

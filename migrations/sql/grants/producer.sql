@@ -22,4 +22,4 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.lock_keys(bytea[], bigint, boolean),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
-  {schema}.read_token(bytea) to {role};
+  {schema}.read_token(bytea), {schema}.activate() to {role};

@@ -43,6 +43,9 @@ fn raised(raised: Raised) -> Trouble {
             Trouble::Other(format!("job {job} has no attempt left to count"))
         }
         Raised::BadJson(text) => Trouble::Other(format!("not JSON: {text}")),
+        Raised::OlderPrograms(processes) => {
+            Trouble::Other(awa_core::UserError::OlderPrograms { processes }.to_string())
+        }
     }
 }
 

@@ -7,12 +7,13 @@
 
 use std::fmt::Display;
 
+use awa_core::limits::PROTOCOL;
 use awa_core::{Asked, JobKey, LaneId, QueueName, RequestOutcome, Segment};
 
 use super::World;
 use super::json::without_times;
 use super::key::KEY_STATES;
-use super::rows::{Body, Taken};
+use super::rows::{Body, Installation, Taken};
 use super::table::Ranges;
 
 fn or_null<T: Display>(value: Option<T>) -> String {
@@ -194,7 +195,8 @@ impl World {
             let jobs: Vec<&Taken> = c.jobs.iter().collect();
             row! { out, "lease_claim_batches", [at(c.ready, c.lane), arrays(&jobs)].concat();
             claim_slot = c.slot.0, n = jobs.len(), batch_id = c.batch.0, claimed_at = "set",
-            deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)) }
+            deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)),
+            protocol = PROTOCOL }
         }
         for c in t.closure_batches.seen(&view) {
             let receipts = Ranges::of(c.receipts.iter().map(|r| (r.0, r.0 + 1)));
@@ -214,7 +216,7 @@ impl World {
         for w in t.workers.seen(&view) {
             let p = &w.process;
             row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",
-            process_id = p.process, host = p.host, version = p.version,
+            process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL,
             queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds) }
         }
         for c in t.cancels.seen(&view) {
@@ -301,6 +303,9 @@ impl World {
             dump_bytes = or_null(y.dump.map(|d| d.bytes)), standby_since = set(y.standby),
             standby_seen_at = set(y.standby), standby_bytes = or_null(y.standby.map(|d| d.bytes)),
             mark_xmin = or_null(y.mark.map(|m| m.xmin.0)), marked_at = set(y.mark) }
+        }
+        for _ in t.installation.seen(&view).filter(|row| **row == Installation::Activated) {
+            row! { out, "activations"; protocol = PROTOCOL, activated_at = "set" }
         }
         for count in t.truncations.seen(&view) {
             row! { out, "truncations"; singleton = true, count = count }

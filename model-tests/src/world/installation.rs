@@ -72,7 +72,9 @@ impl World {
                 Installation::Here => return Home::Own,
                 Installation::Original { renamed } => original = Some(renamed),
                 Installation::CopiesUntil(until) => is_expected |= until > self.now,
-                Installation::Leader { .. } => {}
+                Installation::Leader { .. }
+                | Installation::Activated
+                | Installation::OlderLeader => {}
             }
         }
         match original {

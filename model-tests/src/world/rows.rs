@@ -74,7 +74,7 @@ row! {
         free_at: Option<Instant>, turn: Option<(Slot, ReceiptId)>, call: Option<(JobsDigest, Vec<JobId>)> }
 }
 
-/// A row of `leadership` or `schema_home`. They share a table, because every table adds to the cost of cloning a World.
+/// A row of `leadership`, `schema_home` or `activations`. They share a table, because every table adds to the cost of cloning a World.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Installation {
     Leader {
@@ -88,6 +88,8 @@ pub(crate) enum Installation {
         renamed: bool,
     },
     CopiesUntil(Instant),
+    Activated,
+    OlderLeader,
 }
 
 /// The unique key of a job's body, and the word for how it is held, if that hinders a retry.

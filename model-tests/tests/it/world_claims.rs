@@ -40,10 +40,10 @@ fn a_claim_takes_a_lane_in_order_over_all_slots_and_groups_by_segment() {
     assert_eq!(receipts, [(4096, 1), (8192, 1), (4096, 2)]);
     assert_eq!(jobs[2].receipt.id().0, 4097);
     let claims = rows(&w, "lease_claim_batches");
-    assert!(
-        claims[0].contains("lane_seqs=[1, 3] n=2 ready_generation=1 ready_slot=0 run_leases=[1]")
-    );
-    assert!(claims[1].contains("lane_seqs=[2] n=1 ready_generation=2 ready_slot=1"));
+    assert!(claims[0].contains(
+        "lane_seqs=[1, 3] n=2 protocol=1 ready_generation=1 ready_slot=0 run_leases=[1]"
+    ));
+    assert!(claims[1].contains("lane_seqs=[2] n=1 protocol=1 ready_generation=2 ready_slot=1"));
     // For a claimer without samples nothing is settled: evidence covers only the positions that it took.
     let evidence = rows(&w, "ready_claim_attempt_batches");
     assert!(evidence[0].contains("ranges={[1,2),[3,4)}"), "{evidence:?}");

@@ -1,6 +1,7 @@
 //! Integration tests of `awa-sim`, and through it of every driver.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod activation;
 mod conformance;
 mod fleet;
 mod installation;

@@ -1,0 +1,110 @@
+-- Activation (docs/internals/storage.md#activation). Part of functions.sql, whose rules apply.
+
+-- The default of the `protocol` columns, which only older programs evaluate. It is volatile, so its snapshot is newer than
+-- the claim's: a claim that sees a job using a feature also sees the marker. Older workers would blame the job for an error
+-- of class 22, 23 or 54.
+create or replace function {schema}.older_protocol() returns smallint
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if exists (select from {schema}.activations) then
+    raise exception 'this installation uses features of a newer release: upgrade this program, or run `awa deactivate`'
+      using errcode = '55000';
+  end if;
+  return null;
+end
+{quote};
+
+-- Dropping that function also drops the defaults, which would admit older workers without any error.
+do {quote}
+declare
+  unguarded regclass;
+begin
+  for unguarded in
+    select c.oid
+      from pg_catalog.pg_class c
+      join pg_catalog.pg_attribute a on a.attrelid = c.oid and a.attname = 'protocol' and not a.atthasdef
+     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
+       and c.relname in ('leadership', 'lease_claim_batches', 'workers')
+     order by c.relname
+  loop
+    execute pg_catalog.format('alter table %s alter column protocol set default %I.older_protocol()', unguarded, {schema_name});
+    grant execute on function {schema}.older_protocol() to public;
+  end loop;
+end
+{quote};
+
+-- Activates the installation. Every transaction that adds something to activation_blockers() must call this.
+--
+-- Reading the table locks it against deactivate() until the transaction ends. deactivate() truncates, so an old snapshot
+-- never sees a marker that was removed; it may miss a marker and add another, which is harmless.
+create or replace function {schema}.activate() returns void
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  seen_at timestamptz;
+  older   text[];
+begin
+  if exists (select from {schema}.activations) then
+    return;
+  end if;
+  -- A transaction's snapshot shows the heartbeats of the time when it began.
+  seen_at := case when current_setting('transaction_isolation') = 'read committed' then clock_timestamp() else now() end;
+  older := array(select 'the leader'
+                   from {schema}.leadership l
+                  where l.expires_at > seen_at and (l.protocol is null or l.version_holder is distinct from l.holder))
+        || array(select format('process %s on %s', w.process_id, left(w.host, 255))
+                   from {schema}.workers w
+                  where w.protocol is null and w.beat_at > seen_at - interval '{SILENT_AFTER_US} microseconds'
+                  order by w.host collate "C", w.process_id);
+  if cardinality(older) > 0 then
+    -- Programs recognise the code, and read the list after the colon.
+    raise exception 'programs of an older release are running: %',
+      array_to_string(older[:10], ', ') || coalesce(' and ' || nullif(greatest(cardinality(older) - 10, 0), 0) || ' more', '')
+      using errcode = 'AWA10', hint = 'Upgrade or stop them before using this feature.';
+  end if;
+  insert into {schema}.activations (protocol) values ({PROTOCOL});
+end
+{quote};
+
+-- Counts what older workers would mishandle. It is one statement, so a use that moves between tables is never missed.
+-- World::activation_blockers has the same list.
+create or replace function {schema}.activation_blockers() returns table (feature text, uses bigint)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off
+as {quote}
+begin
+  return query
+  select b.feature, b.uses
+    from (values
+      ('extended attempts', (select count(*) from {schema}.leases))
+    ) as b (feature, uses)
+   where b.uses > 0;
+end
+{quote};
+
+-- Admits older workers again, unless a feature is in use. Returns whether the installation was activated, and the blockers.
+--
+-- The lock waits for every transaction that has called activate(), so the check sees what they stored. Later calls queue
+-- behind it, so it gives up before their own timeouts.
+create or replace function {schema}.deactivate(out was_activated boolean, out features text[], out uses bigint[])
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set lock_timeout = '250ms'
+as {quote}
+begin
+  if current_setting('transaction_isolation') <> 'read committed' then
+    raise exception 'deactivate needs a read committed transaction' using errcode = '25001';
+  end if;
+  lock table {schema}.activations in access exclusive mode;
+  was_activated := exists (select from {schema}.activations);
+  select coalesce(array_agg(b.feature order by b.feature collate "C"), '{}'),
+         coalesce(array_agg(b.uses order by b.feature collate "C"), '{}')
+    into features, uses
+    from {schema}.activation_blockers() as b;
+  if was_activated and cardinality(features) = 0 then
+    truncate {schema}.activations;
+  end if;
+end
+{quote};

@@ -1,0 +1,2 @@
+-- Columns: activated boolean.
+select exists (select from {schema}.activations) as activated
