@@ -1,5 +1,6 @@
 //! Transactions in which a handler stores its own rows together with the end of its attempt.
 
+pub(crate) mod extend;
 mod progress;
 pub(crate) mod stopping;
 
@@ -28,6 +29,7 @@ pub(crate) struct Shared {
     own_end: Mutex<OwnEnd>,
     progress: Progress,
     stopping: Stopping,
+    pub(crate) deadline: extend::Deadline,
 }
 
 /// How far a handler has stored the end of its attempt itself.
@@ -50,8 +52,8 @@ pub(crate) enum OwnEnd {
 
 impl Shared {
     pub(crate) fn new(store: Arc<ProgressStore>, states: States) -> Self {
-        let (progress, stopping) = Default::default();
-        Self { store, states, own_end: Mutex::default(), progress, stopping }
+        let (progress, stopping, deadline) = Default::default();
+        Self { store, states, own_end: Mutex::default(), progress, stopping, deadline }
     }
 
     pub(crate) fn stopped_by(mut self, signal: StopSignal) -> Self {

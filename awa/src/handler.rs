@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::attempt::Shared;
+use crate::attempt::extend::Deadline;
 use crate::failure::Failure;
 use crate::handler::layer::Layers;
 use crate::handler::typed::{Handler, States};
@@ -26,7 +27,6 @@ use crate::worker::observer::Observers;
 #[derive(Clone, Debug)]
 pub struct Attempt {
     claimed: Arc<HeldJob>,
-    deadline: Option<tokio::time::Instant>,
     shared: Arc<Shared>,
     pub(crate) cancels: Cancels,
 }
@@ -35,10 +35,11 @@ impl Attempt {
     pub(crate) fn new(
         claimed: Arc<HeldJob>,
         deadline: Option<tokio::time::Instant>,
-        shared: Shared,
+        mut shared: Shared,
         cancels: Cancels,
     ) -> Self {
-        Self { claimed, deadline, shared: Arc::new(shared), cancels }
+        shared.deadline = Deadline::new(deadline);
+        Self { claimed, shared: Arc::new(shared), cancels }
     }
 
     pub(crate) fn shared(&self) -> &Shared {
@@ -120,10 +121,10 @@ impl Attempt {
         self.shared.states().get()
     }
 
-    /// The attempt's deadline, if it has one.
+    /// The attempt's deadline, if it has one. [`Attempt::extend`] moves it.
     #[must_use]
     pub fn deadline(&self) -> Option<tokio::time::Instant> {
-        self.deadline
+        self.shared.deadline.get()
     }
 }
 

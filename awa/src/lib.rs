@@ -176,6 +176,7 @@ mod process;
 pub mod testing;
 mod worker;
 
+pub use attempt::extend::ExtendError;
 pub use attempt::stopping::StopReason;
 pub use attempt::{AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{

@@ -259,6 +259,8 @@ replies! {
     ActivationRead { activated: bool };
     /// The result of a deactivation.
     Deactivated(outcome: DeactivateOutcome);
+    /// Whether the attempt is open, and so has the new lease.
+    LeaseMaterialized { is_open: bool };
 }
 
 /// The result of a poll.

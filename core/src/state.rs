@@ -41,3 +41,23 @@ impl JobState {
         }
     }
 }
+
+words! {
+    /// The state of an attempt that has a materialized lease.
+    #[non_exhaustive]
+    pub enum LeaseState {
+        /// Its handler is working.
+        Running = "running",
+        /// Its handler is waiting in place for an external event.
+        WaitingExternal = "waiting_external",
+    }
+}
+
+impl From<LeaseState> for JobState {
+    fn from(state: LeaseState) -> Self {
+        match state {
+            LeaseState::Running => Self::Running,
+            LeaseState::WaitingExternal => Self::WaitingExternal,
+        }
+    }
+}

@@ -35,6 +35,7 @@ mod properties;
 mod rows {
     pub(super) mod activation;
     pub(super) mod attempts;
+    pub(super) mod leases;
     pub(super) mod recovery;
     pub(super) mod storage;
 }
@@ -51,4 +52,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation] }
+table! { [storage attempts recovery activation leases] }

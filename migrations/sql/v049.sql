@@ -61,3 +61,22 @@ begin
   end loop;
 end
 {quote};
+
+-- Existing workers can extend attempts without new grants: roles that may delete a lease may now write one.
+do {quote}
+declare
+  entry record;
+begin
+  for entry in
+    select c.oid::pg_catalog.regclass as name,
+           case when c.relname = 'attempt_state' then 'insert, update' else 'insert' end as privileges,
+           case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
+      from pg_catalog.pg_class c
+     cross join pg_catalog.aclexplode(c.relacl) a
+     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
+       and c.relname in ('leases', 'attempt_state') and a.privilege_type = 'DELETE' and a.grantee <> c.relowner
+  loop
+    execute pg_catalog.format('grant %s on %s to %s', entry.privileges, entry.name, entry.grantee);
+  end loop;
+end
+{quote};

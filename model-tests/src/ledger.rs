@@ -192,6 +192,12 @@ impl Ledger {
         self.exit(job, lease, (S::Waiting, 0), told)
     }
 
+    /// A live attempt was extended: it stays in its state, or enters `state`.
+    pub fn extend(&mut self, job: u64, lease: i64, state: Option<State>, accepted: bool) -> Judged {
+        let state = state.or(self.state(job)).unwrap_or(S::Running);
+        self.exit(job, lease, (state, 0), accepted.then_some(state))
+    }
+
     /// A cancel at `now_us`: available and deferred jobs become cancelled, all others are refused.
     pub fn cancel(&mut self, job: u64, now_us: i64, told: Told) -> Judged {
         let stray = V::WrongState("cancel", job, self.state(job));

@@ -28,6 +28,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(yielding());
     steps.push(Step::ReadHistory { creates: false });
     steps.extend(installation());
+    steps.extend(leases()?);
     Ok(steps)
 }
 
@@ -57,6 +58,16 @@ fn installation() -> Vec<Step> {
         Step::ReadActivation,
         Step::Deactivate,
     ]
+}
+
+fn leases() -> Result<[Step; 2], UserError> {
+    let (batch, index) = (BatchId(4096), Place::new(1)?);
+    let receipt = Receipt { claim_slot: SLOT, batch, index, job: JobId(7), run_lease: RunLease(1) };
+    let state = Some(awa_core::LeaseState::WaitingExternal);
+    Ok([
+        Step::MaterializeLease { receipt, span: Span::from_secs(60), state },
+        Step::ConfirmOverdue { receipts: vec![receipt] },
+    ])
 }
 
 fn retention() -> [Step; 3] {

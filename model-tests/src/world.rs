@@ -24,6 +24,7 @@ mod job;
 mod json;
 mod key;
 mod lane;
+mod lease;
 mod lock;
 mod moves;
 mod mutation;
@@ -290,7 +291,12 @@ impl World {
             Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
             Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
-            Step::WaitBriefly | Step::LimitTime { .. } => Ok(Reply::Marked),
+            Step::WaitBriefly => Ok(self.wait_briefly(s)),
+            Step::LimitTime { .. } => Ok(Reply::Marked),
+            Step::MaterializeLease { receipt, span, state } => {
+                self.materialize_lease(s, receipt, *span, *state)
+            }
+            Step::ConfirmOverdue { receipts } => self.confirm_overdue(s, receipts),
             Step::ReadLastId => Ok(Reply::LastIdRead(awa_core::JobId(self.last_position))),
             Step::CompleteCompact { receipts } => self.complete_compact(s, receipts),
             Step::CloseAttempts { exits } => self.close_attempts(s, exits),

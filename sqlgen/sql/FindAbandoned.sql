@@ -9,4 +9,8 @@ with wanted as materialized (
    where b.worker_id = $3::bigint
      and b.batch_id <> all ($2::bigint[])
 ),
+-- A lease does not protect the attempts of an unresponsive worker.
+extended as not materialized (
+  select null::bigint as receipt_id where false
+),
 {open_attempts}

@@ -8,4 +8,7 @@ with wanted as materialized (
    where b.deadline_at between '-infinity' and statement_timestamp()
      and b.batch_id <> all ($2::bigint[])
 ),
+extended as not materialized (
+  select l.receipt_id from {schema}.leases l where l.deadline_at > statement_timestamp()
+),
 {open_attempts}

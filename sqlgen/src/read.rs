@@ -128,6 +128,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let (holding, paused) = (lane_ids(row, "holding")?, lane_ids(row, "paused")?);
             Reply::Polled(Polled { seen, holding, paused })
         }
+        Kind::LeaseMaterialized => {
+            Reply::LeaseMaterialized { is_open: only(rows)?.get("is_open")? }
+        }
         Kind::Overdue => Reply::Overdue(each(rows, claimed::overdue)?),
         Kind::DeathsRead => Reply::DeathsRead(each(rows, deaths::casualty)?),
         Kind::Beaten => {

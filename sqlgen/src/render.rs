@@ -5,6 +5,7 @@ mod deaths;
 mod identity;
 mod jobs;
 mod keys;
+mod leases;
 mod locks;
 mod requests;
 mod schedules;
@@ -284,6 +285,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let except = except.iter().map(|claim| claim.0);
             sql.plan_and_bind(sql!("FindOverdue"), values![*limit].many(except))
         }
+        Step::MaterializeLease { receipt, span, state } => {
+            leases::materialize(sql, receipt, *span, *state)
+        }
+        Step::ConfirmOverdue { receipts } => leases::confirm_overdue(sql, receipts),
         Step::Beat { process } => workers::beat(sql, process),
         Step::SaveProgress { worker, of } => {
             sql.plan_and_bind(sql!("SaveProgress"), workers::progress(values![worker.0], of))

@@ -74,6 +74,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("proved", include_str!("../sql/leaf/proved.sql")),
     ("held", include_str!("../sql/leaf/held.sql")),
     ("released", include_str!("../sql/leaf/released.sql")),
+    ("given_progress", include_str!("../sql/leaf/given_progress.sql")),
     ("left_progress", include_str!("../sql/leaf/left_progress.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),
     ("requested", include_str!("../sql/leaf/requested.sql")),

@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
 
 use crate::handler::Attempt;
 
@@ -117,7 +116,7 @@ impl Attempt {
             // The attempt's task cannot record a reason while the handler blocks its thread.
             let cancelled = self.is_cancelled().then_some(StopReason::Cancelled);
             let signalled = || *signal.as_ref()?.borrow();
-            let overdue = || (self.deadline()? <= Instant::now()).then_some(StopReason::Deadline);
+            let overdue = || self.shared().deadline.has_passed().then_some(StopReason::Deadline);
             Some(self.stop(cancelled.or_else(signalled).or_else(overdue)?))
         })
     }

@@ -298,7 +298,7 @@ impl Runner {
             reason = stop.wait_for(Option::is_some) => {
                 reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
             }
-            () = until(attempt.deadline()) => StopReason::Deadline,
+            () = attempt.shared().deadline.passed() => StopReason::Deadline,
             () = self.cancels.grace_over(attempt.claimed().attempt_id()) => StopReason::Cancelled,
             // Boxed, because most handlers return first and every attempt's future would grow.
             () = async { Box::pin(self.holdings.lost(attempt)).await } => StopReason::LeaseLost,
@@ -441,13 +441,6 @@ pub(super) fn put_off_before(job: &ClaimedJob, because: impl Fn(&str) -> bool) -
     let is_in_a_row = snoozed.why.is_some_and(|why| because(&why))
         && snoozed.lease + 1 == job.receipt.run_lease.0;
     if is_in_a_row { snoozed.times } else { 0 }
-}
-
-async fn until(deadline: Option<tokio::time::Instant>) {
-    match deadline {
-        Some(deadline) => tokio::time::sleep_until(deadline).await,
-        None => std::future::pending().await,
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod attempts;
 mod delays;
 mod deploys;
+mod extensions;
 mod failover;
 mod heartbeats;
 mod observers;

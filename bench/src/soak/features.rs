@@ -47,6 +47,8 @@ pub(crate) enum Task {
     Wait { ms: u64 },
     /// Kills its process.
     Kill,
+    /// Outlives its first deadline by extending it every second.
+    Extend,
 }
 
 impl Task {
@@ -63,6 +65,7 @@ enum Feature {
     Transactions,
     Cancellations,
     Poison,
+    Extensions,
 }
 
 /// State that these producers share.
@@ -87,9 +90,9 @@ impl Producers {
         seed: u64,
         stop: &watch::Receiver<bool>,
     ) {
-        use Feature::{Cancellations, Keys, Poison, Tokens, Transactions};
+        use Feature::{Cancellations, Extensions, Keys, Poison, Tokens, Transactions};
         let all = [Keys, Keys, Tokens, Tokens, Transactions, Cancellations, Cancellations, Poison];
-        for (feature, sequence) in all.into_iter().zip(100..) {
+        for (feature, sequence) in all.into_iter().chain([Extensions]).zip(100..) {
             let chance = Chance::new(seed, sequence);
             tasks.spawn(Arc::clone(&self).produce(feature, chance, stop.clone()));
         }
@@ -125,7 +128,10 @@ impl Producers {
                     poison_at += POISON_EVERY;
                     self.poison(client).await;
                 }
-                Feature::Poison => {}
+                Feature::Extensions if chance.once_in(20) => {
+                    self.told.hear(client.enqueue(Task::Extend.job()).await);
+                }
+                Feature::Poison | Feature::Extensions => {}
             }
         }
         Ok(())

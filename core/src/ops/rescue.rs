@@ -17,8 +17,8 @@ use crate::job::{Ending, Exit, OverdueAttempt, Receipt, in_range};
 use crate::json::keep_error_text;
 use crate::limits::RESCUE_ROWS_MAX;
 use crate::step::ask::{
-    CloseAttempts, Fence, FindAbandoned, FindOverdue, LeaveProgress, LockSilent, ReadDeaths,
-    RecordDeaths, RemoveWorker, WaitBriefly,
+    CloseAttempts, ConfirmOverdue, Fence, FindAbandoned, FindOverdue, LeaveProgress, LockSilent,
+    ReadDeaths, RecordDeaths, RemoveWorker, WaitBriefly,
 };
 use crate::worker::SilentWorker;
 
@@ -130,9 +130,31 @@ fn read_deaths(attempts: &[OverdueAttempt]) -> Option<ReadDeaths> {
     (!receipts.is_empty()).then_some(ReadDeaths { receipts })
 }
 
+/// Why attempts are rescued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Cause {
+    Deadline,
+    Silence,
+}
+
+impl Cause {
+    /// The step before `CloseAttempts`. Attempts were found in a snapshot older than their fences,
+    /// so one that seemed overdue may have been extended since.
+    fn prepare(self, exits: &[Exit]) -> (Option<ConfirmOverdue>, Option<LeaveProgress>) {
+        let receipts = exits.iter().map(|exit| exit.receipt);
+        match self {
+            Self::Deadline => (Some(ConfirmOverdue { receipts: receipts.collect() }), None),
+            Self::Silence => {
+                (None, Some(LeaveProgress { of: receipts.map(|r| (r, None)).collect() }))
+            }
+        }
+    }
+}
+
 /// Ends attempts whose fences the transaction holds.
 async fn end(
     tx: &mut impl Transaction,
+    cause: Cause,
     mut verdicts: Vec<Verdict>,
     looked: Rescued,
 ) -> Result<Rescued, Stop> {
@@ -142,9 +164,8 @@ async fn end(
     let exits: Vec<Exit> = verdicts.into_iter().map(|(exit, _)| exit).collect();
     let is_last = |exit: &&Exit| matches!(exit.ending, Ending::Failed { .. });
     let last: Vec<Receipt> = exits.iter().filter(is_last).map(|exit| exit.receipt).collect();
-    let leave = LeaveProgress { of: exits.iter().map(|exit| (exit.receipt, None)).collect() };
-    let close = (leave, CloseAttempts { exits });
-    let ((), closed) = if of.is_empty() { tx.last(close).await? } else { tx.ask(close).await? };
+    let close = (cause.prepare(&exits), CloseAttempts { exits });
+    let (_, closed) = if of.is_empty() { tx.last(close).await? } else { tx.ask(close).await? };
     within("attempts ended beyond those found", looked.found, len(&closed))?;
     // The worker may have closed an attempt just before this transaction took the fence.
     of.retain(|(receipt, _)| closed.contains(&receipt.id()));
@@ -178,7 +199,7 @@ impl Operation for Rescue {
         let read = read_deaths(&due).filter(|_| !dead.is_empty());
         let mut casualties = tx.ask(read).await?.unwrap_or_default();
         casualties.retain(|casualty| dead.contains(&casualty.worker));
-        Ok(end(tx, judge(&due, &casualties, PAST_DEADLINE), looked).await?)
+        Ok(end(tx, Cause::Deadline, judge(&due, &casualties, PAST_DEADLINE), looked).await?)
     }
 }
 
@@ -239,7 +260,7 @@ impl Operation for RescueSilent {
             return Ok(looked);
         }
         let verdicts = judge(&found, &casualties.unwrap_or_default(), &silent.error());
-        Ok(end(tx, verdicts, looked).await?)
+        Ok(end(tx, Cause::Silence, verdicts, looked).await?)
     }
 }
 
@@ -281,27 +302,29 @@ pub struct RescueOne {
     exit: Exit,
     /// The attempt, if its worker died.
     casualty: Option<OverdueAttempt>,
+    cause: Cause,
 }
 
 impl RescueOne {
     /// Ends the attempt as a [`Rescue`] would. `error` says why.
     #[must_use]
     pub fn new(attempt: &OverdueAttempt, error: &str) -> Self {
-        Self { exit: exit(attempt, error), casualty: None }
+        Self { exit: exit(attempt, error), casualty: None, cause: Cause::Deadline }
     }
 
     /// Ends the attempt of a dead worker as a [`RescueSilent`] would. `error` says why.
     #[must_use]
     pub fn after_death(attempt: &OverdueAttempt, error: &str) -> Self {
-        Self { exit: exit(attempt, error), casualty: Some(*attempt) }
+        Self { exit: exit(attempt, error), casualty: Some(*attempt), cause: Cause::Silence }
     }
 
     /// Fails the job, whatever attempts it has left: `why` says why the next one can't be stored.
     #[must_use]
     pub fn for_good(attempt: &OverdueAttempt, error: &str, why: &str) -> Self {
+        let cause = if error == PAST_DEADLINE { Cause::Deadline } else { Cause::Silence };
         let error = format!("{error}, and the next can't be stored: {why}");
         let ending = Ending::Failed { error: keep_error_text(error.as_bytes()) };
-        Self { exit: Exit { receipt: attempt.receipt, ending }, casualty: None }
+        Self { exit: Exit { receipt: attempt.receipt, ending }, casualty: None, cause }
     }
 }
 
@@ -315,11 +338,12 @@ impl Operation for RescueOne {
         if let Some(attempt) = self.casualty {
             let ((), casualties) = tx.ask((fence, ReadDeaths { receipts: vec![receipt] })).await?;
             let verdicts = judge(&[attempt], &casualties, ending.error().unwrap_or_default());
-            return Ok(end(tx, verdicts, Rescued { found: 1, ..Rescued::default() }).await?);
+            let looked = Rescued { found: 1, ..Rescued::default() };
+            return Ok(end(tx, self.cause, verdicts, looked).await?);
         }
-        let close = CloseAttempts { exits: vec![Exit { receipt, ending }] };
-        let leave = LeaveProgress { of: vec![(receipt, None)] };
-        let (_, _, closed) = tx.last((fence, leave, close)).await?;
+        let exits = vec![Exit { receipt, ending }];
+        let prepare = self.cause.prepare(&exits);
+        let (_, _, closed) = tx.last((fence, prepare, CloseAttempts { exits })).await?;
         within("attempts ended beyond the one", 1, len(&closed))?;
         let failed = (is_last && !closed.is_empty()).then_some(receipt.job).into_iter().collect();
         Ok(Rescued { closed, found: 1, failed, ..Rescued::default() })

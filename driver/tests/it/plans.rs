@@ -53,7 +53,7 @@ const PLANNED_ANEW: &[&str] = &["PromoteDue", "ReadNextDue", "FindOverdue"];
 /// Flows and steps in which a session plans something for the first time. One stores the first payload: a check constraint
 /// calls `can_be_read` for it, and PostgreSQL plans the expressions of that function then, once. The other step is in no other
 /// flow.
-const FIRST: [(&str, &str); 2] = [("retry 512", "CloseAttempts"), ("rescue 512", "LeaveProgress")];
+const FIRST: [(&str, &str); 2] = [("retry 512", "CloseAttempts"), ("rescue 512", "ConfirmOverdue")];
 
 /// Steps whose reads grow with the data, and the data that they read.
 const READS_MORE: &[(&str, &str)] = &[

@@ -2,7 +2,8 @@
 grant insert, update on {schema}.queues, {schema}.queue_lanes to {role};
 grant execute on function {schema}.declare_queue(text, int) to {role};
 grant insert on {schema}.deferred_jobs to {role};
-grant delete on {schema}.deferred_jobs, {schema}.attempt_state to {role};
+grant delete on {schema}.deferred_jobs to {role};
+grant insert, update, delete on {schema}.attempt_state to {role};
 grant insert, update, delete
   on {schema}.workers, {schema}.pauses, {schema}.cancel_requests, {schema}.attempt_progress, {schema}.job_keys,
      {schema}.dead_letter_queues, {schema}.schedules, {schema}.requests, {schema}.request_outcomes,
@@ -40,7 +41,7 @@ begin
                    ('receipt_completion_batches', 'insert'), ('receipt_completion_tombstones', 'insert'),
                    ('queue_terminal_count_deltas', 'insert'), ('lease_claim_batches', 'insert'),
                    ('lease_claim_closure_batches', 'insert'), ('lease_claim_closures', 'insert'),
-                   ('leases', 'delete'))
+                   ('leases', 'insert, delete'))
            as t (ring, may)
      cross join lateral pg_catalog.pg_partition_tree(
        pg_catalog.to_regclass(pg_catalog.format('%I.%I', {schema_name}, t.ring))) as p

@@ -5,7 +5,7 @@
 //! aborts are actions of their own. The Ledger is told what was committed and judges it; the
 //! promises are in `scene/judge.rs`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use awa_core::ask::{DeclareQueue, KeepDeadLetters};
 use awa_core::ops::RetryFailed;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
-    CancelRequest, ClaimedJob, HistoryId, JobId, LaneId, LaneSeq, QueueName, Receipt, Window,
+    CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName, Receipt,
+    ReceiptId, Ring, Window,
 };
 
 use super::{Broken, Model, Witness};
@@ -24,6 +25,7 @@ use crate::world::{SessionId, World};
 mod act;
 mod cancel;
 mod commit;
+mod extend;
 mod judge;
 mod keyed;
 mod pooled;
@@ -36,6 +38,7 @@ mod tell;
 pub mod witness;
 
 pub use commit::CommitWithRows;
+pub use extend::Extension;
 pub use judge::promise;
 pub use produce::{Enqueue, Look, Savepoint};
 pub use running::{Outcome, RunningOperation};
@@ -62,6 +65,8 @@ pub struct State {
     pub hand: Vec<ClaimedJob>,
     /// Attempts that were let run in the turn of their key.
     pub turns: Vec<Receipt>,
+    /// The deadlines to which workers have moved the timers of extended attempts.
+    timers: BTreeMap<ReceiptId, Instant>,
     /// The newest job with a key.
     newest: Option<JobId>,
     /// Whether an enqueue has committed since an attempt last started.
@@ -210,7 +215,8 @@ impl Model for Scene {
     type Action = Action;
 
     fn initial(&self) -> Vec<State> {
-        let mut world = World::new(self.slots.0, 1, self.slots.1);
+        let turns_leases = self.actors.iter().flatten().any(|t| *t == Task::Rotate(Ring::Lease));
+        let mut world = World::new(self.slots.0, 1 + i32::from(turns_leases), self.slots.1);
         let declare = DeclareQueue::new(queue(), 1).unwrap_or_else(|error| panic!("{error}"));
         run(&mut world, SessionId(0), declare).unwrap_or_else(|failure| panic!("{failure:?}")).ok();
         if self.dead_letters {
@@ -230,6 +236,7 @@ impl Model for Scene {
             actors: self.actors.iter().map(|script| Actor::fresh(script)).collect(),
             hand: Vec::new(),
             turns: Vec::new(),
+            timers: BTreeMap::new(),
             newest: None,
             unseen: false,
             asked: BTreeSet::new(),

@@ -1,17 +1,18 @@
 //! The worker's operations: claims, and the ends of attempts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveClaimedProgress, SaveProgress};
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::ops::{
-    Claim, ClaimOutcome, Closed, Finish, Finished, Path, Rescue, RescueSilent, Rescued,
-    SurveyQueues,
+    Claim, ClaimOutcome, Closed, ExtendAttempt, Finish, Finished, Path, Rescue, RescueSilent,
+    Rescued, SurveyQueues,
 };
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, ReceiptId, Span,
-    WorkerId, WorkerProcess,
+    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, LeaseState, ReceiptId,
+    Span, WorkerId, WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -166,6 +167,29 @@ impl<S: Storage> Player<S> {
         }
         self.progress.extend(jobs.iter().map(|job| (job.receipt.id(), value(n + 1))));
         Ok(Ok(format!("stored for {}", listed(jobs.iter().map(|job| job.receipt.job.0)))))
+    }
+
+    pub(super) fn extend(
+        &mut self,
+        job: i64,
+        seconds: u64,
+        state: Option<LeaseState>,
+        acts: &mut Acts,
+    ) -> Said {
+        let Some(claimed) = self.whose(&Whose::Jobs(vec![job])).pop() else {
+            return Ok(Ok("no job".to_owned()));
+        };
+        let extend = ExtendAttempt::new(self.identity(&claimed), Duration::from_secs(seconds))?;
+        let extend = state.into_iter().fold(extend, ExtendAttempt::with_state);
+        let is_open = match self.ask(extend, acts) {
+            Ok(is_open) => is_open,
+            Err(trouble) => return Ok(Err(trouble)),
+        };
+        let waits = state.map(|state| state == LeaseState::WaitingExternal);
+        let state = waits.map(|waits| if waits { State::Waiting } else { State::Running });
+        let lease = claimed.receipt.run_lease.0;
+        self.owe(|ledger| ledger.extend(job as u64, lease, state, is_open))?;
+        Ok(Ok(if is_open { "extended" } else { "it has ended" }.to_owned()))
     }
 
     fn job_ids(&self, receipts: &[ReceiptId]) -> Vec<i64> {

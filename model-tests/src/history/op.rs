@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use awa_core::{Asked, Ring, Slot, Span};
+use awa_core::{Asked, LeaseState, Ring, Slot, Span};
 
 /// A lane by queue, priority and shard: `a/2` or, in another shard than the first, `b/2/1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -198,6 +198,8 @@ pub enum Op {
     Start(i64),
     /// Clears that marker: `clear job 3`.
     Clear(i64),
+    /// Extends the newest attempt of a job: `extend job 3 by 50s`, `extend job 3 by 0s as waiting_external`.
+    Extend(i64, u64, Option<LeaseState>),
 }
 
 impl fmt::Display for LaneName {
@@ -314,6 +316,8 @@ impl fmt::Display for Op {
             Self::RescueSilent => f.write_str("rescue silent"),
             Self::Start(job) => write!(f, "start job {job}"),
             Self::Clear(job) => write!(f, "clear job {job}"),
+            Self::Extend(job, s, None) => write!(f, "extend job {job} by {s}s"),
+            Self::Extend(job, s, Some(state)) => write!(f, "extend job {job} by {s}s as {state}"),
             Self::Beat(worker) => write!(f, "beat {worker}"),
             Self::Report(report) => write!(f, "report {report}"),
             Self::Pause(queue, None) => write!(f, "pause {}", Paused(*queue)),

@@ -2,7 +2,7 @@
 
 use std::str::{FromStr, SplitWhitespace};
 
-use awa_core::{Asked, Ring, Slot, Span};
+use awa_core::{Asked, LeaseState, Ring, Slot, Span};
 
 use super::op::{Batch, How, LaneName, Op, Scope, Which, Whose};
 
@@ -189,6 +189,18 @@ impl Words<'_> {
         Ok(Op::Progress(n, self.whose()?))
     }
 
+    fn extend(&mut self) -> Result<Op, Unread> {
+        let job = self.job()?;
+        self.expect("by")?;
+        let seconds = self.seconds()?;
+        if !self.takes("as") {
+            return Ok(Op::Extend(job, seconds, None));
+        }
+        let word = self.word()?;
+        let state = LeaseState::from_word(word).ok_or_else(|| format!("{word:?} is no state"))?;
+        Ok(Op::Extend(job, seconds, Some(state)))
+    }
+
     fn keep(&mut self) -> Result<Op, Unread> {
         if self.takes("slot") {
             return Ok(Op::KeepSlot(Slot(self.number()?)));
@@ -281,6 +293,7 @@ impl Words<'_> {
         }
         Ok(match self.word()? {
             "enqueue" => Op::Enqueue(self.batch()?),
+            "extend" => self.extend()?,
             "copy" => Op::Copy(self.batch()?),
             "schedule" => {
                 let batch = self.batch()?;

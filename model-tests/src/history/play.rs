@@ -216,6 +216,7 @@ impl<S: Storage> Player<S> {
             Op::Progress(n, whose) => self.progress(*n, whose, acts),
             Op::Start(job) => self.start(*job, acts),
             Op::Clear(job) => self.clear(*job, acts),
+            Op::Extend(job, seconds, state) => self.extend(*job, *seconds, *state, acts),
             Op::Beat(worker) => self.beat(*worker, acts),
             Op::Report(report) => self.report(*report, acts),
             Op::Pause(queue, for_s) => self.pause(*queue, *for_s, acts),

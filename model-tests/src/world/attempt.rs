@@ -274,8 +274,8 @@ impl World {
         limit: i64,
         except: &[BatchId],
     ) -> Done<Reply> {
-        let now = self.now;
-        self.find_open(s, limit, except, |c| c.deadline_at.is_some_and(|due| due <= now))
+        let (now, extended) = (self.now, self.seem_extended(s));
+        self.find_open(s, limit, except, &extended, |c| c.deadline_at.is_some_and(|due| due <= now))
     }
 
     /// Finds open attempts of a worker in the same way.
@@ -286,7 +286,7 @@ impl World {
         limit: i64,
         except: &[BatchId],
     ) -> Done<Reply> {
-        self.find_open(s, limit, except, |c| c.worker == Some(worker))
+        self.find_open(s, limit, except, &BTreeSet::new(), |c| c.worker == Some(worker))
     }
 
     fn find_open(
@@ -294,6 +294,7 @@ impl World {
         s: SessionId,
         limit: i64,
         except: &[BatchId],
+        extended: &BTreeSet<ReceiptId>,
         is_wanted: impl Fn(&Claim) -> bool,
     ) -> Done<Reply> {
         self.read(s, &[Rel::Ready])?;
@@ -309,7 +310,7 @@ impl World {
             let (taken, receipt) = (&c.jobs[place], c.receipt(place));
             let ready = ready_of(&bodies, c.ready, c.lane, taken.seq)?;
             let max_attempts = ready.body.max_attempts;
-            let wanted = !except.contains(&c.batch);
+            let wanted = !except.contains(&c.batch) && !extended.contains(&receipt.id());
             let (attempt, fenced) = (taken.attempt, false);
             wanted.then_some(OverdueAttempt { receipt, attempt, max_attempts, fenced })
         });

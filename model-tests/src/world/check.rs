@@ -35,6 +35,8 @@ pub mod invariant {
         /// Nothing at or below a window's low bound or outside its only segment can be claimed (see
         /// [`super::World::check_window`]), nor anything up to where evidence says that all is spent.
         NOTHING_PASSED_OVER = "NothingPassedOver";
+        /// A lease belongs to an open attempt, which has no other (`R026-28`).
+        LEASE_HAS_OPEN_RECEIPT = "LeaseHasOpenReceipt";
     }
 }
 
@@ -52,6 +54,9 @@ impl World {
         self.check_spent(&view)?;
         self.check_bodies(&view)?;
         self.check_closures(&view)?;
+        if let Some(detail) = self.stray_lease(&view) {
+            return Err(Broken { name: invariant::LEASE_HAS_OPEN_RECEIPT, detail });
+        }
         self.check_places(&view)?;
         self.check_counts(&view)?;
         for ring in Ring::ALL {
@@ -260,6 +265,7 @@ impl World {
             lane: claim.lane,
             seq: claim.jobs[usize::from(receipt.index.get()) - 1].seq,
             state,
+            deadline_at: None,
         };
         self.tables.leases.insert(SETTLED, lease);
     }

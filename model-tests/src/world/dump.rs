@@ -211,7 +211,7 @@ impl World {
             row! { out, "leases", at(l.ready, l.lane); lease_slot = l.at.slot.0,
             lease_generation = l.at.generation.0, claim_slot = l.claim_slot.0,
             job_id = l.job.0, run_lease = l.run_lease.0, receipt_id = l.receipt.0,
-            lane_seq = l.seq.0, state = l.state, heartbeat_at = "set", deadline_at = "null" }
+            lane_seq = l.seq.0, state = l.state, heartbeat_at = "set", deadline_at = set(l.deadline_at) }
         }
         for w in t.workers.seen(&view) {
             let p = &w.process;

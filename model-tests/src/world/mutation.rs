@@ -146,6 +146,14 @@ mutations! {
     RetryDeletesReady,
     /// An open attempt in any slot holds every slot of the queue ring.
     GateIgnoresSlot,
+    /// A rescue doesn't check again, under the fences, whether an attempt was extended.
+    OverdueNotConfirmed,
+    /// An extension doesn't take its claim's fence.
+    ExtensionUnfenced,
+    /// An extension replaces a later deadline.
+    LeaseShrinks,
+    /// An extension replaces the previous lease only if it is in the open slot.
+    RotatedLeaseStays,
 }
 
 impl Mutation {
@@ -187,6 +195,8 @@ impl Mutation {
             }
             Self::WritersNotExcluded => matches!(step, Step::ExcludeWriters { .. }),
             Self::RingLockForgotten => matches!(step, Step::LockRing { .. }),
+            // In the models, only extensions name their claims.
+            Self::ExtensionUnfenced => matches!(step, Step::FenceClaims { .. }),
             Self::LaneLockForgotten => matches!(step, Step::LockLane { .. }),
             _ => false,
         };

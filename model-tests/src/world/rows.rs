@@ -57,7 +57,7 @@ row! {
     ClosureBatch { slot: Slot, batch: BatchId, ready: Segment, receipts: Vec<ReceiptId> }
     Closure { slot: Slot, batch: BatchId, receipt: ReceiptId, ready: Segment }
     Lease { at: Segment, claim_slot: Slot, job: JobId, run_lease: RunLease, receipt: ReceiptId,
-        ready: Segment, lane: LaneId, seq: LaneSeq, state: JobState }
+        ready: Segment, lane: LaneId, seq: LaneSeq, state: JobState, deadline_at: Option<Instant> }
     Progress { job: JobId, run_lease: RunLease }
     /// The progress of an attempt, as JSON text, for the next one if its worker dies.
     Saved { job: JobId, run_lease: RunLease, worker: WorkerId, value: String }

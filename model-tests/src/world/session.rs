@@ -29,6 +29,8 @@ pub(crate) struct Txn {
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,
+    /// The leases that the last `WaitBriefly` saw.
+    pub(crate) earlier_leases: Option<super::lease::Deadlines>,
     /// Whether the lane that it was to claim from is paused.
     pub(crate) paused: bool,
     pub(crate) enqueued: i64,

@@ -7,6 +7,7 @@ mod dead_letters;
 mod exits;
 mod failover;
 mod keys;
+mod leases;
 mod manual;
 mod moves;
 mod schedules;

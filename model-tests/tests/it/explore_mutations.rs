@@ -6,6 +6,7 @@ mod claims;
 mod dead_letters;
 mod history;
 mod keys;
+mod leases;
 mod moves;
 pub(crate) mod pooled;
 mod schedules;
@@ -213,6 +214,12 @@ fn windows_of_another_history_are_caught() {
     catches(pooled::pooled());
 }
 
+/// R026-08, H11: mistakes in extending attempts.
+#[test]
+fn wrong_extensions_are_caught() {
+    catches(leases::leases());
+}
+
 fn all() -> Vec<Case> {
     [
         claims(),
@@ -231,6 +238,7 @@ fn all() -> Vec<Case> {
         dead_letters(),
         schedules(),
         pooled::pooled(),
+        leases::leases(),
     ]
     .into_iter()
     .flatten()

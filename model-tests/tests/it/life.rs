@@ -47,6 +47,7 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Progress(..)
         | Op::Start(_)
         | Op::Clear(_)
+        | Op::Extend(..)
         | Op::Pause(..)
         | Op::Resume(_)
         | Op::Keep { .. }

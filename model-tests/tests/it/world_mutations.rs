@@ -4,6 +4,7 @@
 mod commit;
 mod dead_letters;
 mod keys;
+mod leases;
 mod moves;
 mod order;
 mod silence;
@@ -431,6 +432,7 @@ const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::MoveKeepsPosition, moves::moved, &[invariant::NOTHING_PASSED_OVER]),
     (Mutation::MoveLeavesJobBehind, moves::moved, &[invariant::NO_JOB_TWICE]),
     (Mutation::SilenceNotAskedAgain, silence::beats_while_rescued, &["TakenFromLiveWorker"]),
+    (Mutation::RotatedLeaseStays, leases::extended_twice, &[invariant::LEASE_HAS_OPEN_RECEIPT]),
 ];
 
 #[test]

@@ -125,7 +125,7 @@ impl Oracle {
             Script::FailPermanently | Script::Poison => MAX_ATTEMPTS,
             // A handler's commit fails if it waits too long for a lock.
             Script::FailOnce | Script::HangOnce | Script::Commit => 1,
-            Script::Succeed | Script::Snooze | Script::Checkpoint => 0,
+            Script::Succeed | Script::Snooze | Script::Checkpoint | Script::Extend => 0,
         };
         let faults = self.disturbances.iter().filter(|at| **at + FAULT_LASTS >= known.planned_at);
         let is_explained = own + 1 + faults.count() as i64 >= row.max_attempts.into();

@@ -43,6 +43,8 @@ pub(super) enum Script {
     /// Commits its success itself, together with a follow-up job.
     Commit,
     Poison,
+    /// Outlives its first deadline by extending it.
+    Extend,
 }
 
 impl Task {
@@ -130,6 +132,7 @@ async fn handle(
         Script::Snooze if stage.random.percent(50) => Err(Failure::snooze(Duration::from_secs(2))),
         Script::HangOnce if is_first => std::future::pending().await,
         Script::Commit => commit(&stage, &attempt, &observed.running).await,
+        Script::Extend => extend(&attempt).await,
         Script::Poison => {
             stage.oracle.lock().poisoned(process.id, task.number);
             process.kill();
@@ -152,5 +155,13 @@ async fn commit(stage: &Stage, attempt: &Attempt, running: &Running) -> Result<(
     sleep(stage.random.millis(0..=50)).await;
     transaction.commit().await?;
     stage.oracle.lock().committed_itself(running, follow_up);
+    Ok(())
+}
+
+async fn extend(attempt: &Attempt) -> Result<(), Failure> {
+    for _ in 0..3 {
+        attempt.extend(DEADLINE).await?;
+        sleep(DEADLINE * 3 / 8).await;
+    }
     Ok(())
 }

@@ -115,6 +115,7 @@ impl Call {
             57..=76 => Script::Commit,
             77 => Script::HangOnce,
             78 if self.stage.injects(Fault::Poison) => Script::Poison,
+            79 => Script::Extend,
             _ => Script::Succeed,
         };
         let ms = random.within(0..=random.pick(&[0, 5, 100, 2_000, 10_000]));

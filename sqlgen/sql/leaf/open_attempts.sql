@@ -1,9 +1,9 @@
--- Finds the open attempts of the claims in `wanted`, up to $1 bigint.
+-- Finds the open attempts of the claims in `wanted`, up to $1 bigint, except the receipts in `extended`.
 --
 -- Takes the fences of these attempts' claims for the rest of the transaction, if they are free, and never waits for
 -- one: a worker that waits has an end to store, and PostgreSQL gives the fence to the waiting session.
 -- render/attempts.rs computes the same key. deferred_jobs is named because ends need that table: while it is locked,
--- nothing is found. An attempt that has its own lease goes by the lease's deadline.
+-- nothing is found.
 --
 -- Columns: claim_slot int, batch_id bigint, place bigint (one-based), job_id bigint, run_lease bigint,
 -- attempt smallint, max_attempts smallint, whether its fence was free.
@@ -43,9 +43,7 @@ select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_
     offset 0) as r on true
  where (c.receipts @> int8range(o.batch_id, o.batch_id + o.n)) is not true
    and not coalesce(c.receipts, '{}') @> (o.batch_id + u.place - 1)
-   and not exists (
-     select from {schema}.leases l
-      where l.receipt_id = o.batch_id + u.place - 1 and l.deadline_at > statement_timestamp())
+   and not exists (select from extended l where l.receipt_id = o.batch_id + u.place - 1)
    and not exists (select from {schema}.deferred_jobs where false)
  order by o.deadline_at, o.batch_id, u.place
  limit (select $1::bigint)) as found

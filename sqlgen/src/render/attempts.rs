@@ -177,7 +177,7 @@ fn each_once(receipts: &[Receipt]) -> Vec<Receipt> {
 }
 
 /// The parameters of `leaf/named_claims.sql` for receipts in ascending order.
-fn named_claims(receipts: &[Receipt]) -> Values {
+pub(super) fn named_claims(receipts: &[Receipt]) -> Values {
     let claims = || receipts.chunk_by(|a, b| a.batch == b.batch);
     let ends = || {
         claims().scan(0, |before, claim| {

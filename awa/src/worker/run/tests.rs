@@ -254,7 +254,10 @@ async fn a_handler_that_returns_a_moment_late_has_ended_in_time() {
             let begins = Arc::clone(&begins);
             async move {
                 begins.notify_one();
-                until(attempt.deadline().or(Some(tokio::time::Instant::now()))).await;
+                tokio::time::sleep_until(
+                    attempt.deadline().unwrap_or_else(tokio::time::Instant::now),
+                )
+                .await;
                 // Other tasks take their turns before this one can return.
                 for _ in 0..10 {
                     tokio::task::yield_now().await;

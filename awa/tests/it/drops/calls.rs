@@ -90,6 +90,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Bulk::count", Failed, Nothing => s.client.retry_failed(failed()).count();
     "Client::discard_failed", Failed, Atomic => s.client.discard_failed(failed());
     "Client::hand_back", Running, Atomic => s.client.hand_back(s.attempt.as_ref().unwrap(), "test");
+    "Attempt::extend", Running, Atomic => s.attempt.as_ref().unwrap().extend(HOUR);
 };
 
 const SETTINGS: &[Case] = cases! { |s|

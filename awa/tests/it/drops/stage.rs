@@ -118,6 +118,7 @@ impl Stage {
                 client.run(claim.unwrap()).await.unwrap().unwrap();
             }
             Needs::Running => {
+                bench.execute("truncate S.activations").await;
                 if self.attempts.is_none() {
                     self.attempts = Some(Attempts::start(client).await);
                 }

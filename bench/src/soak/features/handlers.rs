@@ -8,6 +8,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::time::{Instant, sleep};
 
 use super::Task;
+use crate::soak::DEADLINE;
 use crate::soak::clock::At;
 use crate::soak::events::{Event, Run};
 use crate::soak::worker::Notes;
@@ -64,6 +65,15 @@ pub(crate) async fn handle(attempt: &Attempt, task: Task, notes: &Notes) -> Resu
             () = sleep(Duration::from_millis(ms)) => {}
             _ = attempt.stopping() => return Err(Failure::stopped()),
         },
+        Task::Extend => {
+            for _ in 0..=DEADLINE.as_secs() {
+                if let Err(error) = attempt.extend(DEADLINE).await {
+                    notes.insist(attempt, false).await;
+                    return Err(error.into());
+                }
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
         Task::Kill => {
             // The jobs that were claimed with it start meanwhile.
             sleep(Duration::from_millis(100)).await;

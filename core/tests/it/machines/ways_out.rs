@@ -224,7 +224,7 @@ turn 1, ask
   wait briefly for locks
   find up to 10 overdue attempts
 turn 2, last, with COMMIT
-  leave the progress of 3 attempts
+  confirm that 3 attempts are overdue, and leave their progress
   close 3 attempts
 commit: Ok(Rescued { closed: [ReceiptId(4096), ReceiptId(8192)], found: 3, free: {BatchId(4096), BatchId(8192)}, held: {}, failed: [] })
 "

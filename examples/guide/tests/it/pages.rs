@@ -14,13 +14,14 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 9] = [
+const PROGRAMS: [(&str, &str); 10] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
     ("once", env!("CARGO_BIN_EXE_once")),
     ("schedule", env!("CARGO_BIN_EXE_schedule")),
     ("export", env!("CARGO_BIN_EXE_export")),
+    ("extend", env!("CARGO_BIN_EXE_extend")),
     ("deploy", env!("CARGO_BIN_EXE_deploy")),
     ("watch", env!("CARGO_BIN_EXE_watch")),
     ("repair", env!("CARGO_BIN_EXE_repair")),

@@ -103,6 +103,7 @@ impl Scene {
                 let commit = self.commit_with_rows(state, a)?;
                 RunningOperation::Commit(Driving::new(s, commit))
             }
+            Task::Extend(span) => RunningOperation::Extend(Driving::new(s, state.extension(span)?)),
             Task::Rotate(ring) => RunningOperation::Rotate(Driving::new(s, Rotate::ring(ring))),
             Task::Prune(ring) => self.prune(s, Prune::oldest(ring, self.floor)),
             Task::PruneWithWaiting => {

@@ -67,6 +67,8 @@ pub mod promise {
         ONE_JOB_A_DUE_TIME = "OneJobADueTime";
         /// The job that is said to hold a key was committed.
         HOLDER_EXISTS = "HolderExists";
+        /// No attempt is rescued for its deadline before the extension that its worker was granted.
+        EXTENSION_KEPT = "ExtensionKept";
         /// Any other rule of the Ledger.
         LEDGER = "Ledger";
     }
@@ -164,7 +166,7 @@ impl State {
         });
     }
 
-    fn in_hand(&self, receipt: ReceiptId) -> Option<ClaimedJob> {
+    pub(super) fn in_hand(&self, receipt: ReceiptId) -> Option<ClaimedJob> {
         self.hand.iter().find(|job| job.receipt.id() == receipt).cloned()
     }
 
@@ -339,6 +341,7 @@ impl Scene {
                 let asked = actor.known(&[lane]);
                 actor.windows.handle_polled(actor.era(), asked, &polled);
             }
+            (_, Outcome::Extend(Ok((of, Some(until))))) => state.moves_timer(of.id(), *until),
             (_, Outcome::PooledPoll(Ok(None))) => state.actors[actor].history = None,
             (_, Outcome::IdentifyHistory(Ok(history))) => state.actors[actor].identifies(*history),
             _ => {}
@@ -402,21 +405,9 @@ impl Scene {
             }
             (Outcome::Delete(Ok(did)), Some(Task::Delete(job))) => state.has_deleted(job, did),
             (Outcome::Rescue(Ok(did)) | Outcome::RescueSilent(Ok(did)), task) => {
-                if task == Some(Task::RescueSilent)
-                    && !did.closed.is_empty()
-                    && state.silent().is_empty()
-                {
-                    let detail =
-                        format!("{:?} ended, and their worker had sent a heartbeat", did.closed);
-                    state.breaks(Broken { name: promise::LIVE_WORKER_KEEPS_ITS_JOBS, detail });
-                }
-                let world = state.committed();
-                for receipt in did.closed {
-                    if let Some(job) = state.in_hand(receipt) {
-                        state.ended(&world, &job, How::Retried, true);
-                    }
-                }
+                state.has_rescued(&did.closed, task == Some(Task::RescueSilent));
             }
+            (Outcome::Extend(Ok((of, until))), _) => state.has_extended(of, until.is_some()),
             (outcome, _) => self.has_run_keyed(state, a, outcome),
         }
         state.actors[usize::from(a)].ends_task();

@@ -11,7 +11,7 @@ use awa_core::ops::{
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
-use super::{CommitWithRows, Twist};
+use super::{CommitWithRows, Extension, Twist};
 use crate::drive::{Driving, Progress};
 use crate::world::World;
 
@@ -90,6 +90,7 @@ running_operations! {
     Start: StartKeyed,
     IdentifyHistory: ReadHistory,
     PooledPoll: LanePoll,
+    Extend: Extension,
 }
 
 /// An operation with a [`Twist`]: steps that lock something are removed from its flushes, and it is told

@@ -131,6 +131,8 @@ pub enum Task {
     CrashServer,
     /// Restores a dump, taken by [`Task::Replicate`], on the same server.
     Restore,
+    /// Extends the first attempt in hand. It can't begin before there is one.
+    Extend(Span),
 }
 
 impl Task {

@@ -31,6 +31,7 @@ fn who(scene: &Scene, a: u8) -> String {
         Some(
             Task::Close(_)
             | Task::Commit
+            | Task::Extend(_)
             | Task::Beat
             | Task::TakeTurn(_)
             | Task::Start { .. }

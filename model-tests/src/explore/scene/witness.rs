@@ -362,3 +362,14 @@ fn with_deltas(state: &State) -> Vec<Slot> {
         other => panic!("deltas are found as {other:?}"),
     }
 }
+
+/// A worker moves its timer.
+pub const EXTENDED: Witness<State> =
+    ("an attempt is extended", |before, after| before.timers != after.timers);
+
+/// An extension commits, and its worker keeps the old deadline because it hears nothing.
+pub const EXTENDED_UNHEARD: Witness<State> = ("an extension commits unheard", |before, after| {
+    before.crashes_left > after.crashes_left
+        && ended(before, after, |running| matches!(running, RunningOperation::Extend(_)))
+        && before.committed().dump() != after.committed().dump()
+});
