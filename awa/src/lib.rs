@@ -180,8 +180,8 @@ pub use attempt::extend::ExtendError;
 pub use attempt::stopping::StopReason;
 pub use attempt::{AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{
-    CancelOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict, MoveOutcome,
-    PauseOutcome, RescheduleOutcome, RetryFailedOutcome,
+    CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict,
+    MoveOutcome, PauseOutcome, RescheduleOutcome, RetryFailedOutcome,
 };
 pub use awa_driver::core::{
     DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind,

@@ -3,6 +3,7 @@
 mod activation;
 mod cancel;
 mod copies;
+pub(crate) mod dead_letter;
 pub(crate) mod doctor;
 mod enqueue;
 pub(crate) mod hold;
@@ -117,6 +118,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Move(options) => moves::move_jobs(&place, &options).await,
         Command::Retry(options) => repair::retry(&place, &options).await,
         Command::Discard(options) => repair::discard(&place, &options).await,
+        Command::DeadLetter(options) => dead_letter::dead_letter(&place, &options).await,
         Command::KeepDeadLetters { queue, completed, off } => {
             keep_dead_letters(&place, &queue, completed, !off).await
         }

@@ -158,6 +158,7 @@ pub(crate) enum Command {
     /// remain on disk until their slot is pruned.
     #[command(alias = "discard-failed")]
     Discard(Discard),
+    DeadLetter(crate::commands::dead_letter::DeadLetter),
     /// Store a queue's failed jobs as dead letters, with longer retention.
     ///
     /// Dead letters are counted, listed, retried and discarded like other failed jobs.

@@ -35,6 +35,7 @@ mod properties;
 mod rows {
     pub(super) mod activation;
     pub(super) mod attempts;
+    pub(super) mod dead_letters;
     pub(super) mod leases;
     pub(super) mod recovery;
     pub(super) mod storage;
@@ -52,4 +53,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases] }
+table! { [storage attempts recovery activation leases dead_letters] }

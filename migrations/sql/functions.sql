@@ -813,6 +813,64 @@ end
 comment on function {schema}.job_state(bigint) is
   'The state of a job: available, scheduled, retryable, running, waiting_external, completed, failed or cancelled; null if it never existed, or is no longer stored.';
 
+-- Deletes a finished job as HideCompleted.sql and DiscardTerminal.sql do (R026-17, R026-22). The statements name the job's slot,
+-- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot.
+create or replace function {schema}.delete_finished(job bigint) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
+as {quote}
+#variable_conflict use_column
+declare
+  located record;
+  deleted bigint;
+begin
+  if delete_finished.job is null then
+    raise exception 'job must not be null' using errcode = '22023';
+  end if;
+  if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    raise exception 'deleting a job needs a read committed transaction, and this one is %',
+      current_setting('transaction_isolation') using errcode = '25001';
+  end if;
+  -- A prune or an operator may move the job between the search and the deletion.
+  for try in 1 .. 5 loop
+    begin
+      perform set_config('enable_seqscan', 'off', true);
+      {LocateJob}
+        into located;
+      raise exception using errcode = 'AWA01', message = 'releases the locks';
+    exception when sqlstate 'AWA01' then
+      null;
+    end;
+    if located.place = 'compact' then
+      execute format(
+        'insert into %1$I.receipt_completion_tombstones_%2$s (ready_slot, ready_generation, lane_id, lane_seq, job_id, deleted_at)
+         select b.ready_slot, b.ready_generation, b.lane_id, $2, $3, clock_timestamp()
+           from %1$I.receipt_completion_batches_%2$s b
+          where b.lane_id = $1 and $2 between b.first_seq and b.last_seq and $2 = any (b.lane_seqs)
+             on conflict do nothing', {schema_name}, located.ready_slot)
+        using located.lane_id, located.lane_seq, located.job_id;
+    elsif located.place = 'terminal' then
+      execute format(
+        'with removed as (delete from %1$I.done_entries_%2$s d where d.lane_id = $1 and d.lane_seq = $2 and d.job_id = $3
+                          returning d.ready_slot, d.ready_generation, d.lane_id, d.state)
+         insert into %1$I.queue_terminal_count_deltas_%2$s (ready_slot, ready_generation, lane_id, state, counter_bucket, delta)
+         select d.*, $4, -1 from removed d', {schema_name}, located.ready_slot)
+        using located.lane_id, located.lane_seq, located.job_id,
+              (located.job_id % {COUNTER_BUCKETS} + {COUNTER_BUCKETS}) % {COUNTER_BUCKETS};
+    else
+      return false;
+    end if;
+    get diagnostics deleted = row_count;
+    if deleted > 0 then
+      return true;
+    end if;
+  end loop;
+  raise exception 'job % kept moving: try again', delete_finished.job using errcode = '40001';
+end
+{quote};
+comment on function {schema}.delete_finished(bigint) is
+  'Deletes a completed, failed or cancelled job from listings and counts, in the caller''s transaction. False if the job is unfinished or not stored.';
+
 -- Notifies a lane's workers when the caller commits. This is only a hint, so it is skipped wherever it could fail the commit:
 -- NOTIFY prevents PREPARE TRANSACTION, takes a lock at commit, and needs room in the notification queue.
 --
@@ -1410,8 +1468,8 @@ declare
     'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
     'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
     'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
-    'history_id(boolean)', 'announce_job(bigint)',
     'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
+    'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
     'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])',
     'cached_position(bigint)',
@@ -1485,6 +1543,7 @@ begin
         ('queues', 'INSERT', array['declare_queue']),
         ('ready_entries', 'INSERT', array['activate']),
         ('lease_claim_batches', 'INSERT', array['deactivate', 'activation_blockers']),
+        ('done_entries', 'DELETE', array['delete_finished']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
           'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])

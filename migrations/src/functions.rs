@@ -18,6 +18,7 @@ pub(crate) fn template() -> String {
         ("ATTEMPTS_DEFAULT", &limits::ATTEMPTS_DEFAULT),
         ("ATTEMPTS_MAX", &limits::ATTEMPTS_MAX),
         ("CLAIM_ROWS_MAX", &limits::CLAIM_ROWS_MAX),
+        ("COUNTER_BUCKETS", &limits::COUNTER_BUCKETS),
         ("DEADLINE_MIN_US", &limits::DEADLINE_MIN.as_micros()),
         ("DELAY_MAX_US", &limits::DELAY_MAX.as_micros()),
         ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),

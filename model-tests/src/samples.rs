@@ -382,6 +382,13 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::ChangeDeferred { job: JobId(7), run_at: Some(at()), to: Some(LANE) },
         Step::MoveReady { from: LANE, to: LaneId(6), first: SEQ, last: SEQ, limit: 100 },
         Step::RetryTerminal { rows: vec![row], args: Some("{}".to_owned()), keyed: true },
+        Step::MatchFailed {
+            jobs: Some(vec![JobId(7)]),
+            filter: every.clone(),
+            after: None,
+            limit: 100,
+        },
+        Step::MoveFailed { rows: vec![row] },
         Step::RetakeKeys { rows: vec![row] },
         Step::DiscardTerminal { rows: vec![row] },
         Step::HideCompleted { slot: SLOT, lane: LANE, lane_seq: SEQ },

@@ -369,6 +369,10 @@ impl World {
             Step::RetryTerminal { rows, args, keyed } => {
                 self.retry_terminal(s, rows, args.as_deref(), *keyed)
             }
+            Step::MatchFailed { jobs, filter, after, limit } => {
+                self.match_failed(s, (jobs.as_deref(), filter), *after, *limit)
+            }
+            Step::MoveFailed { rows } => self.move_failed(s, rows),
             Step::RetakeKeys { rows } => self.retake_keys(s, rows),
             Step::DiscardTerminal { rows } => self.discard_terminal(s, rows),
             Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),

@@ -380,6 +380,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let values = jobs::references(rows).one(args.as_deref().map(Json)).one(*keyed);
             sql.plan_and_bind(sql!("RetryTerminal"), values)
         }
+        Step::MatchFailed { jobs, filter, after, limit } => {
+            jobs::match_failed(sql, (jobs.as_deref(), filter), *after, *limit)
+        }
+        Step::MoveFailed { rows } => jobs::move_failed(sql, rows),
         Step::RetakeKeys { rows } => sql.plan_and_bind(sql!("RetakeKeys"), jobs::references(rows)),
         Step::DiscardTerminal { rows } => {
             sql.plan_and_bind(sql!("DiscardTerminal"), jobs::references(rows))

@@ -7,10 +7,11 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::MatchTerminal;
+use awa_driver::core::ask::{MatchFailed, MatchTerminal};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::{
-    CancelOutcome, DiscardFailed, DiscardOutcome, RetryFailed, RetryFailedOutcome,
+    CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DiscardFailed, DiscardOutcome, RetryFailed,
+    RetryFailedOutcome,
 };
 use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, TerminalFilter, UserError, in_range,
@@ -121,6 +122,23 @@ impl Client {
     pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
         let counted = self.count_terminal(filter.clone());
         Bulk::new(counted, move |extent| Box::pin(self.discard_within(filter, extent)))
+    }
+
+    /// Moves the failed jobs that match `filter` to the dead letters. See [`Client::dead_letter`].
+    /// Jobs that are already dead letters don't match.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
+        Bulk::new(self.count_failed(filter.clone()), move |extent| {
+            Box::pin(async move {
+                let Extent { limit, mut on_progress } = extent;
+                self.check(&filter).await?;
+                let filter = self.jobs_until_now(filter).await?;
+                let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
+                self.run_dead_letter(first, &mut *on_progress).await
+            })
+        })
     }
 
     /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
@@ -254,6 +272,18 @@ impl Client {
                 Some(last) => after = Some(last.job),
                 None => return Ok(all),
             }
+        }
+    }
+
+    async fn count_failed(&self, filter: JobFilter) -> Result<u64, Error> {
+        self.check(&filter).await?;
+        let filter = self.jobs_until_now(filter).await?;
+        let (mut after, mut all, limit) = (None, 0, MOVE_ROWS_MAX);
+        loop {
+            let page = MatchFailed { jobs: None, filter: filter.clone(), after, limit };
+            let rows = self.run_settled(page).await?;
+            let Some(last) = rows.last() else { return Ok(all) };
+            (after, all) = (Some(last.job), all + rows.len() as u64);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::KeepDeadLetters;
-use awa_driver::core::ops::{RetryFailed, RetryFailedOutcome};
+use awa_driver::core::ops::{DeadLetterFailed, DeadLetterOutcome, RetryFailed, RetryFailedOutcome};
 use awa_driver::core::{Field, JobId, QueueName, UserError};
 use serde::Serialize;
 
@@ -50,6 +50,35 @@ impl Client {
         let queue = QueueName::existing(queue)?;
         self.lanes(&queue).await?;
         self.run_settled(KeepDeadLetters { queue, on, completed }).await
+    }
+
+    /// Moves failed jobs to the dead letters, whether or not their queue
+    /// [keeps them](Client::keep_dead_letters). Jobs in any other state are left alone.
+    ///
+    /// The jobs stay `failed` and the counts don't change. From now on, they are retained for
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention), counted
+    /// from their failure. The call is idempotent. [`Client::dead_letter_failed`] takes a filter.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn dead_letter(&self, jobs: &[JobId]) -> Result<DeadLetterOutcome, Error> {
+        self.run_dead_letter(DeadLetterFailed::jobs(jobs.to_vec()), &mut |_| ()).await
+    }
+
+    pub(super) async fn run_dead_letter(
+        &self,
+        first: DeadLetterFailed,
+        on_progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<DeadLetterOutcome, Error> {
+        let (mut all, mut next) = (DeadLetterOutcome::default(), Some(first));
+        while let Some(page) = next {
+            let done;
+            (done, next) = self.run_settled(page).await?;
+            all.moved.extend(done.moved);
+            all.matched += done.matched;
+            on_progress(all.matched.unsigned_abs());
+        }
+        Ok(all)
     }
 
     /// Retries a failed or cancelled job with new `args`. The queue, priority, maximum attempts,

@@ -2,7 +2,9 @@
 
 mod backups;
 mod crash;
+mod dead_letter_moves;
 mod dead_letters;
+mod deletions;
 mod failed_prunes;
 mod floor;
 mod full_ring;

@@ -121,7 +121,7 @@ fn in_state(state: JobState, jobs: JobFilter) -> TerminalFilter {
 }
 
 /// Jobs that a later retry or discard with the same --until doesn't take.
-const LATER: &str = "match later";
+pub(super) const LATER: &str = "match later";
 
 /// The change, with the limit of the options.
 pub(super) fn limited<'a, Out: 'a>(which: &Which, change: Bulk<'a, Out>) -> Bulk<'a, Out> {

@@ -34,3 +34,24 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
     assert_eq!(json(&["prune", "--failed-retention-s=0"])["folded_failed"], 1);
     assert_eq!(json(&["retention", "--reset"]), stored(None, None));
 }
+
+/// R026-17.
+#[test]
+fn failed_jobs_are_moved_to_the_dead_letters() {
+    let bench = Bench::new();
+    let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();
+    for _ in 0..3 {
+        bench.enqueue(r#"{"kind": "k"}"#);
+    }
+    bench.run(&["work", "q", "--drain", "--exec", "exit 198"]).done();
+    bench.enqueue(r#"{"kind": "k"}"#);
+    assert_eq!(bench.run(&["dead-letter", "1"]).done().out, "Moved job 1 to the dead letters.\n");
+    assert_eq!(json(&["dead-letter", "1", "4"])["already_moved"], 1);
+    assert_eq!(["4", "99"].map(|job| bench.run(&["dead-letter", job]).code), [Some(3), Some(4)]);
+    assert_eq!(json(&["dead-letter", "--queue=q", "--dry-run"])["matched"], 2);
+    for moved in [1, 1, 0] {
+        let expected = json!({ "moved": moved, "matched": moved, "skipped": 0 });
+        assert_eq!(json(&["dead-letter", "--all", "--limit=1"]), expected);
+    }
+    assert_eq!(json(&["list", "--state=failed"]).as_array().unwrap().len(), 3);
+}

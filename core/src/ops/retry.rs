@@ -96,8 +96,7 @@ impl Operation for MovePiece {
         let (verb, filter, after, limit) = match self.0 {
             Piece::Next { verb, filter, after, limit } => (verb, filter, after, limit),
             Piece::Left { rows, args } => {
-                let mut done = retry_keyed(tx, rows.clone(), args).await?;
-                done.lost = count_lost(tx, rows, &done).await?;
+                let done = retry_left(tx, rows, args).await?;
                 let has_moved = !done.moved.is_empty();
                 let done = PieceOutcome::KeysTaken(done);
                 return if has_moved { Ok(done) } else { Err(End::With(done)) };
@@ -135,7 +134,7 @@ impl Operation for MovePiece {
 }
 
 /// Checks that pages go up by job id, so that the scan ends and counts no job in two pieces.
-fn check(rows: &[TerminalRef], after: Option<JobId>, limit: i64) -> Result<(), Fault> {
+pub(super) fn check(rows: &[TerminalRef], after: Option<JobId>, limit: i64) -> Result<(), Fault> {
     let falls = rows.windows(2).filter(|pair| pair[1].job < pair[0].job).count() as i64;
     let repeated = rows.iter().filter(|row| after >= Some(row.job)).count() as i64;
     balance("rows matched out of the order of their jobs", 0, falls + repeated)?;
@@ -185,22 +184,48 @@ async fn retry_keyed<T: Transaction>(
     Ok(KeysTaken { moved, conflicts, lost: 0 })
 }
 
-/// Counts those of the rows that a retry has left for no other reason than that their args are lost: they are still there. Other
-/// sessions have taken the rest.
-async fn count_lost<T: Transaction>(
+/// Retries rows that a first `RetryTerminal` has left. A statement misses a row that is moved to the dead letters while it runs,
+/// so rows that are still stored get a second try. A row moves only once: those that remain have lost their args.
+async fn retry_left<T: Transaction>(
+    tx: &mut T,
+    rows: Vec<TerminalRef>,
+    args: Option<String>,
+) -> Result<KeysTaken, Stop> {
+    let mut done = retry_keyed(tx, rows.clone(), args.clone()).await?;
+    let missed = still_stored(tx, rows, &done).await?;
+    if missed.is_empty() {
+        return Ok(done);
+    }
+    let retry = RetryTerminal { rows: missed.clone(), args: args.clone(), keyed: false };
+    let moved = tx.ask(retry).await?;
+    within("jobs moved beyond those that fit", len(&missed), len(&moved))?;
+    let left = without(missed, &moved);
+    done.moved.extend(moved);
+    if !left.is_empty() {
+        let keyed = retry_keyed(tx, left.clone(), args).await?;
+        done.lost = len(&still_stored(tx, left, &keyed).await?);
+        done.moved.extend(keyed.moved);
+        done.conflicts.extend(keyed.conflicts);
+    }
+    Ok(done)
+}
+
+/// The rows that a retry has left without a key conflict, and that no other session has taken.
+async fn still_stored<T: Transaction>(
     tx: &mut T,
     rows: Vec<TerminalRef>,
     done: &KeysTaken,
-) -> Result<i64, Stop> {
+) -> Result<Vec<TerminalRef>, Stop> {
     let conflicts: BTreeSet<JobId> = done.conflicts.iter().map(|of| of.job).collect();
     let mut left = without(rows, &done.moved);
     left.retain(|row| !conflicts.contains(&row.job));
     if left.is_empty() {
-        return Ok(0);
+        return Ok(left);
     }
     let filter = TerminalFilter::Jobs(left.iter().map(|row| row.job).collect());
     let found = tx.ask(MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX }).await?;
-    Ok(left.iter().filter(|row| found.contains(row)).count() as i64)
+    left.retain(|row| found.contains(row));
+    Ok(left)
 }
 
 /// Retries those of the jobs that failed or were cancelled, as a part of a larger transaction. `jobs` ascend.
@@ -225,7 +250,7 @@ pub(super) async fn retry_jobs<T: Transaction>(
     if left.is_empty() {
         return Ok(KeysTaken { moved, ..KeysTaken::default() });
     }
-    let keyed = retry_keyed(tx, left, None).await?;
+    let keyed = retry_left(tx, left, None).await?;
     moved.extend(keyed.moved);
     Ok(KeysTaken { moved, ..keyed })
 }

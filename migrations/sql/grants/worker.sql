@@ -10,9 +10,9 @@ grant insert, update, delete
      {schema}.time_reports, {schema}.retentions to {role};
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
-grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint) to {role};
 grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.activation_blockers(),
   {schema}.older_protocol() to {role};
+grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean),
   {schema}.await_producers(bytea, bigint, bigint), {schema}.history_id(boolean),

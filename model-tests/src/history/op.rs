@@ -200,6 +200,8 @@ pub enum Op {
     Clear(i64),
     /// Extends the newest attempt of a job: `extend job 3 by 50s`, `extend job 3 by 0s as waiting_external`.
     Extend(i64, u64, Option<LeaseState>),
+    /// Moves failed jobs to the dead letters: `dead-letter job 3`, `dead-letter queue a`.
+    DeadLetter(Scope),
 }
 
 impl fmt::Display for LaneName {
@@ -341,6 +343,7 @@ impl fmt::Display for Op {
             Self::RunRequests => f.write_str("run requests"),
             Self::Delete(which) => write!(f, "delete {which}"),
             Self::Retry(scope) => write!(f, "retry {scope}"),
+            Self::DeadLetter(scope) => write!(f, "dead-letter {scope}"),
             Self::Discard(scope) => write!(f, "discard {scope}"),
             Self::Rotate(ring) => write!(f, "rotate {ring}"),
             Self::Prune { ring, slot, keep_s } => {

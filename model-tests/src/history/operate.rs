@@ -2,9 +2,9 @@
 
 use awa_core::ask::{KeepDeadLetters, ReadPauses, ResumeQueue, SetTrust};
 use awa_core::ops::{
-    BeginPause, Cancel, CancelOutcome, DeleteCompleted, DeleteOutcome, DiscardFailed, FindRollups,
-    KeepCompleted, Prune, PruneOutcome, Rebuild, Reschedule, RescheduleOutcome, RetryFailed,
-    RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome,
+    BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
+    DiscardFailed, FindRollups, KeepCompleted, Prune, PruneOutcome, Rebuild, Reschedule,
+    RescheduleOutcome, RetryFailed, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome,
 };
 use awa_core::rules::Floor;
 use awa_core::{JobFilter, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
@@ -183,6 +183,19 @@ impl<S: Storage> Player<S> {
             said += &format!("; {pruned} pruned past the floor");
         }
         Ok(Ok(said))
+    }
+
+    /// The Ledger is not told: a dead letter is still a failed job.
+    pub(super) fn dead_letter(&mut self, scope: Scope, acts: &mut Acts) -> Said {
+        let Some((filter, _)) = self.filter(scope)? else { return Ok(Ok("no job".to_owned())) };
+        let page = match filter {
+            TerminalFilter::Jobs(jobs) => DeadLetterFailed::jobs(jobs),
+            TerminalFilter::Failed(jobs) | TerminalFilter::Cancelled(jobs) => {
+                DeadLetterFailed::matching(jobs, ALL)?
+            }
+        };
+        let (done, _) = heard!(self.ask(page, acts));
+        Ok(Ok(format!("moved {} of {}", listed(done.moved.iter().map(|job| job.0)), done.matched)))
     }
 
     pub(super) fn discard(&mut self, scope: Scope, acts: &mut Acts) -> Said {

@@ -251,6 +251,8 @@ impl Words<'_> {
             Op::Delete(self.which()?)
         } else if self.takes("retry") {
             Op::Retry(self.scope()?)
+        } else if self.takes("dead-letter") {
+            Op::DeadLetter(self.scope()?)
         } else if self.takes("discard") {
             Op::Discard(self.scope()?)
         } else {

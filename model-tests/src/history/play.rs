@@ -235,6 +235,7 @@ impl<S: Storage> Player<S> {
             Op::RunRequests => self.run_requests(acts),
             Op::Delete(which) => self.delete(*which, acts),
             Op::Retry(scope) => self.retry(*scope, acts),
+            Op::DeadLetter(scope) => self.dead_letter(*scope, acts),
             Op::Discard(scope) => self.discard(*scope, acts),
             Op::Rotate(ring) => self.rotate(*ring, acts),
             Op::Prune { ring, slot, keep_s } => self.prune(*ring, *slot, *keep_s, acts),

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use awa_core::{JobState, LaneId, LaneSeq, QueueName, Reply, Ring, Segment, Slot};
+use awa_core::{
+    JobFilter, JobId, JobState, LaneId, LaneSeq, QueueName, Reply, Ring, Segment, Slot,
+    TerminalFilter, TerminalRef,
+};
 
 use super::job::hydrate;
 use super::lock::{Mode, Rel, SessionId};
@@ -90,6 +93,40 @@ impl World {
             self.put_done(s, DoneRow { at, body, kind, payload: None, ..d })?;
         }
         Ok(Reply::Carried { rows, deltas: rows })
+    }
+
+    pub(crate) fn match_failed(
+        &mut self,
+        s: SessionId,
+        (jobs, filter): (Option<&[JobId]>, &JobFilter),
+        after: Option<JobId>,
+        limit: i64,
+    ) -> Done<Reply> {
+        self.match_rows(s, &TerminalFilter::Failed(filter.clone()), limit, |d| {
+            Ring::of_history(d.at.slot) == Ring::Queue
+                && jobs.is_none_or(|jobs| jobs.contains(&d.job))
+                && after.is_none_or(|after| d.job > after)
+        })
+    }
+
+    pub(crate) fn move_failed(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
+        let found = self.take_terminal(s, rows, |w, view, d| {
+            (d.state, Ring::of_history(d.at.slot)) == (JobState::Failed, Ring::Queue)
+                && hydrate(&w.bodies(view), d).is_some()
+        })?;
+        let view = self.view(s);
+        let at = self.open(&view, Ring::DeadLetter);
+        self.write(s, &[Rel::Done, Rel::Deltas], at.slot)?;
+        let moved = found.iter().map(|d| (d.job, d.lane)).collect();
+        for d in found {
+            let is_wide = self.mutation != Mutation::DeadLetterNarrow;
+            let body = hydrate(&self.bodies(&view), &d).filter(|_| is_wide);
+            if self.mutation != Mutation::MovedFailureStays {
+                self.forget(s, &d);
+            }
+            self.put_done(s, DoneRow { at, body, payload: None, ..d })?;
+        }
+        Ok(Reply::Moved(moved))
     }
 
     /// The segment for the history of a job that ends now: its ready row's, or the open one for dead letters.

@@ -154,6 +154,8 @@ mutations! {
     LeaseShrinks,
     /// An extension replaces the previous lease only if it is in the open slot.
     RotatedLeaseStays,
+    /// A failure that is moved to the dead letters stays in its slot, too.
+    MovedFailureStays,
 }
 
 impl Mutation {

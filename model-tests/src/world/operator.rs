@@ -225,6 +225,16 @@ impl World {
         after: Option<JobId>,
         limit: i64,
     ) -> Done<Reply> {
+        self.match_rows(s, filter, limit, |d| after.is_none_or(|after| d.job > after))
+    }
+
+    pub(super) fn match_rows(
+        &mut self,
+        s: SessionId,
+        filter: &TerminalFilter,
+        limit: i64,
+        is_wanted: impl Fn(&DoneRow) -> bool,
+    ) -> Done<Reply> {
         self.read(s, &[Rel::Done])?;
         let view = self.view(s);
         let all = JobFilter::default();
@@ -245,7 +255,7 @@ impl World {
                 && fits(jobs, &d.kind, d.finalized_at, error.as_deref())
         };
         let rows =
-            self.tables.done.seen(&view).filter(|d| fits(d) && after.is_none_or(|a| d.job > a));
+            self.tables.done.seen(&view).filter(|d| fits(d) && is_wanted(d));
         let named = |d: &DoneRow| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };
         let mut matched: Vec<TerminalRef> = rows.map(named).collect();
         matched.sort();
@@ -255,7 +265,7 @@ impl World {
 
     /// Removes those of these rows that `fits` accepts from retryable history, even if they were
     /// moved, and writes their negative deltas. By job, ascending.
-    fn take_terminal(
+    pub(super) fn take_terminal(
         &mut self,
         s: SessionId,
         rows: &[TerminalRef],
@@ -279,7 +289,7 @@ impl World {
         Ok(found)
     }
 
-    fn forget(&mut self, s: SessionId, d: &DoneRow) {
+    pub(super) fn forget(&mut self, s: SessionId, d: &DoneRow) {
         let (by, view) = (self.xid(s), self.view(s));
         self.tables.done.take(&view, by, |row| row == d);
         self.delta(by, d, -1);

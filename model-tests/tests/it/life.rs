@@ -48,6 +48,7 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Start(_)
         | Op::Clear(_)
         | Op::Extend(..)
+        | Op::DeadLetter(_)
         | Op::Pause(..)
         | Op::Resume(_)
         | Op::Keep { .. }

@@ -1,5 +1,6 @@
 //! Renders the steps that enqueue, find and list jobs.
 
+use awa_core::limits::DEAD_LETTER_FIRST_SLOT;
 use awa_core::{
     DueTime, Instant, JobFilter, JobId, JobState, LaneId, ListFilter, NewJob, Segment,
     TerminalFilter, TerminalRef, Xid,
@@ -130,6 +131,22 @@ pub(super) fn match_terminal(
     let values = conditions(jobs).one(after).one(limit).one(state.as_str());
     // Planned each time: a plan for every filter would read all history for one queue.
     sql.plan_and_bind(sql!("MatchTerminal").part("filter"), values)
+}
+
+/// Planned each time, as `MatchTerminal` is.
+pub(super) fn match_failed(
+    sql: &Texts,
+    (jobs, filter): (Option<&[JobId]>, &JobFilter),
+    after: Option<JobId>,
+    limit: i64,
+) -> Statement {
+    let values = conditions(filter).one(after.map_or(0, |job| job.0)).one(limit);
+    let values = values.one(jobs.is_some()).many(jobs.unwrap_or_default().iter().map(|job| job.0));
+    sql.plan_and_bind(sql!("MatchFailed"), values.one(DEAD_LETTER_FIRST_SLOT))
+}
+
+pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
+    sql.plan_and_bind(sql!("MoveFailed"), references(rows).one(DEAD_LETTER_FIRST_SLOT))
 }
 
 /// The first five values of the statements that take a filter.

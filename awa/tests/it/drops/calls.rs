@@ -89,6 +89,8 @@ const REPAIRS: &[Case] = cases! { |s|
         => s.client.retry_failed_by_queue("q");
     "Bulk::count", Failed, Nothing => s.client.retry_failed(failed()).count();
     "Client::discard_failed", Failed, Atomic => s.client.discard_failed(failed());
+    "Client::dead_letter", Failed, Nothing => s.client.dead_letter(&[s.job]);
+    "Client::dead_letter_failed", Failed, Nothing => s.client.dead_letter_failed(of_queue());
     "Client::hand_back", Running, Atomic => s.client.hand_back(s.attempt.as_ref().unwrap(), "test");
     "Attempt::extend", Running, Atomic => s.attempt.as_ref().unwrap().extend(HOUR);
 };

@@ -126,6 +126,7 @@ impl Scene {
             }
             Task::Cancel(_)
             | Task::Delete(_)
+            | Task::DeadLetter(_)
             | Task::RequestCancel(_)
             | Task::Ask(_)
             | Task::RunRequests

@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use awa_core::ask::{AppendRequests, FindDueCancels, FindRequests};
 use awa_core::limits::REQUESTS_AT_ONCE;
 use awa_core::ops::{
-    Cancel, CancelClaimed, CancelOutcome, DeleteCompleted, DeleteOutcome, ForceCancel,
-    RequestCancels, RunRequests,
+    Cancel, CancelClaimed, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
+    ForceCancel, RequestCancels, RunRequests,
 };
 use awa_core::{
     Asked, CancelRequest, ClaimedJob, JobId, JobState, RequestId, RequestOutcome, Span,
@@ -30,6 +30,10 @@ impl Scene {
         }
         if let Task::Delete(job) = task {
             return Some(RunningOperation::Delete(Driving::new(s, DeleteCompleted::new(job))));
+        }
+        if let Task::DeadLetter(job) = task {
+            let moves = DeadLetterFailed::jobs(vec![job]);
+            return Some(RunningOperation::DeadLetter(Driving::new(s, moves)));
         }
         if let Task::RequestCancel(job) = task {
             let request = RequestCancels { jobs: vec![job], grace: Span::ZERO };

@@ -4,10 +4,10 @@ use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
 use awa_core::ops::{
-    BeginPause, Cancel, CancelClaimed, Claim, Close, DeleteCompleted, Ended, EnqueueKeyed,
-    FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece, Promote, Prune,
-    RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
-    Turn,
+    BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
+    EnqueueKeyed, FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece,
+    Promote, Prune, RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests,
+    StartKeyed, Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
@@ -91,6 +91,7 @@ running_operations! {
     IdentifyHistory: ReadHistory,
     PooledPoll: LanePoll,
     Extend: Extension,
+    DeadLetter: DeadLetterFailed,
 }
 
 /// An operation with a [`Twist`]: steps that lock something are removed from its flushes, and it is told

@@ -133,6 +133,8 @@ pub enum Task {
     Restore,
     /// Extends the first attempt in hand. It can't begin before there is one.
     Extend(Span),
+    /// Moves a failed job to the dead letters.
+    DeadLetter(JobId),
 }
 
 impl Task {

@@ -55,6 +55,7 @@ fn who(scene: &Scene, a: u8) -> String {
             Task::Retry
             | Task::Cancel(_)
             | Task::Delete(_)
+            | Task::DeadLetter(_)
             | Task::RequestCancel(_)
             | Task::Ask(_)
             | Task::RunNow(_)

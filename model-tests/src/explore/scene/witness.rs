@@ -373,3 +373,13 @@ pub const EXTENDED_UNHEARD: Witness<State> = ("an extension commits unheard", |b
         && ended(before, after, |running| matches!(running, RunningOperation::Extend(_)))
         && before.committed().dump() != after.committed().dump()
 });
+
+/// An operator moves a failed job to the dead letters.
+pub const DEAD_LETTERED: Witness<State> =
+    ("a failure is moved to the dead letters", |before, after| {
+        let apart =
+            |state: &State| state.world.job_rows(|_| true).iter().any(|row| row.is_kept_apart);
+        ended(before, after, |running| matches!(running, RunningOperation::DeadLetter(_)))
+            && !apart(before)
+            && apart(after)
+    });

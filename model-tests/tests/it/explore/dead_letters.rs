@@ -54,3 +54,24 @@ fn a_completed_job_is_kept_or_deleted() {
 }
 
 large!(a_dead_letter_is_retried_while_its_slot_is_pruned);
+
+/// R026-17, R026-22, H36: an operator moves a failure to the dead letters beside each operation that
+/// takes the same row or its destination. The job is kept once, with its body.
+#[test]
+fn a_move_to_the_dead_letters_beside_other_moves() {
+    const MOVE: Task = Task::DeadLetter(JobId(1));
+    let turn = |ring| vec![Task::Rotate(ring), Task::Prune(ring)];
+    for other in [turn(Ring::Queue), turn(Ring::DeadLetter), vec![Task::Retry], vec![MOVE]] {
+        let name = format!("a move and {other:?}");
+        let scene = Scene {
+            actors: vec![vec![ENQUEUE, CLAIM, FAIL], vec![MOVE], other],
+            floor: Floor::new(HOUR),
+            crashes: 1,
+            books: true,
+            prologue: vec![Opening::Tasks(0, 3)],
+            witnesses: vec![sometimes::DEAD_LETTERED],
+            ..Scene::default()
+        };
+        exhausts(&name, &scene);
+    }
+}

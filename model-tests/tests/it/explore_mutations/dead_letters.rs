@@ -36,6 +36,8 @@ pub(super) fn dead_letters() -> Vec<Case> {
             Mutation::DeadLetterAgeNotReadAgain,
             vec![vec![Task::Rotate(Ring::DeadLetter), Task::Prune(Ring::DeadLetter)]],
         ),
+        moved(Mutation::MovedFailureStays, invariant::NO_JOB_TWICE, promise::COUNTS_OWED),
+        moved(Mutation::WritersNotExcluded, promise::NO_FAULT, promise::NO_FAULT),
         kept(
             "kept, twice",
             "completed jobs that are moved to the dead letters stay in their slot, too",
@@ -80,4 +82,23 @@ fn kept(
         by_ledger: Some(by_ledger),
         study_steps: None,
     }
+}
+
+/// A case in which an operator moves a failure while a prune carries it.
+fn moved(mutation: Mutation, breaks: &'static str, by_ledger: &'static str) -> Case {
+    let scene = Scene {
+        actors: vec![
+            vec![ENQUEUE, CLAIM, FAIL, ROTATE],
+            vec![Task::DeadLetter(JobId(1))],
+            vec![PRUNE],
+        ],
+        floor: Floor::new(HOUR),
+        books: true,
+        prologue: vec![Opening::Tasks(0, 4)],
+        mutation,
+        ..Scene::default()
+    };
+    let wrong =
+        "a failure that is moved to the dead letters is also kept or carried in the queue ring";
+    Case { id: "moved, twice", wrong, scene, breaks, by_ledger: Some(by_ledger), study_steps: None }
 }

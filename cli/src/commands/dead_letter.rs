@@ -1,0 +1,86 @@
+//! `awa dead-letter`: moves failed jobs to the dead letters.
+
+use std::process::ExitCode;
+
+use awa::{Client, DeadLetterOutcome, JobId, JobState};
+use clap::Args;
+use serde_json::json;
+
+use super::repair::{LATER, followed, limited, selected, would};
+use super::{Done, Place, no_such};
+use crate::options::Which;
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
+use crate::wording::counted;
+
+/// Move failed jobs to the dead letters.
+///
+/// The jobs stay failed, and are retained for the dead-letter retention period. Their queue need
+/// not keep dead letters.
+#[derive(Debug, Args)]
+pub(crate) struct DeadLetter {
+    #[command(flatten)]
+    which: Which,
+    /// Accepted so that the options of `awa retry` can be reused.
+    #[arg(long, hide = true, value_parser = ["failed"])]
+    state: Option<String>,
+}
+
+pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
+    let (which, client) = (&options.which, place.client().await?);
+    let named = which.named();
+    if !named.is_empty() {
+        return move_named(place, &client, &named).await;
+    }
+    let jobs = selected(which, &client).await?;
+    let [count, change] = [(); 2].map(|()| client.dead_letter_failed(jobs.clone()));
+    if which.dry_run {
+        return would(place, "move", JobState::Failed, limited(which, count), &jobs, LATER).await;
+    }
+    let DeadLetterOutcome { moved, matched, .. } =
+        followed(place, "Moving", which, count, change).await?;
+    let (moved, skipped) = (moved.len() as i64, matched - moved.len() as i64);
+    let mut text = format!("Moved {} to the dead letters.", counted(moved, "failed job"));
+    if skipped > 0 {
+        let skipped = counted(skipped, "job");
+        text += &format!(" Skipped {skipped}: changed by another session, or without args.");
+    }
+    place.say(&text, &json!({ "moved": moved, "matched": matched, "skipped": skipped }))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Exits with 4 if a job was not found, and otherwise with 3 if none is a dead letter now.
+async fn move_named(place: &Place, client: &Client, jobs: &[JobId]) -> Done {
+    let done = client.dead_letter(jobs).await?;
+    let (mut text, mut codes) = (Vec::new(), Vec::new());
+    for &job in jobs {
+        let (line, code) = if done.moved.contains(&job) {
+            (format!("Moved job {job} to the dead letters."), 0)
+        } else {
+            left_alone(client, job).await?
+        };
+        text.push(line);
+        codes.push(code);
+    }
+    let (moved, with) = (done.moved.len(), |code| codes.iter().filter(|c| **c == code).count());
+    let value = json!({
+        "matched": jobs.len(),
+        "moved": moved,
+        "already_moved": with(0) - moved,
+        "skipped": with(NOT_ALLOWED),
+        "not_found": with(NOT_FOUND),
+    });
+    place.say(&text.join("\n"), &value)?;
+    let code = [NOT_FOUND, 0].into_iter().find(|code| codes.contains(code));
+    Ok(ExitCode::from(code.unwrap_or(NOT_ALLOWED)))
+}
+
+async fn left_alone(client: &Client, job: JobId) -> Result<(String, u8), Failed> {
+    let Some(row) = client.load(job).await? else { return Ok((no_such(job), NOT_FOUND)) };
+    Ok(if row.state != JobState::Failed {
+        (format!("Job {job} is {}: only failed jobs can be moved.", row.state), NOT_ALLOWED)
+    } else if row.is_kept_apart {
+        (format!("Job {job} is already a dead letter."), 0)
+    } else {
+        (format!("Job {job} changed state concurrently; check it and try again."), NOT_ALLOWED)
+    })
+}
