@@ -65,8 +65,9 @@ impl World {
         self.read(s, CLAIMS)?;
         let view = self.view(s);
         let closed = self.closed(&view);
+        let looks = self.mutation != Mutation::CompactIgnoresLease;
         let leased: BTreeSet<ReceiptId> =
-            self.tables.leases.seen(&view).map(|l| l.receipt).collect();
+            self.tables.leases.seen(&view).filter(|_| looks).map(|l| l.receipt).collect();
         let mut groups: BTreeMap<(Segment, LaneId, Slot), Vec<(Taken, Instant)>> = BTreeMap::new();
         let mut closures: BTreeMap<(Slot, BatchId, Segment), Vec<ReceiptId>> = BTreeMap::new();
         let mut ids = Vec::new();

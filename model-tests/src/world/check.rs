@@ -163,7 +163,7 @@ impl World {
         Ok(())
     }
 
-    fn check_closures(&self, view: &View) -> Result<(), Broken> {
+    pub(super) fn check_closures(&self, view: &View) -> Result<(), Broken> {
         let mut closed: BTreeSet<ReceiptId> = BTreeSet::new();
         let batches = self.tables.closure_batches.seen(view).flat_map(|c| c.receipts.clone());
         for receipt in batches.chain(self.tables.closures.seen(view).map(|c| c.receipt)) {
@@ -185,6 +185,10 @@ impl World {
 
     fn check_ring(&self, view: &View, ring: Ring) -> Result<(), Broken> {
         self.check_open_slot(view, ring)?;
+        self.check_pruned_slots(view, ring)
+    }
+
+    pub(super) fn check_pruned_slots(&self, view: &View, ring: Ring) -> Result<(), Broken> {
         let slots = self.tables.slots.seen(view).filter(|r| r.ring == ring);
         for r in slots.filter(|r| r.state == SlotState::Pruned) {
             let stray = self.stray(view, ring, r.slot);

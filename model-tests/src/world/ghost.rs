@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use awa_core::rules::Floor;
-use awa_core::{Instant, JobId, JobState, Reply, Ring, Segment, Slot, Step};
+use awa_core::{Instant, JobId, JobState, ReceiptId, Reply, Ring, Segment, Slot, Step};
 
 use super::World;
 use super::json::printed;
@@ -33,6 +33,8 @@ pub(super) struct Ghost {
     pub(super) pruned_failed_fell: Option<(i64, i64)>,
     /// The first ready row that a commit removed without emptying its slot.
     pub(super) left_alone: Option<Ready>,
+    /// Every receipt that was ever closed.
+    pub(super) closed: BTreeSet<ReceiptId>,
 }
 
 /// A terminal row that a prune dropped.
@@ -89,6 +91,7 @@ impl World {
             standalone: BTreeSet::new(),
             pruned_failed_fell: None,
             left_alone: None,
+            closed: BTreeSet::new(),
         }));
     }
 
@@ -158,6 +161,7 @@ impl World {
             ghost.jobs.entry(*job).and_modify(|body| Arc::make_mut(body).args.clone_from(args));
         }
         ghost.deleted.extend(&txn.deleted);
+        ghost.closed.extend(self.closed(&view));
 
         let (old, new) = (before.terminal_rows(&old_view), self.terminal_rows(&view));
         match txn.prune {

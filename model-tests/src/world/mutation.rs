@@ -156,6 +156,10 @@ mutations! {
     RotatedLeaseStays,
     /// A failure that is moved to the dead letters stays in its slot, too.
     MovedFailureStays,
+    /// The compact path closes an attempt that has a lease.
+    CompactIgnoresLease,
+    /// Removing a row of history also removes the closures of its slot's attempts.
+    RemovalReopensReceipt,
 }
 
 impl Mutation {

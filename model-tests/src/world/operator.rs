@@ -254,8 +254,7 @@ impl World {
                 && jobs.queue.as_ref().is_none_or(|queue| of_queue(d, queue))
                 && fits(jobs, &d.kind, d.finalized_at, error.as_deref())
         };
-        let rows =
-            self.tables.done.seen(&view).filter(|d| fits(d) && is_wanted(d));
+        let rows = self.tables.done.seen(&view).filter(|d| fits(d) && is_wanted(d));
         let named = |d: &DoneRow| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };
         let mut matched: Vec<TerminalRef> = rows.map(named).collect();
         matched.sort();
@@ -293,6 +292,9 @@ impl World {
         let (by, view) = (self.xid(s), self.view(s));
         self.tables.done.take(&view, by, |row| row == d);
         self.delta(by, d, -1);
+        if self.mutation == Mutation::RemovalReopensReceipt {
+            self.tables.closures.take(&view, by, |c| c.ready == d.at);
+        }
     }
 
     /// Retries jobs. Their errors stay: they are part of a job's history, and bounded (H20).

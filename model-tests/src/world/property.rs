@@ -80,6 +80,16 @@ properties! {
     RingNeverStops = ring_never_stops,
     /// Liveness: one round of maintenance prunes every sealed slot without an unfinished job.
     FreeSlotIsPruned = free_slot_is_pruned,
+    /// A failure in the dead-letter ring has its own body.
+    DeadLetterIsWide = dead_letter_is_wide,
+    /// A receipt has at most one closure, of either kind.
+    ReceiptClosedOnce = receipt_closed_once,
+    /// A lease belongs to an open attempt, which has no other.
+    LeaseHasOpenReceipt = lease_has_open_receipt,
+    /// A pruned queue slot holds only stale producers' jobs and what became of them.
+    PruneReclaimsSegment = prune_reclaims_segment,
+    /// A receipt that was ever closed is closed for as long as its claim is stored.
+    ClosedReceiptStaysClosed = closed_receipt_stays_closed,
 }
 
 impl Property {
@@ -244,6 +254,33 @@ impl State<'_> {
     fn ready_leaves_by_slot(&self) -> Checked {
         let Some(row) = &self.ghost.left_alone else { return Ok(()) };
         Err(format!("the ready row of job {} left {}, and others stayed", row.job, row.at))
+    }
+
+    fn dead_letter_is_wide(&self) -> Checked {
+        self.world.tables.done.seen(&self.view).try_for_each(|row| {
+            let place = (Ring::of_history(row.at.slot), row.state);
+            require(place != (Ring::DeadLetter, JobState::Failed) || row.body.is_some(), || {
+                format!("job {} is in {} without its body", row.job, row.at)
+            })
+        })
+    }
+
+    fn receipt_closed_once(&self) -> Checked {
+        self.world.check_closures(&self.view).map_err(|broken| broken.detail)
+    }
+
+    fn lease_has_open_receipt(&self) -> Checked {
+        self.world.stray_lease(&self.view).map_or(Ok(()), Err)
+    }
+
+    fn prune_reclaims_segment(&self) -> Checked {
+        self.world.check_pruned_slots(&self.view, Ring::Queue).map_err(|broken| broken.detail)
+    }
+
+    fn closed_receipt_stays_closed(&self) -> Checked {
+        self.world.open_claims(&self.view, |_| true).keys().try_for_each(|receipt| {
+            require(!self.ghost.closed.contains(receipt), || format!("{receipt} is open again"))
+        })
     }
 
     fn ring_never_stops(&self) -> Checked {

@@ -71,6 +71,20 @@ pub(crate) fn scenes() -> Vec<(Scene, Property)> {
             scene(Mutation::GateIgnoresSlot, &[&[ENQUEUE, CLAIM], &[ROTATE]]),
             Property::FreeSlotIsPruned,
         ),
+        (
+            scene(
+                Mutation::CompactIgnoresLease,
+                &[&[ENQUEUE, CLAIM, COMPLETE], &[Task::Extend(HOUR)]],
+            ),
+            Property::LeaseHasOpenReceipt,
+        ),
+        (
+            scene(
+                Mutation::RemovalReopensReceipt,
+                &[&[ENQUEUE, CLAIM, FAIL, Task::DeadLetter(JobId(1))]],
+            ),
+            Property::ClosedReceiptStaysClosed,
+        ),
     ]
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use awa_core::ask::KeepDeadLetters;
-use awa_core::ops::{DeleteCompleted, KeepCompleted, MoveJob};
+use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease};
+use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted, MoveJob};
 use awa_core::{JobState, Step};
 use awa_model_tests::explore::Broken;
 use awa_model_tests::history::{OnWorld, Player};
@@ -15,7 +15,10 @@ use crate::house::root;
 
 /// For each property, mutants that violate it.
 const MUTANTS: &[(Property, &[Mutation])] = &[
-    (Property::EachJobInOnePlace, &[Mutation::RetryKeepsFailure, Mutation::WaitingLeftBehind]),
+    (
+        Property::EachJobInOnePlace,
+        &[Mutation::RetryKeepsFailure, Mutation::WaitingLeftBehind, Mutation::MovedFailureStays],
+    ),
     (Property::ExactCounts, &[Mutation::CarryForgetsDelta, Mutation::FoldForgotten]),
     (Property::CountersMatchRows, &[Mutation::CarryForgetsDelta]),
     (Property::SplitIsExact, &[Mutation::FoldsFailedAsOther]),
@@ -30,6 +33,11 @@ const MUTANTS: &[(Property, &[Mutation])] = &[
     (Property::ReadyLeavesBySlot, &[Mutation::RetryDeletesReady]),
     (Property::RingNeverStops, &[Mutation::GateIgnoresSlot]),
     (Property::FreeSlotIsPruned, &[Mutation::GateIgnoresSlot]),
+    (Property::DeadLetterIsWide, &[Mutation::DeadLetterNarrow]),
+    (Property::ReceiptClosedOnce, &[Mutation::ClosesTwice, Mutation::ClosesBothWays]),
+    (Property::LeaseHasOpenReceipt, &[Mutation::CompactIgnoresLease]),
+    (Property::PruneReclaimsSegment, &[Mutation::TruncateForgetsEvidence]),
+    (Property::ClosedReceiptStaysClosed, &[Mutation::RemovalReopensReceipt]),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +51,8 @@ enum Operation {
     RetryWithArgs,
     Delete,
     Move,
+    Extend,
+    DeadLetter,
 }
 
 /// A session runs so many statements. If it is idle, it first begins the operation.
@@ -74,6 +84,7 @@ fn executions() -> impl Strategy<Value = Execution> {
         1 => Just(Operation::RetryWithArgs),
         1 => Just(Operation::Delete),
         1 => Just(Operation::Move),
+        2 => prop::sample::select(&[Operation::Extend, Operation::DeadLetter][..]),
     ];
     // Whole operations take the ring through several turns; the others interleave with them.
     let statements = prop_oneof![2 => Just(30), 1 => 1..12usize];
@@ -116,6 +127,15 @@ impl Execution {
                 Way::other(s, retry.next().unwrap())
             }
             Operation::Delete => Way::other(s, DeleteCompleted::new(job_in(JobState::Completed))),
+            Operation::Extend => {
+                let Some(job) = r.claimed.get(pick % r.claimed.len().max(1)) else { return };
+                let (receipt, span) = (job.receipt, Span::from_secs(60));
+                let fence = Fence { batches: vec![receipt.batch] };
+                Way::other(s, (fence, MaterializeLease { receipt, span, state: None }))
+            }
+            Operation::DeadLetter => {
+                Way::other(s, DeadLetterFailed::jobs(vec![job_in(JobState::Failed)]))
+            }
             Operation::Move => {
                 let to = [LANE, OTHER][pick % 2];
                 Way::other(s, MoveJob::new(job_in(JobState::Available), to))
