@@ -17,6 +17,7 @@ use crate::client::Client;
 use crate::handler::Attempt;
 use crate::handler::typed::States;
 use crate::job::Job;
+use crate::workflow::journal::Journal;
 use progress::Progress;
 pub(crate) use progress::ProgressStore;
 use stopping::{StopSignal, Stopping};
@@ -30,6 +31,7 @@ pub(crate) struct Shared {
     progress: Progress,
     stopping: Stopping,
     pub(crate) deadline: extend::Deadline,
+    pub(crate) journal: Journal,
 }
 
 /// How far a handler has stored the end of its attempt itself.
@@ -52,13 +54,21 @@ pub(crate) enum OwnEnd {
 
 impl Shared {
     pub(crate) fn new(store: Arc<ProgressStore>, states: States) -> Self {
-        let (progress, stopping, deadline) = Default::default();
-        Self { store, states, own_end: Mutex::default(), progress, stopping, deadline }
+        let (own_end, progress, stopping, deadline, journal) = Default::default();
+        Self { store, states, own_end, progress, stopping, deadline, journal }
     }
 
     pub(crate) fn stopped_by(mut self, signal: StopSignal) -> Self {
         self.stopping.signal = Some(signal);
         self
+    }
+
+    pub(crate) fn store(&self) -> &ProgressStore {
+        &self.store
+    }
+
+    pub(crate) fn has_committed(&self) -> bool {
+        self.own_end() == OwnEnd::Committed
     }
 
     pub(crate) fn states(&self) -> &States {
@@ -253,7 +263,13 @@ impl<T: Begun> AttemptTransaction<T> {
         let worker = shared.store.worker;
         let job = attempt.claimed();
         let end = CommitAttempt::new(job, Some(worker)).claimed_at(job.claimed_at);
-        let ended = embedded.end(transaction.executor(), end).await;
+        let settlement = attempt.settlement();
+        let settles = settlement.is_some();
+        let ended = if attempt.journal().suspension().is_some() {
+            Ok(Ok(false))
+        } else {
+            embedded.end(transaction.executor(), end.settling(settlement)).await
+        };
         let error = match ended {
             Ok(Ok(true)) => {
                 // If the handler is stopped now, nobody knows whether this is committed.
@@ -261,6 +277,9 @@ impl<T: Begun> AttemptTransaction<T> {
                 return match transaction.commit().await {
                     Ok(()) => {
                         shared.note(OwnEnd::Committed);
+                        if settles {
+                            shared.store.promises.wake_ups.request();
+                        }
                         Ok(())
                     }
                     Err(error) if error.is_outcome_unknown() => Err(CommitError::Unknown(error)),
@@ -297,7 +316,7 @@ fn refused(shared: &Shared) -> CommitError {
 pub enum CommitError {
     /// The attempt had already ended, and nothing was stored.
     ///
-    /// It passed its deadline, was force-cancelled, was ended by the handler itself, was lost in a
+    /// It passed its deadline, was force-cancelled, was ended or suspended by the handler itself, was lost in a
     /// failover, or its worker stopped sending heartbeats. The job may run again, or may already
     /// have done so. This error also occurs if the connection is to a different database; the job
     /// is then retried even if the handler returns `Ok`.

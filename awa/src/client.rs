@@ -41,6 +41,7 @@ use awa_driver::leadership::Leader;
 use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Sql};
 pub use bulk::Bulk;
 pub(crate) use drivers::Dedicated;
+pub(crate) use enqueue::{OwnTransaction, has_lost_lanes};
 pub use handed::Enqueue;
 pub use hold::{HoldLost, PruningHold};
 pub use installation::{
@@ -54,6 +55,7 @@ pub use workers::WorkerStatus;
 pub use yielding::PruneReport;
 
 use crate::process::Process;
+use crate::workflow::polls::Polls;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
 const TRIES: usize = 5;
@@ -114,6 +116,7 @@ struct Shared {
     wakes: wake::Wakes,
     commits: commits::Commits,
     groups: group::Groups,
+    polls: Polls,
     large_counts: queues::LargeCounts,
     /// Whether the last request to a borrowed pool failed.
     is_exhausted: AtomicBool,
@@ -148,6 +151,7 @@ impl Client {
             wakes: wake::Wakes::default(),
             commits: commits::Commits::default(),
             groups: group::Groups::default(),
+            polls: Polls::default(),
             large_counts: queues::LargeCounts::default(),
             is_exhausted: AtomicBool::new(false),
             schedule_offset: Mutex::default(),
@@ -228,6 +232,10 @@ impl Client {
 
     fn wakes(&self) -> &wake::Wakes {
         &self.shared.wakes
+    }
+
+    pub(crate) fn polls(&self) -> &Polls {
+        &self.shared.polls
     }
 
     fn commits(&self) -> &commits::Commits {
@@ -333,7 +341,7 @@ impl Client {
     /// Looks up all known queues again, because the tables were truncated and queues declared anew.
     /// Returns for each lane that no longer exists its replacement, or its queue's name if it has
     /// none. Concurrent callers get the same answers.
-    async fn renew_lanes(&self) -> Result<MovedLanes, Error> {
+    pub(crate) async fn renew_lanes(&self) -> Result<MovedLanes, Error> {
         let mut moved = self.shared.moved.lock().await;
         let known = self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for (queue, lanes) in known {

@@ -232,7 +232,7 @@ impl<E: Error + 'static> From<E> for Failure {
 
 /// A [`Failure`] on its way through functions that return any error.
 #[derive(Debug)]
-struct FailureError(Failure);
+pub(crate) struct FailureError(pub(crate) Failure);
 
 impl Display for FailureError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

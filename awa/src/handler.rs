@@ -267,7 +267,7 @@ fn unreadable(attempt: &Attempt) -> Option<String> {
 
 /// Reads args as deep as can be stored: serde_json's own bound is half of
 /// [`limits::ARGS_DEPTH_MAX`] levels.
-fn read<A: DeserializeOwned>(args: &str) -> serde_json::Result<A> {
+pub(crate) fn read<A: DeserializeOwned>(args: &str) -> serde_json::Result<A> {
     let mut reader = serde_json::Deserializer::from_str(args);
     reader.disable_recursion_limit();
     let read = A::deserialize(&mut reader)?;

@@ -19,6 +19,7 @@ use self::turn::Turn;
 mod args;
 pub(crate) mod digest;
 pub(crate) mod held;
+pub(crate) mod links;
 mod sql;
 pub(crate) mod time;
 pub(crate) mod turn;
@@ -58,6 +59,7 @@ pub(crate) struct JobParts {
     tags: Vec<String>,
     /// The trace that the job belongs to.
     trace_parent: Option<String>,
+    links: Option<Box<links::Links>>,
 }
 
 /// A job's unique key, as far as it is set.
@@ -112,11 +114,7 @@ impl Job {
     /// # Errors
     /// Returns the first invalid setting.
     pub fn check(self) -> Result<Self, UserError> {
-        self.parts().map(|parts| Self(Ok(parts)))
-    }
-
-    pub(crate) fn parts(self) -> Result<JobParts, UserError> {
-        self.0
+        self.0.map(|parts| Self(Ok(parts)))
     }
 
     fn set(self, set: impl FnOnce(&mut JobParts) -> Result<(), UserError>) -> Self {
@@ -322,6 +320,7 @@ impl JobParts {
             metadata: BTreeMap::new(),
             tags: Vec::new(),
             trace_parent: None,
+            links: None,
         })
     }
 

@@ -175,6 +175,7 @@ mod process;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod worker;
+mod workflow;
 
 pub use attempt::extend::ExtendError;
 pub use attempt::stopping::StopReason;
@@ -182,6 +183,9 @@ pub use attempt::{AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{
     CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict,
     MoveOutcome, PauseOutcome, RescheduleOutcome, RetryFailedOutcome,
+};
+pub use awa_driver::core::promise::{
+    BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
 };
 pub use awa_driver::core::{
     DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind,
@@ -209,6 +213,10 @@ pub use job::{Job, JobArgs};
 pub use maintenance::{Maintenance, MaintenanceService, MaintenanceStats};
 pub use worker::observer::{AttemptOutcome, OutcomeKind};
 pub use worker::{Health, RunningWorker, ShutdownError, Worker, WorkerStats};
+pub use workflow::{
+    Batch, FailedJob, JobResult, NewBatch, ResultError, SendSignal, Signal, StepError,
+    StepTransaction, Track, Tracked, Workflow,
+};
 
 /// The README's example is a test.
 #[cfg(doctest)]

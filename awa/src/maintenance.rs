@@ -6,6 +6,7 @@ pub(crate) mod candidacy;
 mod keys;
 #[cfg(feature = "metrics")]
 mod measure;
+mod promotion;
 mod pruning;
 mod requests;
 mod rescue;
@@ -339,18 +340,6 @@ impl Shared {
             Duty::TendRings => self.tend_rings().await,
             Duty::Rollup => self.roll_up().await,
         }
-    }
-
-    async fn promote(&self) -> Result<DutyReport, Error> {
-        let promoted = self.client.promote_piece(limits::MOVE_ROWS_MAX).await?;
-        let done = promoted.jobs.len() as u64;
-        self.stats.send_if_modified(|s| {
-            s.promoted += done;
-            done > 0
-        });
-        let more = done == limits::MOVE_ROWS_MAX.unsigned_abs();
-        let ran = if promoted.requests { self.run_requests().await } else { 0 };
-        Ok(DutyReport { done: done + ran, more, next_due: promoted.idle_for() })
     }
 
     async fn roll_up(&self) -> Result<DutyReport, Error> {

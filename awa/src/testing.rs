@@ -77,7 +77,8 @@ use crate::worker::Worker;
 const PAGE: u16 = 1_000;
 
 /// States of jobs that are still to run.
-const WAITING: [JobState; 3] = [JobState::Available, JobState::Scheduled, JobState::Retryable];
+const WAITING: [JobState; 4] =
+    [JobState::Available, JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal];
 
 /// Returns a driver for an in-memory database whose clock follows tokio's, so that workers run on it
 /// as on a server, and instantly if time is paused. Unlike [`client`], it declares no queues.
@@ -257,12 +258,13 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
     }
     *client.schedule_offset() += by;
     let now = client.database_time().await?;
-    for state in [JobState::Scheduled, JobState::Retryable] {
+    for state in [JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal] {
         let mut after = None;
         loop {
             let filter = ListFilter { after, ..ListFilter::newest(state, PAGE) };
             let page: Vec<_> = client.list(filter).await?.into_iter().flatten().collect();
-            for row in &page {
+            // A dependent job has no time of its own.
+            for row in page.iter().filter(|row| row.run_at < awa_driver::core::limits::RUN_AT_MAX) {
                 let due = row.run_at.before(by.into());
                 client.reschedule(row.job, (due > now).then(|| system_time(due))).await?;
             }

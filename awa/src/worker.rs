@@ -216,7 +216,13 @@ impl Worker {
             scheduler,
             copies: copies.clone(),
             deadline: self.deadlines.of_claims(),
-            runner: Arc::new(self.runner(progress, ends, events, &stats, (&heartbeats, &lease))),
+            runner: Arc::new(self.runner(
+                Arc::clone(&progress),
+                ends,
+                events,
+                &stats,
+                (&heartbeats, &lease),
+            )),
             queues: self.queues,
             lease,
             stats: Arc::clone(&stats),
@@ -230,8 +236,9 @@ impl Worker {
         let (client, mut helpers) = (self.client.clone(), JoinSet::new());
         let process = Arc::clone(client.process());
         process.spawn_in(&mut helpers, copies.clone().watch(client.clone()));
-        let cancels = heartbeats.cancels().clone();
-        let listening = listen::listen(client.clone(), queues.clone(), dedicated, wake, cancels);
+        process.spawn_in(&mut helpers, crate::workflow::wake_ups::run(Arc::clone(&progress)));
+        let heard = (heartbeats.cancels().clone(), progress);
+        let listening = listen::listen(client.clone(), queues.clone(), dedicated, wake, heard);
         process.spawn_in(&mut helpers, listening);
         #[cfg(feature = "cron")]
         process.spawn_in(&mut helpers, schedules.run(client.clone(), copies));

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use crate::damage::{Unreadable, UnreadableJob, WrongCounts};
 use crate::ids::JobId;
+use crate::promise::Handle;
 use crate::words::texts;
 
 /// Invalid input that the caller can correct. Nothing was written.
@@ -70,6 +71,18 @@ pub enum UserError {
     /// The feature needs an activated installation, and programs of an older release still work or lead. `processes` names
     /// them. A caller's transaction must be rolled back.
     OlderPrograms { processes: String },
+    /// The text is not the handle of a tracked job or a batch.
+    NotAHandle,
+    /// No tracked job or batch has this handle. It may have expired, or been lost in a failover.
+    UnknownHandle { handle: Handle },
+    /// The unique key is held by this job, which is not tracked.
+    UntrackedHolder { job: JobId },
+    /// The batch has finished or was cancelled, so it accepts no more members.
+    BatchFinished,
+    /// The attempt had already ended.
+    AttemptEnded,
+    /// Two features cannot be combined; `why` names them.
+    Unsupported { why: &'static str },
 }
 
 texts! {
@@ -146,6 +159,18 @@ texts! {
         Error = "error",
         /// How many connections a client has.
         Connections = "connections",
+        /// A job's result.
+        Result = "result",
+        /// The value of a signal or a step.
+        Value = "value",
+        /// The name of a step, signal, wait or sleep.
+        Step = "step name",
+        /// How many steps, signals, waits and sleeps a job has.
+        Steps = "the number of steps and waits",
+        /// How many parents a job has.
+        Parents = "the number of parents",
+        /// How long a wait may take.
+        Timeout = "timeout",
     }
 }
 
@@ -236,6 +261,16 @@ impl fmt::Display for UserError {
             }
             Self::Schedule { name, why } => write!(f, "schedule {name:?}: {why}"),
             Self::InMemory => f.write_str("an in-memory queue runs no SQL and shares no transactions with PostgreSQL: use testing::Memory::transaction, or a client of a testing::Database"),
+            Self::NotAHandle => f.write_str("this is not a handle: one begins with job_ or batch_, followed by an id and 32 hex digits"),
+            Self::UnknownHandle { handle } => {
+                write!(f, "no {} {} has this handle: it may have expired", handle.kind(), handle.id())
+            }
+            Self::UntrackedHolder { job } => {
+                write!(f, "job {job} holds the unique key and is not tracked: track every job with this key")
+            }
+            Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
+            Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
+            Self::Unsupported { why } => f.write_str(why),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
             Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),

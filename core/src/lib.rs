@@ -24,6 +24,7 @@ pub mod limits;
 pub mod locks;
 pub mod ops;
 mod pause;
+pub mod promise;
 mod queue;
 pub mod reply;
 mod request;

@@ -123,3 +123,16 @@ pub const CATCH_UP_MAX: i16 = 1_000;
 /// The protocol that this build records in its claims, heartbeats and leadership. Programs that record none are
 /// excluded from an activated installation.
 pub const PROTOCOL: i16 = 1;
+
+/// Bytes of JSON in a result, a signal or a step's value.
+pub const PROMISE_BYTES_MAX: usize = 64 << 10;
+/// Steps, signals, waits and sleeps of one job.
+pub const JOURNAL_ENTRIES_MAX: usize = 1_000;
+/// Parents of one dependent job.
+pub const PARENTS_MAX: usize = 1_000;
+/// How long promises outlast their job.
+pub const PROMISES_KEPT_FOR: Span = Span::from_secs(7 * 86_400);
+/// When the sweep first reviews a registration.
+pub const PROMISE_CHECKED_AFTER: Span = Span::from_secs(3_600);
+/// How often it reviews one that is still in use.
+pub const PROMISE_CHECKED_EVERY: Span = Span::from_secs(86_400);

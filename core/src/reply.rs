@@ -7,6 +7,7 @@ use crate::activation::DeactivateOutcome;
 use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
+use crate::fault::UserError;
 use crate::home::Home;
 use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
@@ -17,6 +18,7 @@ use crate::job::{
 use crate::key::{JobKey, JobsDigest, RetakenKey, UniqueEnqueue};
 use crate::names::QueueName;
 use crate::pause::Pause;
+use crate::promise::{BatchProgress, DuePromise, Promise, SignalOutcome, Tracked, Watch};
 use crate::queue::ListedQueue;
 use crate::request::Request;
 use crate::retention::StoredRetention;
@@ -156,7 +158,7 @@ replies! {
     StillOpen(xids: Vec<Xid>);
     /// Jobs promoted, with their lanes.
     Promoted(jobs: Vec<(JobId, LaneId)>);
-    /// The clock, the `run_at` of the next deferred job, and whether requests of callers wait.
+    /// The clock, the `run_at` of the next deferred job, and whether requests of callers, wake-ups or reviews of promises wait.
     NextDue { now: Instant, due: Option<Instant>, requests: bool };
     /// The notification is sent, whether anybody listens or not.
     Woken;
@@ -261,6 +263,26 @@ replies! {
     Deactivated(outcome: DeactivateOutcome);
     /// Whether the attempt is open, and so has the new lease.
     LeaseMaterialized { is_open: bool };
+    /// The handles of tracked jobs, or why nothing was stored.
+    JobsTracked(tracked: Result<Tracked, UserError>);
+    /// The response to a signal, and its transaction if it was accepted.
+    SignalSent { outcome: SignalOutcome, xid: Option<Xid> };
+    /// Whether the promise is new, or why nothing was stored.
+    PromiseWritten(is_new: Result<bool, UserError>);
+    /// How many members were unsettled.
+    BatchCancelled { members: i64 };
+    /// Jobs, ascending.
+    JobsFound(jobs: Vec<JobId>);
+    /// Watches by job, each with whether it could be locked.
+    WatchesLocked(watches: Vec<(Watch, bool)>);
+    /// Jobs or batches, ascending, each with an unsettled need.
+    NeedsFound(needs: Vec<(JobId, JobId)>);
+    /// Promises by job and name, and the clock if there are any.
+    PromisesRead { now: Option<Instant>, promises: Vec<Promise> };
+    /// A batch's members by outcome.
+    MembersCounted(progress: BatchProgress);
+    /// Registrations by job, and the clock if there are any.
+    DuePromisesLocked { now: Option<Instant>, due: Vec<DuePromise> };
 }
 
 /// The result of a poll.

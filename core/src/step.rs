@@ -6,6 +6,7 @@
 //! statement: it sees what had committed when it began.
 #![allow(missing_docs, reason = "a step's own text says what its fields are")]
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -14,10 +15,11 @@ use crate::death::Deaths;
 use crate::due::DueTime;
 use crate::filter::{ListFilter, TerminalFilter};
 use crate::identity::{AttemptId, ClaimId};
-use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, WorkerId, Xid};
+use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, RunLease, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
 use crate::key::{JobKey, KeptToken, KeyedNewJob};
 use crate::names::QueueName;
+use crate::promise::{Entry, Handle, Settlement, Tracking, Watch};
 use crate::reply::answers::Kind;
 use crate::request::{Asked, RequestOutcome};
 use crate::ring::{Ring, Segment, Slot};
@@ -37,6 +39,7 @@ mod rows {
     pub(super) mod attempts;
     pub(super) mod dead_letters;
     pub(super) mod leases;
+    pub(super) mod promises;
     pub(super) mod recovery;
     pub(super) mod storage;
 }
@@ -53,4 +56,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters] }
+table! { [storage attempts recovery activation leases dead_letters promises] }

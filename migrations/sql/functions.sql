@@ -680,7 +680,8 @@ select r.job_id, 'available'::text collate "C" as state, l.queue, l.priority, l.
                      offset 0) as r
  where l.lane_id >= 0 and l.lane_id < 9223372036854775807
 union all
-select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
+select d.job_id, case when {is_suspended} then 'waiting_external' else d.state end,
+       l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
        d.args, d.max_attempts, d.run_at, d.created_at, d.attempted_at, d.payload
   from {schema}.deferred_jobs d
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
@@ -712,7 +713,7 @@ select r.job_id, 'running', l.queue, l.priority, l.enqueue_shard, r.kind, a.atte
                       where r.ready_slot = b.ready_slot and r.lane_id = b.lane_id and r.lane_seq = a.lane_seq
                       limit 1) as r;
 comment on view {schema}.live_jobs is
-  'Every job that has not ended, with its body: available, scheduled, retryable or running. Read only.';
+  'Every job that has not ended, with its body: available, scheduled, retryable, waiting_external or running. Read only.';
 
 -- The view is the installation's, also if a superuser migrates. Roles that may read its jobs in their tables may read it.
 do {quote}
@@ -1437,6 +1438,8 @@ end
 comment on function {schema}.request_outcome(bigint) is
   'The outcome of a request: null while it waits; retried; stopping, while a job that ran is being cancelled; the state in which the job was left otherwise, such as cancelled, completed or failed; key_taken, for a retry while another job has the unique key; not_found; refused, if PostgreSQL refuses the change because of the job''s data; unknown after a day.';
 
+{promise_functions}
+
 {cached_functions}
 
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
@@ -1468,6 +1471,12 @@ declare
     'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
     'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
     'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
+    'batch(jsonb, jsonb)', 'batch_progress(text)', 'cancel_batch(text, interval)', 'promise_of(text)', 'read_job(jsonb, text)',
+    'read_members(text, bigint, bigint)', 'read_promises(text[])', 'result(text)', 'send_signal(text, jsonb)',
+    'settle_ended_job()', 'settle_jobs(bigint[], bigint[], text[], jsonb[])', 'signal(text, jsonb)', 'track(jsonb, text[])',
+    'track_documents(jsonb[], text[], text[], text)',
+    'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
+    'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
     'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
     'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
@@ -1487,7 +1496,9 @@ declare
                                   from pg_catalog.unnest(signatures) as s (signature));
   existing constant oid[] := pg_catalog.current_setting('awa.existing_functions');
   keyed constant text[] := array['key_holders', 'take_keys', 'lock_keys', 'hold_keys', 'keep_token', 'read_token'];
-  asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state'];
+  asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state', 'cancel_batch'];
+  tracks constant text[] := array['track', 'batch', 'track_jobs', 'signal', 'send_signal'];
+  results constant text[] := array['result', 'batch_progress', 'read_promises', 'read_members'];
   entry record;
 begin
   -- They belong to the installation's owner, also if a superuser migrates: some run with the privileges of their owner, and only
@@ -1504,7 +1515,8 @@ begin
   for entry in
     select p.oid::pg_catalog.regprocedure as function
       from pg_catalog.pg_proc p
-     where p.oid = any (own) and p.oid <> all (existing) and p.proname = any (keyed || asked || array['activate', 'deactivate'])
+     where p.oid = any (own) and p.oid <> all (existing)
+       and p.proname = any (keyed || asked || tracks || results || array['activate', 'deactivate', 'settle_ended_job'])
   loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
@@ -1544,6 +1556,9 @@ begin
         ('ready_entries', 'INSERT', array['activate']),
         ('lease_claim_batches', 'INSERT', array['deactivate', 'activation_blockers']),
         ('done_entries', 'DELETE', array['delete_finished']),
+        ('ready_entries', 'INSERT', tracks || results),
+        ('ready_entries', 'SELECT', results),
+        ('lease_claim_batches', 'INSERT', array['promise_of', 'settle_jobs', 'write_promise']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
           'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])

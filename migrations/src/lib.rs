@@ -142,6 +142,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v049.sql"),
     },
+    Migration {
+        version: 50,
+        name: "promises",
+        oldest: 35,
+        template: include_str!("../sql/v050.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -370,7 +376,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 49);
+        assert_eq!(LATEST, 50);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

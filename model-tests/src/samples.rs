@@ -1,5 +1,7 @@
 //! One step of each kind, for tests that must look at all of them.
 
+mod promises;
+
 use std::time::Duration;
 
 use awa_core::death::Deaths;
@@ -29,6 +31,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.push(Step::ReadHistory { creates: false });
     steps.extend(installation());
     steps.extend(leases()?);
+    steps.extend(promises::all()?);
     Ok(steps)
 }
 

@@ -31,6 +31,7 @@ mod mutation;
 mod operator;
 mod pause;
 mod progress;
+mod promise;
 mod property;
 mod prune;
 mod request;
@@ -44,6 +45,7 @@ mod table;
 mod table_locks;
 mod times;
 mod unique;
+mod wake_up;
 mod worker;
 mod yielding;
 
@@ -202,7 +204,21 @@ impl World {
     /// # Panics
     /// The session has no transaction, or one that can only be rolled back.
     pub fn apply(&mut self, s: SessionId, step: &Step) -> Applied {
+        // These steps can meet a lock after they have written, as when a trigger settles a promise.
+        let is_restarted = matches!(
+            step,
+            Step::CloseAttempts { .. }
+                | Step::CancelDeferred { .. }
+                | Step::TombstoneReady { .. }
+                | Step::FailUnclaimable { .. }
+                | Step::ResumeJobs { .. }
+        ) && self.tables.promises.versions().next().is_some();
+        let is_restarted = is_restarted || matches!(step, Step::TrackJobs { .. });
+        let before = is_restarted.then(|| (self.tables.clone(), self.txn(s).enqueued));
         let ran = self.run(s, step);
+        if let (Err(Stop::Waits(_)), Some(before)) = (&ran, before) {
+            (self.tables, self.txn(s).enqueued) = before;
+        }
         if let Ok(reply) = &ran {
             self.record_step(s, step, reply);
         }
@@ -395,6 +411,35 @@ impl World {
             Step::Activate => self.activate(s).map(|()| Reply::Executed),
             Step::ReadActivation => Ok(Reply::ActivationRead { activated: self.is_activated(s)? }),
             Step::Deactivate => self.deactivate(s),
+            Step::TrackJobs { tracking } => self.track_jobs(s, tracking).map(Reply::JobsTracked),
+            Step::SendSignal { token, value } => self.send_signal(s, *token, value),
+            Step::HoldAttempt { receipt } => self.hold_attempt(s, receipt),
+            Step::WritePromise { attempt, entry } => {
+                self.write_promise(s, attempt, entry).map(Reply::PromiseWritten)
+            }
+            Step::SettleJobs { settlements } => {
+                self.settle_jobs(s, settlements).map(|()| Reply::Executed)
+            }
+            Step::CancelBatch { batch, grace } => self.cancel_batch(s, *batch, *grace),
+            Step::StoreWatches { watches } => self.store_watches(s, watches),
+            Step::AppendWakeUp { jobs } => Ok(self.append_wake_up(s, jobs)),
+            Step::TakeWakeUps { limit } => Ok(self.take_wake_ups(s, *limit)),
+            Step::LockWatches { on, limit } => Ok(self.lock_watches(s, on, *limit)),
+            Step::FindOpenNeeds { after } => Ok(self.find_open_needs(s, after)),
+            Step::ResumeJobs { jobs } => self.resume_jobs(s, jobs),
+            Step::DropWatches { jobs } => Ok(self.drop_watches(s, jobs)),
+            Step::ReadHandles { handles } => Ok(self.read_handles(s, handles)),
+            Step::ReadMembers { batch, after, limit } => {
+                Ok(self.read_members(s, *batch, *after, *limit))
+            }
+            Step::CountMembers { batch } => Ok(self.count_members(s, *batch)),
+            Step::ReadJournal { job, name } => Ok(self.read_journal(s, *job, name.as_deref())),
+            Step::ReadParents { job, limit } => Ok(self.read_related(s, *job, true, *limit)),
+            Step::ReadDependants { job, limit } => Ok(self.read_related(s, *job, false, *limit)),
+            Step::ReadAwaited { job } => Ok(self.read_awaited(s, *job)),
+            Step::LockDuePromises { limit } => self.lock_due_promises(s, *limit),
+            Step::ExpirePromises { jobs } => Ok(self.expire_promises(s, jobs)),
+            Step::PostponeReviews { until } => Ok(self.postpone_reviews(s, until)),
         }
     }
 

@@ -66,10 +66,11 @@ select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attemp
   join {schema}.queue_lanes l on l.lane_id = r.lane_id
  where r.state = $10 and ($1::text is null or l.queue = $1) and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
    and r.job_id > $6 and r.job_id < $7
+   and not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease) as d)
  order by r.job_id {order}
  limit $8
 
--- [running] running or waiting_external: an open receipt, and the state of its lease if it has one.
+-- [running] running or waiting_external: an open receipt, and the state of its lease if it has one; or a suspended job.
 with lanes as materialized (
   select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
 ),
@@ -102,6 +103,15 @@ found as (
                         where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq
                        offset 0) as r
    where {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+   union all
+  (select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at, r.attempted_at,
+          r.payload #>> '{errors,-1,error}', 'waiting_external', null
+     from {schema}.watches a
+    cross join lateral (select d.* from {schema}.deferred_jobs d where d.job_id = a.job_id and {is_suspended} offset 0) as r
+    where $10 = 'waiting_external' and a.job_id > $6 and a.job_id < $7 and r.lane_id = any (array(select lane_id from lanes))
+      and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+    order by a.job_id {order}
+    limit $8)
 )
 select f.job_id, f.state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease, f.max_attempts,
        f.run_at, f.created_at, f.claimed_at as attempted_at, null::timestamptz as finalized_at,

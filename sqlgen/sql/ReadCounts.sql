@@ -70,7 +70,8 @@ running as materialized (
 ),
 deferred as materialized (
   select count(*) filter (where d.state = 'scheduled') as scheduled,
-         count(*) filter (where d.state = 'retryable') as retryable
+         count(*) filter (where d.state = 'retryable') as retryable,
+         count(*) filter (where {is_suspended}) as suspended
     from {schema}.deferred_jobs d
    where d.{heap_scan} and d.lane_id in (select lane_id from lanes)
 ),
@@ -80,8 +81,8 @@ pruned as materialized (
     from {schema}.queue_terminal_rollups r
    where r.lane_id in (select lane_id from lanes)
 )
-select available.n as available, deferred.scheduled, deferred.retryable, running.n as running,
-       waiting.n as waiting_external,
+select available.n as available, deferred.scheduled - deferred.suspended as scheduled, deferred.retryable,
+       running.n as running, waiting.n + deferred.suspended as waiting_external,
        (compact.n - hidden.n + general.completed)::bigint as completed, general.failed, general.cancelled,
        pruned.other as pruned_other, pruned.failed as pruned_failed
   from {schema}.queues q

@@ -100,7 +100,7 @@ running as materialized (
    cross join lateral unnest(o.receipts) as r
 ),
 deferred as materialized (
-  select d.lane_id, d.state, count(*) as n
+  select d.lane_id, d.state, count(*) as n, count(*) filter (where {is_suspended}) as suspended
     from {schema}.deferred_jobs d
    where d.{heap_scan}
    group by d.lane_id, d.state
@@ -112,7 +112,8 @@ pruned as materialized (
 ),
 facts (lane_id, state, n) as (
   select lane_id, state, n from general
-  union all select lane_id, state, n from deferred
+  union all select lane_id, state, n - suspended from deferred
+  union all select lane_id, 'waiting_external', suspended from deferred
   union all select lane_id, 'available', n from available
   union all select lane_id, 'completed', n from compact
   union all select lane_id, 'completed', - n from hidden

@@ -4,6 +4,7 @@ mod claimed;
 mod deaths;
 mod installation;
 mod jobs;
+mod promises;
 mod schedules;
 mod yielding;
 
@@ -171,6 +172,16 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::Moved => Reply::Moved(each(rows, job_and_lane)?),
         Kind::JobLoaded => jobs::loaded(optional(rows, jobs::readable)?)?,
         Kind::JobsListed => Reply::JobsListed(each(rows, jobs::readable)?),
+        Kind::JobsTracked => promises::tracked(only(rows)?)?,
+        Kind::SignalSent => promises::signal_sent(only(rows)?)?,
+        Kind::PromiseWritten => promises::written(only(rows)?)?,
+        Kind::BatchCancelled => Reply::BatchCancelled { members: only(rows)?.get("members")? },
+        Kind::JobsFound => Reply::JobsFound(each(rows, |row| Ok(JobId(row.get("job_id")?)))?),
+        Kind::WatchesLocked => Reply::WatchesLocked(each(rows, promises::watch)?),
+        Kind::NeedsFound => Reply::NeedsFound(each(rows, promises::need)?),
+        Kind::PromisesRead => promises::promises(rows)?,
+        Kind::MembersCounted => Reply::MembersCounted(promises::progress(only(rows)?)?),
+        Kind::DuePromisesLocked => promises::due(rows)?,
         Kind::Executed => Reply::Executed,
         Kind::LeaseTaken => Reply::LeaseTaken(installation::lease(only(rows)?)?),
         Kind::LeaseChecked => Reply::LeaseChecked { leads: only(rows)?.get("leads")? },

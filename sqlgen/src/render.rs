@@ -7,6 +7,7 @@ mod jobs;
 mod keys;
 mod leases;
 mod locks;
+mod promises;
 mod requests;
 mod schedules;
 mod workers;
@@ -23,6 +24,7 @@ use awa_core::{Gate, QueueName, Ring, SchemaName, Slot, Step};
 
 pub(crate) use attempts::fence_key;
 pub(crate) use jobs::enqueue_mixed;
+use promises::{handle, ids};
 
 use crate::encode::{Json, Values};
 use crate::template::{Template, Words};
@@ -422,6 +424,45 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::Activate => sql.bind(sql!("Activate"), values![]),
         Step::ReadActivation => sql.bind(sql!("ReadActivation"), values![]),
         Step::Deactivate => sql.bind(sql!("Deactivate"), values![]),
+        Step::TrackJobs { tracking } => promises::track(sql, tracking),
+        Step::SendSignal { token, value } => {
+            sql.bind(sql!("SendSignal"), handle(*token).one(Json(value)))
+        }
+        Step::HoldAttempt { receipt } => promises::hold(sql, receipt),
+        Step::WritePromise { attempt, entry } => promises::write(sql, attempt, entry),
+        Step::SettleJobs { settlements } => promises::settle(sql, settlements),
+        Step::CancelBatch { batch, grace } => {
+            sql.bind(sql!("CancelBatch"), handle(*batch).one(grace.us()))
+        }
+        Step::StoreWatches { watches } => promises::store_watches(sql, watches),
+        Step::AppendWakeUp { jobs } => sql.bind(sql!("AppendWakeUp"), ids(jobs)),
+        Step::TakeWakeUps { limit } => sql.plan_and_bind(sql!("TakeWakeUps"), values![*limit]),
+        Step::LockWatches { on, limit } => {
+            sql.plan_and_bind(sql!("LockWatches"), ids(on).one(*limit))
+        }
+        Step::FindOpenNeeds { after } => promises::find_open_needs(sql, after),
+        Step::ResumeJobs { jobs } => promises::resume(sql, jobs),
+        Step::DropWatches { jobs } => sql.plan_and_bind(sql!("DropWatches"), ids(jobs)),
+        Step::ReadHandles { handles } => {
+            sql.bind(sql!("ReadHandles"), promises::handles(values![], handles))
+        }
+        Step::ReadMembers { batch, after, limit } => {
+            sql.bind(sql!("ReadMembers"), handle(*batch).one(after.0).one(*limit))
+        }
+        Step::CountMembers { batch } => sql.bind(sql!("CountMembers"), handle(*batch)),
+        Step::ReadJournal { job, name } => promises::read_journal(sql, *job, name.as_deref()),
+        Step::ReadParents { job, limit } => {
+            sql.plan_and_bind(sql!("ReadParents"), values![job.0, *limit])
+        }
+        Step::ReadDependants { job, limit } => {
+            sql.plan_and_bind(sql!("ReadDependants"), values![job.0, *limit])
+        }
+        Step::ReadAwaited { job } => sql.plan_and_bind(sql!("ReadAwaited"), values![job.0]),
+        Step::LockDuePromises { limit } => {
+            sql.plan_and_bind(sql!("LockDuePromises"), values![*limit])
+        }
+        Step::ExpirePromises { jobs } => sql.plan_and_bind(sql!("ExpirePromises"), ids(jobs)),
+        Step::PostponeReviews { until } => promises::postpone(sql, until),
     }
 }
 

@@ -96,6 +96,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
     ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),
     ("first_deferred", include_str!("../sql/leaf/first_deferred.sql")),
+    ("is_suspended", include_str!("../sql/leaf/is_suspended.sql")),
+    ("promise", include_str!("../sql/leaf/promise.sql")),
     ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
 ];
 

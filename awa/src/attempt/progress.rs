@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::handler::Attempt;
+use crate::workflow::outbox::Outbox;
 
 /// Minimum time between two writes of a worker.
 const EVERY: Duration = Duration::from_secs(1);
@@ -24,8 +25,10 @@ const ROWS_MAX: usize = 512;
 /// The progress of all attempts that a worker runs. One task stores what is new, each second.
 #[derive(Debug)]
 pub(crate) struct ProgressStore {
-    pub(super) client: Client,
-    pub(super) worker: WorkerId,
+    pub(crate) client: Client,
+    pub(crate) worker: WorkerId,
+    /// The other values that accompany outcomes.
+    pub(crate) promises: Outbox,
     kept: Mutex<Kept>,
 }
 
@@ -56,7 +59,7 @@ pub(super) struct Progress {
 
 impl ProgressStore {
     pub(crate) fn new(client: Client, worker: WorkerId) -> Self {
-        Self { client, worker, kept: Mutex::default() }
+        Self { client, worker, promises: Outbox::default(), kept: Mutex::default() }
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {

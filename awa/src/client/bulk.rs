@@ -201,6 +201,8 @@ impl Client {
         let jobs = self.jobs_until_now(jobs).await?;
         // Jobs change their state and their last error all the time. If these select them, a second look would find others.
         let is_once = state.is_some() || jobs.error.is_some();
+        // A job that waits in place has a running handler.
+        let may_run = state.is_none_or(|state| state == JobState::WaitingExternal);
         let (mut taken, mut outcomes) = (BTreeSet::new(), BTreeMap::new());
         loop {
             let (mut waiting, mut running) =
@@ -214,7 +216,7 @@ impl Client {
             waiting.retain(|job| !outcomes.contains_key(job));
             for piece in waiting.chunks(JOBS_AT_ONCE) {
                 for (job, outcome) in self.cancel_unless_running(piece).await? {
-                    if outcome == CancelOutcome::Running && state.is_none() {
+                    if outcome == CancelOutcome::Running && may_run {
                         running.push(job);
                     } else {
                         outcomes.insert(job, outcome);
@@ -241,7 +243,7 @@ impl Client {
     ) -> Result<(Vec<JobId>, Vec<JobId>), Error> {
         let (mut waiting, mut running) = (Vec::new(), Vec::new());
         for filter in open(state, jobs) {
-            let runs = matches!(filter.state, JobState::Running | JobState::WaitingExternal);
+            let runs = filter.state == JobState::Running;
             let mut pages = Pages::of(filter);
             while let Some(page) = pages.next(self).await? {
                 for job in page {

@@ -108,7 +108,7 @@ impl Drop for Asking {
 
 impl Client {
     /// Notifies the workers of these lanes when the caller's transaction commits.
-    pub(super) fn wake_on_commit(&self, xid: Xid, lanes: Vec<LaneId>) {
+    pub(crate) fn wake_on_commit(&self, xid: Xid, lanes: Vec<LaneId>) {
         if self.commits().add(xid, lanes) {
             let asking = Asking { client: self.led_by(None), has_ended: false };
             // Outside a runtime the task is dropped here: workers find the jobs by polling.

@@ -24,7 +24,7 @@ struct Split {
 }
 
 /// The transaction of jobs that aren't enqueued in a caller's.
-pub(super) type OwnTransaction = &'static awa_driver::tokio_postgres::Client;
+pub(crate) type OwnTransaction = &'static awa_driver::tokio_postgres::Client;
 
 /// Enqueue, alone or in a transaction of your own.
 impl Client {
@@ -117,7 +117,7 @@ impl Client {
     }
 
     /// Runs an enqueue in a caller's transaction.
-    pub(super) async fn drive_enqueue<O: Operation>(
+    pub(crate) async fn drive_enqueue<O: Operation>(
         &self,
         transaction: &mut impl Executor,
         enqueue: O,
@@ -177,7 +177,7 @@ impl Client {
     }
 
     /// The database's time, if a job needs it.
-    pub(super) async fn clock_for<E: Executor>(
+    pub(crate) async fn clock_for<E: Executor>(
         &self,
         jobs: &[JobParts],
         within: Option<&mut E>,
@@ -191,7 +191,7 @@ impl Client {
     }
 
     /// The job in its lane, and when it is due; `None`: now.
-    pub(super) async fn place<E: Executor>(
+    pub(crate) async fn place<E: Executor>(
         &self,
         job: JobParts,
         clock: Option<Instant>,
@@ -245,7 +245,7 @@ impl Client {
 
 /// Whether there was no lane or slot for the jobs: no slot is open, or the lanes that this client
 /// knows no longer exist.
-pub(super) fn has_lost_lanes(error: &Error) -> bool {
+pub(crate) fn has_lost_lanes(error: &Error) -> bool {
     error.as_mismatch().is_some_and(Mismatch::has_no_open_slot)
 }
 

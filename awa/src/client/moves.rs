@@ -73,7 +73,7 @@ impl Client {
         pairs: &[(Lane, LaneId)],
     ) -> Result<u64, Error> {
         let mut moved = 0;
-        for state in [JobState::Scheduled, JobState::Retryable] {
+        for state in [JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal] {
             let queue = Some(from.clone());
             let mut filter = ListFilter {
                 jobs: JobFilter { queue, ..JobFilter::default() },

@@ -46,7 +46,7 @@ impl Client {
         Self { traces: Traces(Some(Arc::new(current))), ..self }
     }
 
-    pub(super) fn trace(&self, job: &mut JobParts) {
+    pub(crate) fn trace(&self, job: &mut JobParts) {
         if let Some(current) = &self.traces.0 {
             job.trace(|| current());
         }

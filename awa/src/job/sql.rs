@@ -55,6 +55,8 @@ impl JobParts {
             metadata,
             tags,
             trace_parent,
+            // `Job::parts` has rejected any.
+            links: _,
         } = self;
         if trace_parent.is_some() {
             return Err(UserError::NotInSql { field: Field::TraceParent });

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker};
-use awa_driver::core::ops::{Claim, ClaimOutcome, Finish, Promote, RunRequests};
+use awa_driver::core::ops::{Claim, ClaimOutcome, Finish, Promote, RunRequests, SweepPromises};
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    ClaimId, Field, JobRow, Lane, Refusal, RequestId, Span, UserError, Window, WorkerId,
+    AttemptId, ClaimId, Field, JobRow, Lane, Refusal, RequestId, Span, UserError, Window, WorkerId,
     WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
@@ -26,6 +26,7 @@ use crate::worker::completions::{Ends, Outcome};
 use crate::worker::heartbeat::describe;
 use crate::worker::holdings::Holdings;
 use crate::worker::run::Runner;
+use crate::workflow::wake_ups::{self, Left};
 
 /// Attempts of one drain. More come of a handler that enqueues its own job again and again.
 const ATTEMPTS_MAX: i64 = 2_000;
@@ -62,11 +63,14 @@ impl Worker {
             // Nothing: the handler stored the end of its attempt itself.
             if let Ok((end, claimed_at)) = ended.try_recv() {
                 let claim = ClaimId::new(end.receipt.batch, claimed_at);
+                let attempt = AttemptId::new(end.receipt, claimed_at);
                 let mut finish = Finish::new(vec![end]).of_claims([claim]);
                 while let Some(close) = finish.next() {
+                    let close = runner.progress.promises.attach(close, || [claim].into());
                     let closed = client.run(close).await?;
                     finish.take(closed.map_err(|refusal| Error::refused("store an end", refusal))?);
                 }
+                runner.progress.promises.handle_stored([attempt].into_iter());
             }
             jobs.extend(client.load(id).await?);
             let (field, attempts) = (Field::Jobs, jobs.len() as i64);
@@ -155,7 +159,10 @@ async fn next(
         let promoted = client.run_settled(Promote::new(limits::MOVE_ROWS_MAX)?).await?;
         let run = RunRequests::new(RequestId(0), limits::REQUESTS_AT_ONCE)?;
         let has_run = promoted.requests && !client.run_settled(run).await?.done.is_empty();
-        if !has_run && (promoted.jobs.len() as i64) < limits::MOVE_ROWS_MAX {
+        let has_more = promoted.requests
+            && (client.run_settled(SweepPromises::default()).await?
+                | (wake_ups::serve(client).await?.1 == Left::More));
+        if !has_run && !has_more && (promoted.jobs.len() as i64) < limits::MOVE_ROWS_MAX {
             break;
         }
     }

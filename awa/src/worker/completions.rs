@@ -20,6 +20,7 @@ use crate::clock::HostClock;
 use crate::worker::WorkerStats;
 use crate::worker::heartbeat::HeldLease;
 use crate::worker::holdings::Holdings;
+use crate::workflow::outbox::Outbox;
 
 /// Minimum time between two warnings that ends wait for other sessions' locks.
 const WARN_EVERY: Duration = Duration::from_secs(30);
@@ -160,15 +161,16 @@ impl Flusher {
         while let Some(action) = self.batcher.poll(self.clock.now()) {
             match action {
                 BatcherAction::Flush(mut flush) => {
-                    let client = self.client.clone();
+                    let (client, progress) = (self.client.clone(), Arc::clone(&self.progress));
                     self.client.process().spawn_in(&mut self.flying, async move {
-                        let stored = store(&client, &mut flush).await;
+                        let stored = store(&client, &progress.promises, &mut flush).await;
                         (flush, stored.err())
                     });
                 }
                 BatcherAction::Rejected(end) => {
                     tracing::error!(receipt = %end.receipt.id(), "an end can't be stored; its job is tried again past the attempt's deadline");
                     self.holdings.reject(end.receipt);
+                    self.progress.promises.handle_rejected(end.receipt);
                     self.stats.send_modify(|s| s.rejected += 1);
                 }
                 BatcherAction::Drained => return true,
@@ -230,6 +232,7 @@ impl Flusher {
         let id = |end: &Finished| AttemptId::new(end.receipt, times[&end.receipt.batch]);
         let ends = || stored.iter().chain(stale);
         ends().filter(|end| end.progress.is_some()).for_each(|end| self.progress.forget(id(end)));
+        self.progress.promises.handle_stored(ends().map(id));
         self.holdings.settle(ends().map(id));
     }
 
@@ -264,8 +267,9 @@ impl Trouble {
 }
 
 /// Runs the transactions of a flush, up to the first that fails.
-async fn store(client: &Client, flush: &mut Flush) -> Result<(), Trouble> {
+async fn store(client: &Client, promises: &Outbox, flush: &mut Flush) -> Result<(), Trouble> {
     while let Some(close) = flush.next() {
+        let close = promises.attach(close, || flush.claims());
         match operate("store how attempts ended", client.run(close)).await {
             Ok(Ok(did)) => flush.take(did),
             Ok(Err(

@@ -1,16 +1,21 @@
 //! Listens for notifications of new jobs, so that a sleeping worker need not wait for its next
 //! poll; and of requests to cancel jobs that it runs.
 
+use std::sync::Arc;
+
+use awa_driver::core::ops::WAKE_UP_LANE;
 use awa_driver::core::runtime::listening::{self, ListeningAction};
 use awa_driver::core::{LaneId, QueueName, Span};
 use awa_driver::listen::{Notification, Notified};
 use awa_driver::{Error, Sessions, Subscription};
 use tokio::sync::mpsc::Sender;
 
+use crate::attempt::ProgressStore;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::cancels::Cancels;
 use crate::worker::connections::Bypass;
+use crate::workflow::wake_ups::WakeUps;
 
 /// Pause before listening is tried again.
 const RETRY: std::time::Duration = std::time::Duration::from_secs(5);
@@ -37,7 +42,7 @@ pub(crate) async fn listen(
     queues: Vec<QueueName>,
     at: Bypass,
     wakes: Sender<Woken>,
-    cancels: Cancels,
+    (cancels, store): (Cancels, Arc<ProgressStore>),
 ) {
     let is_own = |lanes: &[LaneId]| {
         let mut known = queues.iter().filter_map(|queue| client.known_lanes(queue));
@@ -56,7 +61,7 @@ pub(crate) async fn listen(
             Ok(Some(listener)) => tokio::select! {
                 biased;
                 () = room_requested() => None,
-                ended = forward(listener, is_own, &wakes, &cancels) => match ended {
+                ended = forward(listener, is_own, &wakes, (&cancels, &store.promises.wake_ups)) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),
                 },
@@ -91,7 +96,7 @@ async fn forward(
     mut listener: Box<dyn Subscription>,
     is_own: impl Fn(&[LaneId]) -> bool,
     wakes: &Sender<Woken>,
-    cancels: &Cancels,
+    (cancels, wake_ups): (&Cancels, &WakeUps),
 ) -> Result<(), Error> {
     let (clock, mut listening) = (HostClock::start(), listening::Listening::default());
     // Jobs may have come while nobody listened.
@@ -99,6 +104,7 @@ async fn forward(
     loop {
         if let Some(Woken::All) = woken {
             cancels.handle_notified(None);
+            wake_ups.handle_missed();
         }
         if let Some(woken) = woken.take()
             && wakes.send(woken).await.is_err()
@@ -122,6 +128,9 @@ async fn forward(
                         woken = listener.has_missed().then_some(Woken::All);
                     }
                     Notification { notified: Notified::Lanes(lanes), is_throttled, .. } => {
+                        if lanes.contains(&WAKE_UP_LANE) {
+                            wake_ups.handle_notified(is_throttled);
+                        }
                         if is_own(&lanes) {
                             listening.handle_notified(&lanes, clock.now());
                         } else {

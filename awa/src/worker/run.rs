@@ -33,6 +33,7 @@ use crate::worker::restarts::Restarts;
 use crate::worker::suspects::Isolation;
 use crate::worker::times::Times;
 use crate::worker::{blocking, measure, suspects, turns};
+use crate::workflow::relations::{self, Mark};
 
 /// Time that a handler has to return after its deadline, or after a shutdown's limit for handlers,
 /// if the event that it waited for came in time. A command may have ended, or an answer come,
@@ -78,7 +79,8 @@ impl Runner {
         let is_over = stop.borrow().is_some() || self.cancels.has(job.attempt_id());
         let turn = Turn::of(&job);
         // Few jobs need admission, and the future of each attempt would have room for it.
-        let _isolation = if !is_over && (turn.is_some() || suspects::is_suspect(&job)) {
+        let is_gated = turn.is_some() || Mark::of(&job) == Some(Mark::Dependent);
+        let _isolation = if !is_over && (is_gated || suspects::is_suspect(&job)) {
             let ControlFlow::Continue(isolation) = Box::pin(self.admit(queue, &job, turn)).await
             else {
                 return;
@@ -103,6 +105,7 @@ impl Runner {
                 let span = self.span(queue, &attempt);
                 let handled = self.watched(&attempt, stop).instrument(span).await;
                 self.time(queue, &job.kind, began.elapsed(), handled.as_ref());
+                let handled = attempt.journal().suspension().map(Err).or(handled);
                 handled.or_else(|| self.restarts.handle_stopped(&attempt).map(Err))
             }
             None => None,
@@ -138,18 +141,28 @@ impl Runner {
         if let Some(Err(failure)) = &handled {
             self.tell(queue, &job, failure, &finished.ending);
         }
+        self.progress.promises.add(&attempt, &finished);
         if self.ends.send(Finished { progress, ..finished }, job.claimed_at).await {
             let _ = self.events.send(over());
         }
     }
 
-    /// Consults the job's unique key and isolates a suspect. Ends the attempt if the job may not start.
+    /// Consults the job's parents and unique key, and isolates a suspect. Ends the attempt if the job may not start.
     async fn admit(
         &self,
         queue: QueueNo,
         job: &Arc<HeldJob>,
         turn: Option<Turn>,
     ) -> ControlFlow<(), Option<Box<Isolation>>> {
+        if Mark::of(job) == Some(Mark::Dependent)
+            && let Some((finished, watch)) = relations::refused(&self.client, job).await
+        {
+            if let Some(watch) = watch {
+                self.progress.promises.add_watch(job.attempt_id(), watch);
+            }
+            self.skip(queue, job, finished).await;
+            return ControlFlow::Break(());
+        }
         if let Some(turn) = turn
             && let Some(finished) = turns::refused(&self.client, job, turn).await
         {
@@ -170,7 +183,9 @@ impl Runner {
 
     /// Ends the attempt of a job whose handler must not be called.
     async fn skip(&self, queue: QueueNo, job: &Arc<HeldJob>, finished: Finished) {
-        self.observe(queue, &self.attempt(job, None, self.shared()), &finished, None);
+        let attempt = self.attempt(job, None, self.shared());
+        self.observe(queue, &attempt, &finished, None);
+        self.progress.promises.add(&attempt, &finished);
         if self.ends.send(finished, job.claimed_at).await {
             let _ = self.events.send(PlaceFreed { queue, ran: None });
         }

@@ -16,3 +16,4 @@ mod schema;
 mod security;
 mod unique;
 mod workers;
+mod workflows;

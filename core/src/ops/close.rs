@@ -12,12 +12,14 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::books::{balance, len};
-use super::{Ended, Operation, Transaction};
+use super::promises::{settle, watch};
+use super::{Ended, Operation, Transaction, exchange};
 use crate::identity::ClaimId;
 use crate::ids::{BatchId, ReceiptId};
 use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
 use crate::limits::ATTEMPTS_MAX;
+use crate::promise::{Settlement, Watch};
 use crate::rules::{
     AfterFailure, BodyTraits, after_failure, is_compact_eligible, jittered_backoff, turn_pause,
     unsupported_pause,
@@ -160,7 +162,7 @@ pub enum Path {
     General,
 }
 
-/// Closes attempts on one path: a transaction of one flush.
+/// Closes attempts on one path, in one transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Close {
     path: Path,
@@ -168,6 +170,8 @@ pub struct Close {
     receipts: Vec<Receipt>,
     progress: Vec<(Receipt, Option<String>)>,
     claims: Vec<ClaimId>,
+    settlements: Vec<(Receipt, Settlement)>,
+    watches: Vec<(Receipt, Watch)>,
 }
 
 /// The result of closing attempts.
@@ -200,7 +204,29 @@ impl Close {
     fn all_alike(path: Path, mut receipts: Vec<Receipt>) -> Self {
         receipts.sort_by_key(Receipt::id);
         receipts.dedup_by_key(|r| r.id());
-        Self { path, exits: Vec::new(), receipts, progress: Vec::new(), claims: Vec::new() }
+        Self::of(path, Vec::new(), receipts)
+    }
+
+    fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
+        let (progress, claims, settlements, watches) = Default::default();
+        Self { path, exits, receipts, progress, claims, settlements, watches }
+    }
+
+    /// Whether this closes the attempt.
+    #[must_use]
+    pub fn names(&self, receipt: &Receipt) -> bool {
+        self.receipts.binary_search_by_key(&receipt.id(), Receipt::id).is_ok()
+    }
+
+    /// Also stores the results of successes and the watches of suspensions, for those attempts that it closes. If there
+    /// are any, this takes a second flush.
+    #[must_use]
+    pub fn with_promises(
+        self,
+        settlements: Vec<(Receipt, Settlement)>,
+        watches: Vec<(Receipt, Watch)>,
+    ) -> Self {
+        Self { settlements, watches, ..self }
     }
 
     /// The path that these attempts take.
@@ -215,7 +241,7 @@ impl Close {
         exits.sort_by_key(|e| e.receipt.id());
         exits.dedup_by_key(|e| e.receipt.id());
         let receipts = exits.iter().map(|e| e.receipt).collect();
-        Self { path: Path::General, exits, receipts, progress: Vec::new(), claims: Vec::new() }
+        Self::of(Path::General, exits, receipts)
     }
 
     /// Leaves this progress to the next attempts.
@@ -224,11 +250,18 @@ impl Close {
     }
 }
 
+fn of_closed<T>(closed: &BTreeSet<ReceiptId>, all: Vec<(Receipt, T)>) -> Vec<T> {
+    all.into_iter()
+        .filter(|(receipt, _)| closed.contains(&receipt.id()))
+        .map(|(_, it)| it)
+        .collect()
+}
+
 impl Operation for Close {
     type Outcome = Closed;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
-        let Self { path, exits, receipts, progress, claims } = self;
+        let Self { path, exits, receipts, progress, claims, settlements, watches } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
@@ -240,19 +273,28 @@ impl Operation for Close {
             (None, Some(FenceClaims { batches, claims }))
         };
         let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
+        let commits = settlements.is_empty() && watches.is_empty();
         let closed = match path {
             Path::Compact => {
-                tx.last((fence, CompleteCompact { receipts: receipts.clone() })).await?.1
+                let complete = CompleteCompact { receipts: receipts.clone() };
+                exchange(tx, (fence, complete), commits).await?.1
             }
             Path::HandBack => {
-                tx.last((fence, leave, HandBack { receipts: receipts.clone() })).await?.2
+                let hand_back = HandBack { receipts: receipts.clone() };
+                exchange(tx, (fence, leave, hand_back), commits).await?.2
             }
-            Path::General => tx.last((fence, leave, CloseAttempts { exits })).await?.2,
+            Path::General => {
+                exchange(tx, (fence, leave, CloseAttempts { exits }), commits).await?.2
+            }
         };
         let ids: BTreeSet<ReceiptId> = closed.iter().copied().collect();
         let left: Vec<_> = receipts.iter().filter(|r| !ids.contains(&r.id())).copied().collect();
         let both = len(&closed) + len(&left);
         balance("attempts closed and left, of those named", len(&receipts), both)?;
+        if !commits {
+            tx.last((settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches))))
+                .await?;
+        }
         Ok(Closed { path, closed, left })
     }
 }

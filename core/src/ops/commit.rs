@@ -1,11 +1,14 @@
 //! Ends an attempt in a transaction that also has its handler's own rows.
 
 use alloc::vec;
+use alloc::vec::Vec;
 
+use super::promises::settle;
 use super::{End, Ended, Finished, Operation, Path, Transaction};
 use crate::identity::AttemptId;
 use crate::ids::WorkerId;
 use crate::job::{ClaimedJob, Ending, Exit};
+use crate::promise::Settlement;
 use crate::step::ask::{CloseAttempts, CompleteCompact, FenceAttempt, FenceClaimedAttempt};
 use crate::time::Instant;
 
@@ -21,13 +24,20 @@ pub struct CommitAttempt {
     end: Finished,
     worker: Option<WorkerId>,
     claimed_at: Option<Instant>,
+    settlement: Option<Settlement>,
 }
 
 impl CommitAttempt {
     /// Ends the attempt on `job`, which `worker` claimed.
     #[must_use]
     pub const fn new(job: &ClaimedJob, worker: Option<WorkerId>) -> Self {
-        Self { end: Finished::completed(job), worker, claimed_at: None }
+        Self { end: Finished::completed(job), worker, claimed_at: None, settlement: None }
+    }
+
+    /// Also settles the job's promise.
+    #[must_use]
+    pub fn settling(self, settlement: Option<Settlement>) -> Self {
+        Self { settlement, ..self }
     }
 
     /// Names the `attempted_at` that the claim returned. The attempt then counts as ended if a failover
@@ -43,7 +53,7 @@ impl Operation for CommitAttempt {
     type Outcome = bool;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
-        let Self { end, worker, claimed_at } = self;
+        let Self { end, worker, claimed_at, settlement } = self;
         let receipt = end.receipt;
         let fence = match claimed_at.map(|at| AttemptId::new(receipt, at)) {
             Some(attempt) => (None, Some(FenceClaimedAttempt { attempt, worker })),
@@ -59,6 +69,10 @@ impl Operation for CommitAttempt {
         if is_own && closed.is_empty() && end.path() == Path::Compact {
             closed = tx.ask(general()).await?;
         }
-        if is_own && !closed.is_empty() { Ok(true) } else { Err(End::With(false)) }
+        if !is_own || closed.is_empty() {
+            return Err(End::With(false));
+        }
+        tx.ask(settle(Vec::from_iter(settlement))).await?;
+        Ok(true)
     }
 }

@@ -28,7 +28,8 @@ pub struct Promoted {
     /// When the next deferred job is due; `None` if there is none. Not after `now` if the limit
     /// left due jobs behind, or another session is promoting them.
     pub due: Option<Instant>,
-    /// Whether requests of callers wait ([`RunRequests`](super::RunRequests)).
+    /// Whether there is work for [`RunRequests`](super::RunRequests), [`ServeWakeUps`](super::ServeWakeUps) or
+    /// [`SweepPromises`](super::SweepPromises).
     pub requests: bool,
 }
 

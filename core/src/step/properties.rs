@@ -95,6 +95,17 @@ impl Step {
         if let Self::EnqueueKeyed { jobs, .. } | Self::EnqueueUnique { jobs, .. } = self {
             return jobs.iter().map(|keyed| job(&keyed.job)).sum();
         }
+        if let Self::TrackJobs { tracking } = self {
+            let hook = |hook: &(NewJob, bool)| job(&hook.0);
+            return tracking
+                .jobs
+                .iter()
+                .map(|t| job(&t.job) + t.hook.as_ref().map_or(0, hook))
+                .sum();
+        }
+        if let Self::SettleJobs { settlements } = self {
+            return settlements.iter().map(|s| s.value.as_ref().map_or(0, String::len)).sum();
+        }
         if let Self::CloseAttempts { exits } = self {
             return exits.iter().map(error).sum();
         }

@@ -67,7 +67,11 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "WakeCommitted",
             "ReadOwnXid",
             "AppendRequests",
-            "Activate"
+            "Activate",
+            "TrackJobs",
+            "TrackJobs",
+            "TrackJobs",
+            "SendSignal"
         ]
     );
     for (level, words) in [

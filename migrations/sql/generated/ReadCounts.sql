@@ -129,7 +129,9 @@
     ),
     deferred as materialized (
       select count(*) filter (where d.state = 'scheduled') as scheduled,
-             count(*) filter (where d.state = 'retryable') as retryable
+             count(*) filter (where d.state = 'retryable') as retryable,
+             count(*) filter (where (d.state = 'scheduled' and (d.attempted_at is not null or d.run_at > '9999-12-31 00:00:00+00')
+     and exists (select from {schema}.watches w where w.job_id = d.job_id and w.run_lease = d.run_lease offset 0))) as suspended
         from {schema}.deferred_jobs d
        where d.ctid >= '(0,0)' and d.lane_id in (select lane_id from lanes)
     ),
@@ -139,8 +141,8 @@
         from {schema}.queue_terminal_rollups r
        where r.lane_id in (select lane_id from lanes)
     )
-    select available.n as available, deferred.scheduled, deferred.retryable, running.n as running,
-           waiting.n as waiting_external,
+    select available.n as available, deferred.scheduled - deferred.suspended as scheduled, deferred.retryable,
+           running.n as running, waiting.n + deferred.suspended as waiting_external,
            (compact.n - hidden.n + general.completed)::bigint as completed, general.failed, general.cancelled,
            pruned.other as pruned_other, pruned.failed as pruned_failed
       from {schema}.queues q

@@ -23,3 +23,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.activate() to {role};
+grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, jsonb),
+  {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
+  {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.result(text), {schema}.batch_progress(text),
+  {schema}.read_promises(text[]), {schema}.read_members(text, bigint, bigint) to {role};

@@ -28,6 +28,13 @@ grant execute on function
   {schema}.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int),
   {schema}.cached_complete_one(bigint, int, bigint, bigint, int),
   {schema}.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int) to {role};
+grant insert, update, delete
+  on {schema}.promises, {schema}.needs, {schema}.watches, {schema}.wake_ups, {schema}.failure_hooks to {role};
+grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, jsonb), {schema}.cancel_batch(text, interval),
+  {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
+  {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.promise_of(text),
+  {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
+  {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.
 do {quote}

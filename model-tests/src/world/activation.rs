@@ -58,7 +58,14 @@ impl World {
     fn activation_blockers(&mut self, s: SessionId) -> Done<Vec<(String, i64)>> {
         self.read(s, &[Rel::Leases])?;
         let (t, view) = (&self.tables, self.view(s));
-        let mut all = [("extended attempts", t.leases.seen(&view).count())];
+        let registered = self.places_of(&view, &|job| self.promise(&view, job, "").is_some());
+        let mut all = [
+            ("extended attempts", t.leases.seen(&view).count()),
+            (
+                "jobs with promises",
+                registered.iter().filter(|job| !job.state.is_terminal()).count(),
+            ),
+        ];
         all.sort_unstable();
         let used = all.into_iter().filter(|(_, uses)| *uses > 0);
         Ok(used.map(|(feature, uses)| (feature.to_owned(), uses as i64)).collect())

@@ -199,8 +199,8 @@ impl World {
             let Some(lane) = lanes.get(&d.lane) else { continue };
             let (attempt, run_lease, finalized_at) = (d.attempt, d.run_lease, None);
             let life = Life { attempt, run_lease, attempted_at: d.attempted_at, finalized_at };
-            let mut job =
-                found(lane, d.job, Location::Deferred { state: d.state }, Some(&d.body), life);
+            let state = self.suspension(view, d).map_or(d.state, |_| JobState::WaitingExternal);
+            let mut job = found(lane, d.job, Location::Deferred { state }, Some(&d.body), life);
             job.row.iter_mut().for_each(|row| row.run_at = d.run_at);
             all.push(job);
         }

@@ -70,7 +70,7 @@ impl fmt::Display for Json {
     }
 }
 
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {
@@ -230,9 +230,13 @@ pub(crate) fn with_snooze(
 
 /// The payload of a job whose last attempt left its progress.
 pub(crate) fn with_progress(payload: Option<&str>, progress: &str) -> String {
+    with_member(payload, "progress", progress)
+}
+
+/// The payload with one more member, whose value is JSON text.
+pub(crate) fn with_member(payload: Option<&str>, name: &str, value: &str) -> String {
     let mut whole = payload.and_then(Json::parse).unwrap_or(Json::Map(Vec::new()));
-    let progress = Json::parse(progress).unwrap_or_else(|| Json::Plain(progress.to_owned()));
-    whole.set(quoted("progress"), progress);
+    whole.set(quoted(name), Json::parse(value).unwrap_or_else(|| Json::Plain(value.to_owned())));
     whole.to_string()
 }
 

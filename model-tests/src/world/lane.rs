@@ -71,7 +71,12 @@ impl World {
         Ok(Reply::LanesFound(self.lanes_of(&self.view(s), queue)))
     }
 
-    fn body(&self, job: &NewJob, run_at: Instant, key: Option<HeldKey>) -> Done<Arc<Body>> {
+    pub(super) fn body(
+        &self,
+        job: &NewJob,
+        run_at: Instant,
+        key: Option<HeldKey>,
+    ) -> Done<Arc<Body>> {
         Ok(Arc::new(Body {
             kind: job.kind.as_str().to_owned(),
             args: stored(&job.args)?,
@@ -244,7 +249,8 @@ impl World {
     pub(crate) fn next_due(&self, s: SessionId) -> Reply {
         let view = self.view(s);
         let due = self.tables.deferred.seen(&view).map(|d| d.run_at).min();
-        Reply::NextDue { now: self.clock(), due, requests: self.has_requests(&view) }
+        let requests = self.has_requests(&view) || self.has_promise_work(&view);
+        Reply::NextDue { now: self.clock(), due, requests }
     }
 
     pub(crate) fn lock_lane(&mut self, s: SessionId, lane: LaneId) -> Done<Reply> {

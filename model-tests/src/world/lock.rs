@@ -100,6 +100,10 @@ pub(crate) enum Key {
     Schedule(String),
     Request(RequestId),
     TimeReport(WorkerId, i64),
+    Registration(JobId),
+    Promise(JobId, String),
+    Watch(JobId),
+    WakeUp((SessionId, u32)),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -160,6 +160,28 @@ mutations! {
     CompactIgnoresLease,
     /// Removing a row of history also removes the closures of its slot's attempts.
     RemovalReopensReceipt,
+    /// A watch is stored or moved without a wake-up.
+    WatchWithoutWakeUp,
+    /// A wake-up leaves a locked watch to its holder.
+    SkippedWatchForgotten,
+    /// A wake-up promotes a deferred job whatever its run lease.
+    ResumesAnyLease,
+    /// A wake-up drops the watch of a job that a concurrent move hid from it.
+    MissedResumeForgotten,
+    /// A signal doesn't lock its promise.
+    SignalUnlocked,
+    /// A step is stored without the claim's fence.
+    StepUnfenced,
+    /// Members are added without locking the batch.
+    BatchNotLocked,
+    /// A new dependant doesn't lock its parent's registration.
+    ParentNotPinned,
+    /// The sweep doesn't ask whether a failed job can still run.
+    SweepIgnoresRetries,
+    /// The trigger takes a carried failure for a new one.
+    CarriedFailureSettles,
+    /// A hook stays registered after it was enqueued.
+    HookKept,
 }
 
 impl Mutation {

@@ -56,6 +56,7 @@ impl World {
             let (slot, lane, seq) = key(&row);
             return Err(Stop::Raised(Raised::DuplicateKey(format!("{slot} {lane} {seq}"))));
         }
+        self.settle_ended(s, &row)?;
         self.tables.done.insert(by, row);
         Ok(by)
     }

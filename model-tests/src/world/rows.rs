@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use awa_core::promise::{Promise, Watch};
 use awa_core::{
     Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
     LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, Request, RequestId,
@@ -9,6 +10,7 @@ use awa_core::{
     WorkerId, WorkerProcess, Xid, YieldState,
 };
 
+use super::lock::SessionId;
 use super::table::{Ranges, Table};
 
 macro_rules! row {
@@ -65,6 +67,8 @@ row! {
         run_lease: RunLease, attempted_at: Option<Instant>, body: Arc<Body> }
     Folded { slot: Slot, lane: LaneId, bucket: Bucket, state: JobState, count: i64 }
     Rollup { lane: LaneId, other: i64, failed: i64 }
+    /// `check_at` is set for a registration.
+    PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant> }
     Trust { trusted: bool }
     Retention { dead_letters: bool, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last
@@ -92,6 +96,15 @@ pub(crate) enum Installation {
     OlderLeader,
 }
 
+/// A row of `needs`, `watches`, `wake_ups` or `failure_hooks`, which share a table for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Link {
+    Need { job: JobId, on: JobId, gates: bool },
+    Watch(Watch),
+    WakeUp((SessionId, u32), Vec<JobId>),
+    Hook { job: JobId, on_cancel: bool, lane: LaneId, body: Arc<Body> },
+}
+
 /// The unique key of a job's body, and the word for how it is held, if that hinders a retry.
 pub(crate) type HeldKey = (JobKey, &'static str);
 
@@ -117,7 +130,7 @@ tables! {
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
     dead_queues: DeadQueue, schedules: Schedule, requests: Request, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
-    installation: Installation,
+    installation: Installation, promises: PromiseRow, links: Link,
 }
 
 impl Evidence {

@@ -34,7 +34,8 @@ impl World {
         let positions = (t.ready.seen(&view).map(|r| r.seq.0))
             .chain(t.evidence.seen(&view).map(spent))
             .chain(t.done.seen(&view).map(|d| d.job.0))
-            .chain(t.deferred.seen(&view).map(|d| d.job.0));
+            .chain(t.deferred.seen(&view).map(|d| d.job.0))
+            .chain(t.promises.seen(&view).map(|row| row.promise.job.0));
         let batches = t.claims.seen(&view).map(|c| c.batch.0);
         let lanes = t.lanes.seen(&view).map(|l| l.lane.0);
         let requests = t.requests.seen(&view).map(|r| r.id.0);

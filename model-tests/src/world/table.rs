@@ -57,6 +57,11 @@ impl<R: Clone + Ord> Table<R> {
         self.0.iter().filter(move |v| view.sees(v.made) && !gone(v.gone)).map(|v| &v.row)
     }
 
+    /// All stored rows, whoever can see them.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &R> {
+        self.0.iter().map(|v| &v.row)
+    }
+
     /// The first visible row that `fits`.
     pub(crate) fn one(&self, view: &View, fits: impl Fn(&R) -> bool) -> Option<R> {
         self.seen(view).find(|r| fits(r)).cloned()

@@ -9,6 +9,7 @@ mod house;
 mod ledger;
 mod life;
 mod packages;
+mod promises;
 mod properties;
 mod scenarios;
 mod time_limit;

@@ -2,6 +2,7 @@
 
 mod connections;
 mod jobs;
+mod workflows;
 
 use std::time::Duration;
 
@@ -33,10 +34,11 @@ macro_rules! cases {
 }
 
 /// Groups run concurrently, each in its own database. Within a group, cases run in order.
-const FOR_ALL: [&[Case]; 3] = [
+const FOR_ALL: [&[Case]; 4] = [
     cases!(jobs: success, retry, permanent_failure, scheduled, unique_keys, cancel, shutdown),
     cases!(jobs: rescue),
     cases!(jobs: leadership),
+    cases!(workflows: workflow),
 ];
 const FOR_POSTGRES: [&[Case]; 2] = [
     cases!(connections: notifications, dropped_call, lock_timeout, exhausted_pool),

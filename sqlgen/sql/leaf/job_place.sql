@@ -106,7 +106,8 @@ place as materialized (
                  t.attempt, t.run_lease, t.attempted_at, t.finalized_at
             from terminal t
            union all
-          select 'deferred', d.state, null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
+          select 'deferred', case when {is_suspended} then 'waiting_external' else d.state end,
+                 null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
             from (select d.* {deferred_job}) as d
            union all
           select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,

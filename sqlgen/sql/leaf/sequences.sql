@@ -27,7 +27,8 @@ measured as materialized (
                                                          order by e.last_seq desc
                                                          limit 8) as n) as e on true),
                           (select max(d.job_id) from {schema}.done_entries d),
-                          (select max(d.job_id) from {schema}.deferred_jobs d)) as needed
+                          (select max(d.job_id) from {schema}.deferred_jobs d),
+                          (select max(p.job_id) from {schema}.promises p)) as needed
            union all
           select 'lease_claim_receipt_id_seq', 4096, 4194304,
                  (select max(b.batch_id) from {schema}.lease_claim_batches b)

@@ -125,15 +125,16 @@ fn the_cached_functions_execute_the_current_statements() {
     assert_is_current("cached.sql", &generated);
 }
 
-/// The SQL functions `counts` and `job_state` embed these statements.
+/// The SQL functions `counts` and `job_state` and the view `live_jobs` embed these statements.
 #[test]
 fn the_embedded_statements_are_current() {
-    for file in ["ReadCounts", "LocateJob"] {
+    for file in ["ReadCounts", "LocateJob", "leaf/is_suspended"] {
         let text = expand(file, &[("schema", &"{schema}"), ("in_slot", &"")]);
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
         let head = format!(
             "-- Generated from sqlgen/sql/{file}.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
         );
+        let file = file.trim_start_matches("leaf/");
         assert_is_current(&format!("generated/{file}.sql"), &(head + &indented));
     }
 }

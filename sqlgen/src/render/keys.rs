@@ -8,17 +8,22 @@ use super::{Texts, sql};
 use crate::Statement;
 use crate::encode::Values;
 
+/// How a key is held: its word, and its period in microseconds.
+pub(super) fn until(until: Option<Until>) -> (Option<&'static str>, Option<i64>) {
+    match until {
+        None => (None, None),
+        Some(Until::Started) => (Some("started"), None),
+        Some(Until::InTurn) => (Some("turn"), None),
+        Some(Until::Replaced) => (Some("newest"), None),
+        Some(Until::Done) => (Some("done"), None),
+        Some(Until::For(period)) => (Some("time"), Some(Span::from(period).us())),
+        Some(Until::Forever) => (Some("time"), None),
+    }
+}
+
 /// Parameters 1 to 9 of both statements.
 fn keyed_columns(jobs: &[KeyedNewJob]) -> Values {
-    let until = |job: &KeyedNewJob| match job.key {
-        None => (None, None),
-        Some((_, Until::Started)) => (Some("started"), None),
-        Some((_, Until::InTurn)) => (Some("turn"), None),
-        Some((_, Until::Replaced)) => (Some("newest"), None),
-        Some((_, Until::Done)) => (Some("done"), None),
-        Some((_, Until::For(period))) => (Some("time"), Some(Span::from(period).us())),
-        Some((_, Until::Forever)) => (Some("time"), None),
-    };
+    let until = |job: &KeyedNewJob| until(job.key.map(|(_, until)| until));
     columns(jobs.iter().map(|job| &job.job))
         .many(jobs.iter().map(|job| job.run_at))
         .many(jobs.iter().map(|job| job.key.map(|(key, _)| key)))

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use awa_driver::core::limits::LOCK_TIMEOUT_MS;
+use awa_driver::core::promise::PromiseKind;
 use awa_driver::core::{Refusal, Reply, Step, UserError};
 use awa_driver::listen::Notified;
 use awa_driver::tokio_postgres::{error::SqlState, types::Type};
@@ -229,7 +231,11 @@ fn lock_timeout(step: &Step) -> Option<Duration> {
         | Step::Fence { .. }
         | Step::FenceClaims { .. }
         | Step::WaitBriefly => 500,
-        Step::FenceAttempt { .. } | Step::FenceClaimedAttempt { .. } => 2_000,
+        Step::FenceAttempt { .. } | Step::FenceClaimedAttempt { .. } | Step::HoldAttempt { .. } => {
+            2_000
+        }
+        Step::WritePromise { entry, .. } if entry.kind == PromiseKind::Signal => LOCK_TIMEOUT_MS,
+        Step::TrackJobs { tracking } => tracking.key?.2,
         _ => return None,
     };
     Some(Duration::from_millis(ms.into()))

@@ -11,8 +11,8 @@ use awa::{
 
 use super::harness::Effect::{Atomic, Nothing, Stepwise};
 use super::stage::Needs::{
-    Any, Completed, Due, Failed, Keyed, Overdue, Paused, Running, Schedule, Scheduled, Sealed, Sql,
-    Waiting,
+    Any, Completed, Due, Failed, Keyed, Overdue, Paused, Promises, Running, Schedule, Scheduled,
+    Sealed, Sql, Waiting,
 };
 use super::stage::{Case, HOUR, Stage, drop_all, idle_worker};
 use super::transactions::mixed;
@@ -34,7 +34,8 @@ fn assert_ok<T, E: std::fmt::Debug>(result: Result<T, E>) {
     result.unwrap();
 }
 
-pub const ALL: &[&[Case]] = &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION];
+pub const ALL: &[&[Case]] =
+    &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION, PROMISES];
 
 /// One call for each way in which a session is used.
 const COMMON: &[Case] = cases! { |s|
@@ -52,6 +53,17 @@ const ENQUEUES: &[Case] = cases! { |s|
     "Client::find_by_key", Keyed, Nothing => s.client.find_by_key("k", &s.key());
     "Client::free_key", Keyed, Atomic => s.client.free_key("k", &s.key());
     "Client::cancel_by_key", Keyed, Atomic => s.client.cancel_by_key("k", &s.key(), HOUR);
+};
+
+const PROMISES: &[Case] = cases! { |s|
+    "Client::track", Promises, Atomic => s.client.track(job(1).after([s.batch()]).on_failure(job(2)));
+    "Client::batch", Promises, Atomic => s.client.batch([job(1), job(2)]).then(job(3));
+    "Client::signal Client::signal_json", Promises, Atomic => s.client.signal(&s.token, &1);
+    "Client::workflow", Promises, Nothing => s.client.workflow(s.batch().handle().id());
+    "Tracked::wait Tracked::result Batch::wait", Promises, Nothing => s.client.tracked(s.batch().handle()).wait(Duration::ZERO);
+    "Batch::progress Batch::status Tracked::status", Promises, Nothing => s.batch().progress();
+    "Batch::members", Promises, Nothing => s.batch().members(None, 10);
+    "Batch::cancel", Promises, Atomic => s.batch().cancel(HOUR);
 };
 
 const READS: &[Case] = cases! { |s|
@@ -209,6 +221,7 @@ mod slow {
 
     tests! {
         dropped_enqueues_are_atomic: ENQUEUES,
+        dropped_promise_calls_are_atomic: PROMISES,
         dropped_reads_change_nothing: READS,
         dropped_repairs_are_atomic: REPAIRS,
         dropped_setting_changes_are_atomic: SETTINGS,

@@ -7,12 +7,27 @@ use std::path::Path;
 use super::calls;
 use super::transactions::{IN_HANDLER, IN_TRANSACTION};
 
+const INTERRUPTED: &str =
+    "only calls Client::run; workflows::steps interrupts handlers that use it";
+
 /// Calls without a case, and the reason.
 const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::cancelled", "only waits for a signal in the process"),
     ("Attempt::stopping", "only waits for a signal in the process"),
     ("PruningHold::lost", "only waits for a signal in the process"),
     ("AttemptTransaction::enqueue_keyed", "forwards to Enqueue::tx"),
+    ("Attempt::add_members", INTERRUPTED),
+    ("Attempt::batch", INTERRUPTED),
+    ("Attempt::parents", INTERRUPTED),
+    ("Attempt::signal", INTERRUPTED),
+    ("Attempt::sleep", INTERRUPTED),
+    ("Attempt::step", INTERRUPTED),
+    ("Attempt::wait_for", INTERRUPTED),
+    ("Signal::wait", INTERRUPTED),
+    ("Signal::wait_in_place", INTERRUPTED),
+    ("Attempt::begin_step", "begins as Attempt::begin does"),
+    ("StepTransaction::commit", "ends as AttemptTransaction::commit does"),
+    ("SendSignal::tx", "sends one statement, as OnJobs::tx does"),
     ("Next::run", "runs the service's own handler"),
     ("testing::client", "works in memory and never suspends"),
     ("testing::attempt", "works in memory and never suspends"),

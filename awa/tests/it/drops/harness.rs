@@ -65,6 +65,7 @@ const SUMMARY: &str = "
                  (select count(copies_until) from S.schema_home), (select count(*) from S.retentions),
                  (select count(*) from S.prune_yields), (select count(*) from S.activations),
                  (select count(*) from S.leases),
+                 (select count(*) from S.promises), (select count(outcome) from S.promises),
                  (select count(*) from pg_namespace where nspname = 'doomed')]
       from S.counts('q') as c";
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use awa::engine::ops::{Claim, Finished, PruneOutcome};
 use awa::engine::{Ring, Span, Window, limits};
-use awa::{Attempt, Client, ClientOptions, JobId, Until, Worker, testing};
+use awa::{Attempt, Batch, Client, ClientOptions, JobId, Until, Worker, testing};
 
 use super::harness::{Cut, Effect, Observer, Subject, drop_everywhere};
 use super::transactions::Attempts;
@@ -38,7 +38,11 @@ pub enum Needs {
     Sealed,
     Keyed,
     Paused,
-    Schedule { is_paused: bool },
+    /// A batch with a member, and a running job's signal.
+    Promises,
+    Schedule {
+        is_paused: bool,
+    },
 }
 
 pub struct Stage {
@@ -50,6 +54,8 @@ pub struct Stage {
     /// The job that the call is about.
     pub job: JobId,
     pub attempt: Option<Attempt>,
+    pub batch: Option<Batch>,
+    pub token: String,
     attempts: Option<Attempts>,
     serial: Cell<u64>,
 }
@@ -64,13 +70,28 @@ impl Stage {
         let options = ClientOptions { connections: 1, ..ClientOptions::default() };
         let client = Client::connect_with(named("tested"), &bench.schema, options).await.unwrap();
         let (url, job, serial) = (named("own"), JobId(1), Cell::new(0));
-        Self { bench, client, url, job, attempt: None, attempts: None, serial }
+        Self {
+            bench,
+            client,
+            url,
+            job,
+            attempt: None,
+            batch: None,
+            token: String::new(),
+            attempts: None,
+            serial,
+        }
     }
 
     /// A name that has not been used yet.
     pub fn fresh(&self) -> String {
         self.serial.set(self.serial.get() + 1);
         format!("name{}", self.serial.get())
+    }
+
+    /// The batch of [`Needs::Promises`].
+    pub fn batch(&self) -> &Batch {
+        self.batch.as_ref().unwrap()
     }
 
     /// The key of [`Needs::Keyed`].
@@ -117,12 +138,17 @@ impl Stage {
                     Claim::new(lane, Window::default(), 2, limits::CLAIM_BYTES_MAX, deadline);
                 client.run(claim.unwrap()).await.unwrap().unwrap();
             }
-            Needs::Running => {
+            Needs::Running | Needs::Promises => {
                 bench.execute("truncate S.activations").await;
                 if self.attempts.is_none() {
                     self.attempts = Some(Attempts::start(client).await);
                 }
                 self.attempt = Some(self.attempts.as_mut().unwrap().next().await);
+                if let (Needs::Promises, Some(attempt)) = (needs, &self.attempt) {
+                    self.token = attempt.signal("s").await.unwrap().token().to_owned();
+                    let batch = client.batch([job(1)]).await.unwrap().handle();
+                    self.batch = Some(self.client.tracked_batch(batch));
+                }
             }
             Needs::Sealed => self.seal_one_slot().await,
             Needs::Keyed => {

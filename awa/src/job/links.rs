@@ -1,0 +1,78 @@
+//! A job's parents and its failure hook.
+
+use awa_driver::core::promise::{Handle, PromiseKind};
+use awa_driver::core::{Field, UserError, in_range, limits};
+
+use super::{Due, Job, JobParts};
+
+/// What only a tracked job can have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Links {
+    pub(crate) parents: Vec<Handle>,
+    /// The hook, and whether a cancellation runs it too.
+    pub(crate) hook: Option<(JobParts, bool)>,
+}
+
+impl Job {
+    /// Makes the job wait for tracked jobs or batches. Once all have finished, it runs if they all
+    /// succeeded, and is cancelled otherwise. Enqueue it with [`Client::track`](crate::Client::track).
+    ///
+    /// A job can have 1,000 parents, and then cannot have a run time. It waits without a timeout,
+    /// in the state `waiting_external`.
+    pub fn after<P: Into<Handle>>(self, parents: impl IntoIterator<Item = P>) -> Self {
+        self.set(|job| {
+            let all = &mut job.links.get_or_insert_default().parents;
+            all.extend(parents.into_iter().map(Into::into));
+            if all.iter().any(|parent| parent.kind() == PromiseKind::Signal) {
+                return Err(UserError::NotAHandle);
+            }
+            in_range(Field::Parents, all.len() as i64, 0, limits::PARENTS_MAX as i64).map(drop)
+        })
+    }
+
+    /// Enqueues `hook` exactly once, when this job first fails permanently: by an error, a panic,
+    /// its deadline or the death of its worker. The hook reads the error from
+    /// [`Attempt::failed_job`](crate::Attempt::failed_job). Enqueue this job with
+    /// [`Client::track`](crate::Client::track), or as part of a batch.
+    ///
+    /// The hook cannot have a unique key, a run time, parents or a hook of its own. Its queue is
+    /// fixed now: moving jobs between queues does not affect it.
+    pub fn on_failure(self, hook: impl Into<Self>) -> Self {
+        self.hook(hook.into(), false)
+    }
+
+    /// Like [`Job::on_failure`], but the hook also runs if this job is cancelled.
+    pub fn on_failure_or_cancel(self, hook: impl Into<Self>) -> Self {
+        self.hook(hook.into(), true)
+    }
+
+    fn hook(self, hook: Self, on_cancel: bool) -> Self {
+        self.set(|job| {
+            let hook = hook.0?;
+            if hook.is_keyed() || hook.due != Due::Now || hook.links.is_some() {
+                let why = "a failure hook cannot have a unique key, a run time, parents or a hook of its own";
+                return Err(UserError::Unsupported { why });
+            }
+            match job.links.get_or_insert_default().hook.replace((hook, on_cancel)) {
+                Some(_) => Err(UserError::Unsupported { why: "a job can have only one failure hook" }),
+                None => Ok(()),
+            }
+        })
+    }
+
+    /// The parts of a job that is enqueued without being tracked.
+    pub(crate) fn parts(self) -> Result<JobParts, UserError> {
+        let parts = self.0?;
+        if parts.links.as_deref().is_some_and(|links| *links != Links::default()) {
+            let why = "a job with parents or a failure hook must be enqueued with Client::track";
+            return Err(UserError::Unsupported { why });
+        }
+        Ok(parts)
+    }
+
+    pub(crate) fn tracked_parts(self) -> Result<(JobParts, Links), UserError> {
+        let mut parts = self.0?;
+        let links = *parts.links.take().unwrap_or_default();
+        Ok((parts, links))
+    }
+}

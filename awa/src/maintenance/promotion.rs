@@ -1,0 +1,45 @@
+//! The promotion round: promotes due jobs, and finds callers' requests, wake-ups that no worker heard of, and expired promises.
+
+use awa_driver::Error;
+use awa_driver::core::limits;
+use awa_driver::core::ops::SweepPromises;
+use awa_driver::core::runtime::maintenance_schedule::DutyReport;
+
+use super::Shared;
+use crate::workflow::wake_ups::{self, Left};
+
+impl Shared {
+    pub(super) async fn promote(&self) -> Result<DutyReport, Error> {
+        let promoted = self.client.promote_piece(limits::MOVE_ROWS_MAX).await?;
+        let done = promoted.jobs.len() as u64;
+        self.stats.send_if_modified(|s| {
+            s.promoted += done;
+            done > 0
+        });
+        let more = done == limits::MOVE_ROWS_MAX.unsigned_abs();
+        let ran = if promoted.requests { self.run_requests().await } else { 0 };
+        let (resumed, left) =
+            if promoted.requests { self.tend_promises().await } else { (0, false) };
+        Ok(DutyReport {
+            done: done + ran + resumed,
+            more: more || left,
+            next_due: promoted.idle_for(),
+        })
+    }
+
+    /// Returns how many jobs were resumed, and whether work is left. A failure does not stop promotion.
+    async fn tend_promises(&self) -> (u64, bool) {
+        let tended = async {
+            let (resumed, left) = wake_ups::serve(&self.client).await?;
+            // A refusal leaves the page for the next round.
+            let has_reviews = self.client.run(SweepPromises::default()).await?.unwrap_or(false);
+            Ok::<_, Error>((resumed, left == Left::More || has_reviews))
+        };
+        tended.await.unwrap_or_else(|error| {
+            if !error.is_not_leading() {
+                self.client.log_failed("resuming suspended jobs and expiring promises", &error);
+            }
+            (0, false)
+        })
+    }
+}

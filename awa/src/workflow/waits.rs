@@ -1,0 +1,223 @@
+//! Signals, sleeps and waits for other jobs, which suspend a job.
+
+use std::time::Duration;
+
+use awa_driver::core::promise::{Entry, Handle, Promise, PromiseKind, PromiseOutcome, Watch};
+use awa_driver::core::{Field, JobId, LeaseState, UserError, limits, span_in_range};
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::{JobResult, StepError, decode};
+use crate::failure::Failure;
+use crate::handler::Attempt;
+
+/// How long a job is suspended when its wait meets a signal that has not committed yet.
+const BEHIND_SENDER: Duration = Duration::from_secs(1);
+
+/// A value that a job expects from outside. See [`Attempt::signal`].
+#[derive(Clone)]
+pub struct Signal {
+    attempt: Attempt,
+    promise: Promise,
+    token: String,
+}
+
+/// Omits the token.
+impl std::fmt::Debug for Signal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Signal").field("name", &self.promise.name).finish_non_exhaustive()
+    }
+}
+
+impl Attempt {
+    /// Creates a signal, or returns the one that an earlier attempt created under this name. Hand
+    /// its [token](Signal::token) to whoever will call [`Client::signal`](crate::Client::signal).
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn request_payment(_: i64, _: &str) -> std::io::Result<()> { unimplemented!() }
+    /// async fn order(attempt: awa::Attempt, order: i64) -> Result<(), awa::Failure> {
+    ///     let paid = attempt.signal("paid").await?;
+    ///     attempt.step("request", || request_payment(order, paid.token())).await?;
+    ///     match paid.wait::<u64>(Duration::from_secs(3 * 86_400)).await? {
+    ///         Some(cents) => Ok(attempt.set_result(&cents)?),
+    ///         None => Err(awa::Failure::permanent("not paid within three days")),
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Attempt::step`], whose rules for names apply.
+    pub async fn signal(&self, name: &str) -> Result<Signal, StepError> {
+        let mut reserved = self.reserve(name, PromiseKind::Signal).await?;
+        let promise = match reserved.stored.take() {
+            Some(stored) => stored,
+            None => {
+                self.record(self.record_of(Entry::new(name, PromiseKind::Signal))).await?.promise
+            }
+        };
+        reserved.keep();
+        let token = promise.handle.ok_or(UserError::NotAHandle)?.to_string();
+        Ok(Signal { attempt: self.clone(), promise, token })
+    }
+
+    /// Suspends the job until `duration` has passed since this sleep first began, across restarts
+    /// and deploys. The handler then restarts from the top, as after [`Signal::wait`].
+    ///
+    /// # Errors
+    /// The suspension, or see [`Attempt::step`].
+    pub async fn sleep(&self, name: &str, duration: Duration) -> Result<(), StepError> {
+        self.named_wait(Entry::new(name, PromiseKind::Sleep), duration, None).await.map(drop)
+    }
+
+    /// Suspends the job until a tracked job or a batch has finished, and returns its outcome, or
+    /// `None` after `timeout`. A timeout does not affect the other job. See [`Signal::wait`].
+    ///
+    /// # Errors
+    /// The suspension, or see [`Attempt::step`].
+    pub async fn wait_for(
+        &self,
+        name: &str,
+        job: impl Into<Handle>,
+        timeout: Duration,
+    ) -> Result<Option<JobResult>, StepError> {
+        let (mut entry, handle) = (Entry::new(name, PromiseKind::Wait), job.into());
+        entry.awaits = Some(handle);
+        let promise = self.named_wait(entry, timeout, Some((handle.id(), ""))).await?;
+        let has_finished = promise.outcome != Some(PromiseOutcome::TimedOut);
+        Ok(has_finished.then(|| JobResult::of(promise).about(handle.id())))
+    }
+
+    async fn named_wait(
+        &self,
+        entry: Entry,
+        timeout: Duration,
+        on: Option<(JobId, &str)>,
+    ) -> Result<Promise, StepError> {
+        let name = entry.name.clone();
+        let mut reserved = self.reserve(&name, entry.kind).await?;
+        let promise = match reserved.stored.take().filter(|stored| stored.outcome.is_some()) {
+            Some(stored) => stored,
+            None => self.suspend_for(entry, timeout, on).await?,
+        };
+        reserved.keep();
+        Ok(promise)
+    }
+
+    /// Returns the settled promise, or suspends the job until its deadline or until `on` is settled.
+    async fn suspend_for(
+        &self,
+        entry: Entry,
+        timeout: Duration,
+        on: Option<(JobId, &str)>,
+    ) -> Result<Promise, StepError> {
+        let remaining = match self.poll_wait(entry, timeout).await? {
+            Ok(settled) => return Ok(settled),
+            Err(remaining) => remaining,
+        };
+        let receipt = self.claimed().receipt;
+        let watch =
+            on.map(|(job, name)| Watch::new(receipt.job, Some(receipt.run_lease), job, name));
+        Err(self.journal().suspend(remaining, watch))
+    }
+
+    /// Begins a wait or times it out. Returns the settled promise, or else when to ask again.
+    async fn poll_wait(
+        &self,
+        mut entry: Entry,
+        timeout: Duration,
+    ) -> Result<Result<Promise, Duration>, StepError> {
+        self.check_running()?;
+        entry.timeout =
+            Some(span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX)?.into());
+        let Ok(recorded) = self.try_record(&self.record_of(entry)).await? else {
+            return Ok(Err(BEHIND_SENDER));
+        };
+        Ok(match (recorded.promise.outcome, recorded.promise.deadline) {
+            (Some(_), _) => Ok(recorded.promise),
+            (None, deadline) => Err(deadline.map_or(timeout, |at| at.since(recorded.now).into())),
+        })
+    }
+}
+
+impl Signal {
+    /// An unguessable, URL-safe token that is the same in every attempt. Anyone who has it, and may
+    /// enqueue jobs, can send the signal.
+    #[must_use]
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
+    /// Returns the signal's value, or `None` once `timeout` has passed since the job first waited.
+    ///
+    /// If the signal has not arrived, this returns an error that suspends the job: it uses no
+    /// capacity and no attempt, and has the state `waiting_external`. The handler later restarts from
+    /// the top, so wrap the effects before this call in [steps](Attempt::step). Either the signal or
+    /// the timeout wins, and every later attempt sees the same winner.
+    ///
+    /// # Errors
+    /// The suspension, or see [`StepError`].
+    pub async fn wait<T: DeserializeOwned>(
+        &self,
+        timeout: Duration,
+    ) -> Result<Option<T>, StepError> {
+        if self.promise.outcome.is_some() {
+            return received(&self.promise);
+        }
+        let on = Some((self.promise.job, self.promise.name.as_str()));
+        received(&self.attempt.suspend_for(self.entry(), timeout, on).await?)
+    }
+
+    /// Like [`Signal::wait`], but the handler keeps running, for example to hold a connection or a
+    /// subprocess open. The job has the state `waiting_external`, occupies capacity and polls for the
+    /// signal. Its deadline is [extended](Attempt::extend) by the wait, so the handler has at least as
+    /// much time left afterwards as before.
+    ///
+    /// A shutdown releases the job, and the next attempt waits for the rest of the timeout. This
+    /// therefore cannot strictly limit the work that is under way at an external service.
+    ///
+    /// # Errors
+    /// The attempt is [stopping](Attempt::stopping), or see [`StepError`].
+    pub async fn wait_in_place<T: DeserializeOwned>(
+        &self,
+        timeout: Duration,
+    ) -> Result<Option<T>, StepError> {
+        let (attempt, client) = (&self.attempt, self.attempt.client());
+        let token = self.promise.handle.ok_or(UserError::NotAHandle)?;
+        let left = attempt
+            .deadline()
+            .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
+        let lease = async |duration: Duration, state| {
+            // An attempt cannot be extended further, and would not last that long.
+            let leased = attempt.lease(duration.min(limits::DELAY_MAX), Some(state)).await;
+            leased.map_err(|error| Failure::from(error).into_step())
+        };
+        let mut has_waited = false;
+        let signal = loop {
+            let remaining = match attempt.poll_wait(self.entry(), timeout).await? {
+                Ok(settled) => break settled,
+                Err(remaining) => remaining,
+            };
+            lease(remaining + left, LeaseState::WaitingExternal).await?;
+            has_waited = true;
+            tokio::select! {
+                biased;
+                _ = attempt.stopping() => return Err(Failure::stopped().into_step()),
+                polled = client.polls().wait(client, token, remaining) => drop(polled?),
+            }
+        };
+        if has_waited {
+            lease(left, LeaseState::Running).await?;
+        }
+        received(&signal)
+    }
+
+    fn entry(&self) -> Entry {
+        Entry::new(&self.promise.name, PromiseKind::Signal)
+    }
+}
+
+fn received<T: DeserializeOwned>(signal: &Promise) -> Result<Option<T>, StepError> {
+    let has_arrived = signal.outcome == Some(PromiseOutcome::Completed);
+    Ok(has_arrived.then(|| decode(Field::Value, signal.value.as_deref())).transpose()?)
+}

@@ -1,0 +1,79 @@
+//! Results, signals, steps, dependencies, hooks and batches.
+
+mod batches;
+mod dependencies;
+mod running;
+mod signals;
+mod sql;
+mod steps;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use awa::{Attempt, Client, Failure, Job, JobId, JobRow, JobState, Worker, testing};
+
+use crate::common::Bench;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// Runs a test in memory and on PostgreSQL, which must agree.
+async fn on_both(test: impl AsyncFn(&Client)) {
+    test(&testing::client(&["q"]).await.unwrap()).await;
+    test(&Bench::new().await.client).await;
+}
+
+fn job(kind: &str) -> Job {
+    Job::new(kind, &()).queue("q").max_attempts(1)
+}
+
+fn worker<Fut>(client: &Client, handler: impl Fn(Attempt) -> Fut + Send + Sync + 'static) -> Worker
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    Worker::new(client.clone()).queue("q", 4).fallback(handler)
+}
+
+/// Runs all due jobs, and returns each as it was after its attempt.
+async fn drain<Fut>(
+    client: &Client,
+    handler: impl Fn(Attempt) -> Fut + Send + Sync + 'static,
+) -> Vec<JobRow>
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    testing::drain(worker(client, handler)).await.unwrap()
+}
+
+/// Fails jobs of the kind `bad`. Others succeed, with their kind as the result.
+async fn by_kind(attempt: Attempt) -> Result<(), Failure> {
+    attempt.set_result(attempt.kind())?;
+    if attempt.kind() == "bad" { Err(Failure::permanent("it broke")) } else { Ok(()) }
+}
+
+async fn row(client: &Client, job: JobId) -> JobRow {
+    client.load(job).await.unwrap().unwrap()
+}
+
+fn states(rows: &[JobRow]) -> Vec<(&str, JobState)> {
+    rows.iter().map(|row| (row.kind.as_str(), row.state)).collect()
+}
+
+/// The token of the signal that a job is suspended for.
+async fn token(client: &Client, job: JobId) -> String {
+    client.workflow(job).await.unwrap().awaited.unwrap().handle.unwrap().to_string()
+}
+
+/// What handlers have observed, in order.
+#[derive(Clone, Default)]
+struct Seen(Arc<Mutex<Vec<String>>>);
+
+impl Seen {
+    fn push(&self, text: impl ToString) {
+        self.0.lock().unwrap().push(text.to_string());
+    }
+
+    fn all(&self) -> Vec<String> {
+        self.0.lock().unwrap().clone()
+    }
+}

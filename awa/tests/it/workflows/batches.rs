@@ -1,0 +1,136 @@
+//! Batches.
+
+use JobState::{Cancelled, Completed, Failed};
+use awa::{PromiseOutcome, ResultError};
+
+use super::*;
+
+/// A `split` member adds two more and fails its first attempt. The `report` counts the members.
+async fn import(attempt: Attempt) -> Result<(), Failure> {
+    match attempt.kind() {
+        "split" => {
+            attempt.add_members("parts", [job("part"), job("late").run_in(DAY)]).await?;
+            if attempt.number() == 1 { Err(Failure::retry("after adding")) } else { Ok(()) }
+        }
+        "report" => {
+            let progress = attempt.batch().await?.unwrap().progress().await?;
+            Ok(attempt.set_result(&[
+                progress.pending,
+                progress.completed,
+                progress.failed,
+                progress.cancelled,
+            ])?)
+        }
+        _ => by_kind(attempt).await,
+    }
+}
+
+/// H79
+#[tokio::test]
+async fn the_follow_up_runs_once_after_all_members_whatever_their_outcomes() {
+    on_both(async |client| {
+        let members = [job("cancelled").run_in(DAY), job("bad"), job("split").max_attempts(2)];
+        let batch = client.batch(members).then(job("report")).await.unwrap();
+        let report = batch.follow_up().unwrap();
+        let find = async |kind: &str| {
+            for member in batch.members(None, 100).await.unwrap() {
+                if row(client, member.id()).await.kind == kind {
+                    return member.id();
+                }
+            }
+            panic!("no member is {kind}");
+        };
+        client.cancel(&[find("cancelled").await], HOUR).await.unwrap();
+        drain(client, import).await;
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(states(&drain(client, import).await), [("split", Completed)]);
+        assert!(matches!(batch.wait(Duration::ZERO).await, Err(ResultError::Pending { .. })));
+        let (handle, progress) = client.workflow(report.id()).await.unwrap().batch.unwrap();
+        assert_eq!((handle, progress.pending, progress.total()), (batch.handle(), 1, 5));
+
+        testing::advance(client, DAY).await.unwrap();
+        assert_eq!(
+            states(&drain(client, import).await),
+            [("late", Completed), ("report", Completed)]
+        );
+        assert_eq!(report.result::<[i64; 4]>(HOUR).await.unwrap(), [0, 3, 1, 1]);
+        let first = batch.members(None, 2).await.unwrap();
+        assert_eq!(batch.members(Some(first[1].id()), 100).await.unwrap().len(), 3);
+
+        client.retry(find("bad").await).await.unwrap();
+        assert_eq!(states(&drain(client, async |_| Ok(())).await), [("bad", Completed)]);
+        assert_eq!(batch.wait(HOUR).await.unwrap().completed, 4);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_empty_batch_finishes_and_a_job_can_depend_on_a_batch() {
+    on_both(async |client| {
+        let batch = client.batch(Vec::<Job>::new()).then(job("report")).await.unwrap();
+        client.track(job("next").after([&batch])).await.unwrap();
+        assert_eq!(
+            states(&drain(client, import).await),
+            [("report", Completed), ("next", Completed)]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn cancelling_a_batch_cancels_its_members_and_its_follow_up() {
+    on_both(async |client| {
+        let batch = client.batch([job("done"), job("later").run_in(DAY)]);
+        let batch = batch.then(job("report").on_failure_or_cancel(job("cleanup"))).await.unwrap();
+        drain(client, import).await;
+        assert_eq!(batch.cancel(HOUR).await.unwrap(), 1);
+        assert_eq!(
+            states(&drain(client, import).await),
+            [("report", Cancelled), ("cleanup", Completed)]
+        );
+        let progress = batch.progress().await.unwrap();
+        assert_eq!((progress.pending, progress.completed, progress.cancelled), (0, 1, 1));
+        assert_eq!(batch.status().await.unwrap().outcome(), Some(PromiseOutcome::Cancelled));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn only_a_member_of_an_unfinished_batch_adds_members() {
+    on_both(async |client| {
+        let batch = client.batch([job("split")]).await.unwrap();
+        drain(client, async |_| Err(Failure::permanent("not yet"))).await;
+        client.retry(batch.members(None, 1).await.unwrap()[0].id()).await.unwrap();
+        client.enqueue(job("split")).await.unwrap();
+        let ran = drain(client, import).await;
+        assert_eq!(states(&ran), [("split", Failed); 2]);
+        for (row, words) in ran.iter().zip(["the batch has finished", "only a member"]) {
+            assert!(row.last_error.as_ref().unwrap().contains(words), "{row:?}");
+            assert_eq!(client.workflow(row.job).await.unwrap().steps, []);
+        }
+        assert_eq!(batch.progress().await.unwrap().total(), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_batch_keeps_its_members_while_its_follow_up_can_be_retried() {
+    on_both(async |client| {
+        let batch = client.batch([job("a"), job("b")]).then(job("bad")).await.unwrap();
+        let pass = async |rounds| {
+            for _ in 0..rounds {
+                drain(client, by_kind).await;
+                testing::advance(client, 8 * DAY).await.unwrap();
+            }
+        };
+        pass(4).await;
+        let members = batch.members(None, 10).await.unwrap();
+        assert_eq!((members.len(), batch.progress().await.unwrap().completed), (2, 2));
+        let follow_up = vec![batch.follow_up().unwrap().id()];
+        client.discard_failed(awa::TerminalFilter::Jobs(follow_up)).await.unwrap();
+        pass(3).await;
+        assert!(batch.status().await.is_err());
+        assert_eq!(client.workflow(members[0].id()).await.unwrap().own, None);
+    })
+    .await;
+}

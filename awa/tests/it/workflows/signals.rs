@@ -1,0 +1,161 @@
+//! Signals, sleeps and waits for other jobs.
+
+use JobState::{Completed, Failed, Scheduled, WaitingExternal};
+use awa::Handle;
+use awa::SignalOutcome::{Accepted, Duplicate, TimedOut, UnknownToken};
+
+use super::*;
+
+async fn wait_for_payment(attempt: Attempt) -> Result<(), Failure> {
+    let paid = attempt.signal("paid").await?.wait::<u32>(DAY).await?;
+    Ok(attempt.set_result(&paid)?)
+}
+
+/// H81
+#[tokio::test]
+async fn a_suspended_job_uses_no_attempt_and_receives_the_first_signal() {
+    on_both(async |client| {
+        let order = client.track(job("order")).await.unwrap();
+        assert_eq!(states(&drain(client, wait_for_payment).await), [("order", WaitingExternal)]);
+        let token = token(client, order.id()).await;
+        let forged = format!("{}ffffffff", &token[..token.len() - 8]);
+        for wrong in ["", "signal_1", &forged, &order.handle().to_string(), &token.to_uppercase()] {
+            assert_eq!(client.signal(wrong, &1).await.unwrap(), UnknownToken, "{wrong}");
+        }
+        let error = client.signal(&token, &"x".repeat(64 << 10)).await.unwrap_err();
+        assert!(error.to_string().contains("at most 65536"), "{error}");
+        assert!(drain(client, wait_for_payment).await.is_empty());
+
+        assert_eq!(client.signal(&token, &7).await.unwrap(), Accepted);
+        assert_eq!(client.signal(&token, &8).await.unwrap(), Duplicate);
+        let ran = drain(client, wait_for_payment).await;
+        assert_eq!((states(&ran), ran[0].attempt.0), (vec![("order", Completed)], 1));
+        assert_eq!(order.result::<Option<u32>>(HOUR).await.unwrap(), Some(7));
+        assert_eq!(client.signal(&token, &9).await.unwrap(), Duplicate);
+    })
+    .await;
+}
+
+/// H81
+#[tokio::test]
+async fn a_signal_that_arrives_while_the_handler_runs_is_kept() {
+    on_both(async |client| {
+        let jobs =
+            [client.track(job("before")).await.unwrap(), client.track(job("after")).await.unwrap()];
+        let sender = client.clone();
+        let handler = move |attempt: Attempt| {
+            let sender = sender.clone();
+            async move {
+                let paid = attempt.signal("paid").await?;
+                if attempt.kind() == "before" {
+                    assert_eq!(sender.signal(paid.token(), &1).await?, Accepted);
+                }
+                let value = paid.wait::<u32>(DAY).await;
+                if value.is_err() {
+                    // Between the wait and the suspension's commit.
+                    assert_eq!(sender.signal(paid.token(), &1).await?, Accepted);
+                }
+                Ok(attempt.set_result(&value?)?)
+            }
+        };
+        assert_eq!(drain(client, handler).await.len(), 3);
+        for job in jobs {
+            assert_eq!(job.result::<u32>(Duration::ZERO).await.unwrap(), 1);
+        }
+    })
+    .await;
+}
+
+/// H81
+#[tokio::test]
+async fn a_timeout_counts_from_the_first_wait_and_beats_a_late_signal() {
+    on_both(async |client| {
+        let order = client.track(job("order")).await.unwrap();
+        drain(client, wait_for_payment).await;
+        let token = token(client, order.id()).await;
+        testing::advance(client, 23 * HOUR).await.unwrap();
+        client.reschedule(order.id(), None).await.unwrap();
+        assert_eq!(states(&drain(client, wait_for_payment).await), [("order", WaitingExternal)]);
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(states(&drain(client, wait_for_payment).await), [("order", Completed)]);
+        assert_eq!(order.result::<Option<u32>>(HOUR).await.unwrap(), None);
+        assert_eq!(client.signal(&token, &7).await.unwrap(), TimedOut);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_handler_cannot_swallow_its_suspension() {
+    on_both(async |client| {
+        let id = client.enqueue(job("careless")).await.unwrap();
+        let careless = async |attempt: Attempt| {
+            let _ = attempt.signal("paid").await?.wait::<u32>(DAY).await;
+            let _ = attempt.step("ship", async || Ok::<_, Failure>(())).await;
+            Ok(())
+        };
+        assert_eq!(states(&drain(client, careless).await), [("careless", WaitingExternal)]);
+        assert_eq!(client.workflow(id).await.unwrap().steps.len(), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_value_of_the_wrong_type_fails_the_job() {
+    on_both(async |client| {
+        let id = client.enqueue(job("order").max_attempts(5)).await.unwrap();
+        drain(client, wait_for_payment).await;
+        assert_eq!(client.signal(&token(client, id).await, "seven").await.unwrap(), Accepted);
+        let ran = drain(client, wait_for_payment).await;
+        assert_eq!(states(&ran), [("order", Failed)]);
+        assert!(ran[0].last_error.as_ref().unwrap().contains("value doesn't fit its type"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn sleeps_are_durable() {
+    on_both(async |client| {
+        client.enqueue(job("drip")).await.unwrap();
+        // Through another error type, as a service would return it.
+        async fn drip(attempt: Attempt) -> anyhow::Result<()> {
+            attempt.sleep("first", HOUR).await?;
+            Ok(attempt.sleep("second", DAY).await?)
+        }
+        let handler = async |attempt| drip(attempt).await.map_err(awa::IntoFailure::into_failure);
+        for (passes, expected) in [
+            (Duration::ZERO, Some(Scheduled)),
+            (HOUR, Some(Scheduled)),
+            (HOUR, None),
+            (DAY, Some(Completed)),
+        ] {
+            testing::advance(client, passes).await.unwrap();
+            assert_eq!(drain(client, handler).await.pop().map(|row| row.state), expected);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_wait_for_another_job_remembers_its_winner_and_leaves_that_job_alone() {
+    on_both(async |client| {
+        let slow = client.track(job("slow").run_in(2 * HOUR)).await.unwrap();
+        let waiter =
+            |hours: u32| client.track(Job::new("waiter", &(slow.handle(), hours)).queue("q"));
+        let (impatient, patient) = (waiter(1).await.unwrap(), waiter(3).await.unwrap());
+        let handler = async |attempt: Attempt| {
+            let Ok((other, hours)) = serde_json::from_str::<(Handle, u32)>(attempt.args()) else {
+                return by_kind(attempt).await;
+            };
+            let ended = attempt.wait_for("other", other, hours * HOUR).await?;
+            attempt.sleep("replay", DAY).await?;
+            Ok(attempt.set_result(&ended.map(|ended| ended.value::<String>()).transpose()?)?)
+        };
+        for passes in [Duration::ZERO, HOUR, HOUR, DAY] {
+            testing::advance(client, passes).await.unwrap();
+            drain(client, handler).await;
+        }
+        assert_eq!(impatient.result::<Option<String>>(Duration::ZERO).await.unwrap(), None);
+        assert_eq!(patient.result::<String>(Duration::ZERO).await.unwrap(), "slow");
+    })
+    .await;
+}

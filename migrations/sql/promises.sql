@@ -1,0 +1,579 @@
+-- Promises (docs/internals/promises.md). Part of functions.sql, whose rules apply. The functions that producers call run with
+-- their owner's privileges and find rows only by handle, so a producer still cannot read other jobs.
+
+-- Finds the promise that a handle or a token names. All NULL if there is none.
+create or replace function {schema}.promise_of(handle text, out job_id bigint, out name text, out kind text)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+declare
+  part constant text[] := regexp_match(handle, '^(job|batch|signal)_([0-9]{1,18})_([0-9a-f]{32})$');
+begin
+  select p.job_id, p.name, p.kind into job_id, name, kind
+    from {schema}.promises p
+   where p.job_id = part[2]::bigint and p.kind = part[1] and p.secret = part[3]::uuid;
+end
+{quote};
+
+-- Stores the outcomes of distinct jobs or batches, registering those that are not. A success is final; any other outcome
+-- yields to that of a later attempt. A failure also enqueues the job's hook, whose watch gets it promoted at once.
+create or replace function {schema}.settle_jobs(jobs bigint[], leases bigint[], outcomes text[], results jsonb[]) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+declare
+  tracked bigint[];
+  failed  bigint[];
+  parent  bigint;
+begin
+  with settled as (
+    insert into {schema}.promises as p (job_id, name, kind, run_lease, outcome, value, settled_at, check_at)
+    select s.job, '', 'job', s.lease, s.outcome, s.value, statement_timestamp(),
+           statement_timestamp() + interval '{PROMISES_KEPT_US} microseconds'
+      from unnest(jobs, leases, outcomes, results) as s (job, lease, outcome, value)
+     order by s.job
+        on conflict (job_id, name) do update
+       set run_lease = excluded.run_lease, outcome = excluded.outcome, value = excluded.value, settled_at = excluded.settled_at
+     where p.outcome is null or p.outcome <> 'completed' and p.run_lease < excluded.run_lease
+    returning p.job_id, p.outcome, p.secret
+  )
+  select array_agg(s.job_id), array_agg(s.job_id) filter (where s.outcome <> 'completed') into tracked, failed
+    from settled s
+   where s.secret is not null;
+  if tracked is not null then
+    insert into {schema}.wake_ups values (tracked);
+  end if;
+  foreach parent in array coalesce(failed, '{}') loop
+    with ended as materialized (
+      select p.outcome, p.value from {schema}.promises p where p.job_id = parent and p.name = ''
+    ),
+    fired as (
+      delete from {schema}.failure_hooks h
+       where h.job_id = parent and (h.on_cancel or (select e.outcome from ended e) = 'failed')
+      returning h.*
+    ),
+    enqueued as (
+      insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload)
+      select h.lane_id, statement_timestamp(), h.kind, h.args, h.max_attempts,
+             coalesce(h.payload, '{}')
+               || jsonb_build_object('hook_of', jsonb_build_object('job', parent, 'state', e.outcome, 'error', e.value))
+        from fired h cross join ended e
+      returning d.job_id
+    )
+    insert into {schema}.watches (job_id, run_lease, on_job, on_name) select q.job_id, 0, parent, '' from enqueued q;
+  end loop;
+end
+{quote};
+
+-- Settles a tracked job that failed or was cancelled, whichever program ended it. A carried row has the run lease that is
+-- already stored, so a prune neither waits here nor writes anything.
+create or replace function {schema}.settle_ended_job() returns trigger
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+begin
+  if exists (select from {schema}.promises p
+              where p.job_id = new.job_id and p.name = ''
+                and (p.outcome is null or p.outcome <> 'completed' and p.run_lease < new.run_lease)) then
+    perform {schema}.settle_jobs(array[new.job_id], array[new.run_lease], array[new.state::text],
+                                 array[to_jsonb(new.payload #>> '{errors,-1,error}')]);
+    perform {schema}.announce_job(0);
+  end if;
+  return null;
+end
+{quote};
+do {quote}
+begin
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.done_entries', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'settle_ended_job') then
+    create trigger settle_ended_job after insert on {schema}.done_entries for each row
+      when (new.state operator(pg_catalog.<>) 'completed' and new.payload operator(pg_catalog.?) 'tracked')
+      execute function {schema}.settle_ended_job();
+  end if;
+end
+{quote};
+
+-- Enqueues and registers jobs: see TrackJobs.sql. Every problem is found before the first job is stored.
+create or replace function {schema}.track_jobs(
+  lanes bigint[], kinds text[], args jsonb[], max_attempts smallint[], payloads jsonb[], run_at timestamptz[], roles text[],
+  parents text[], batch text, key bytea, until text, period bigint, wait_ms bigint,
+  out handle text, out follow_up text, out is_new boolean, out problem text, out xid xid8
+)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+as {quote}
+#variable_conflict use_variable
+declare
+  never     constant timestamptz := '{RUN_AT_MAX}';
+  check_at  constant timestamptz := statement_timestamp() + interval '{PROMISE_CHECKED_AFTER_US} microseconds';
+  depends   constant boolean := cardinality(parents) > 0;
+  needed    bigint[] := '{}';
+  target    record;
+  unique_job record;
+  owner     bigint;
+  waiter    bigint;
+  ready     bigint[];
+  deferred  bigint[];
+  jobs      bigint[];
+  has_lanes boolean;
+begin
+  foreach handle in array parents || nullif(batch, 'new') loop
+    continue when handle is null;
+    select * into target from {schema}.promise_of(handle);
+    -- The sweep skips locked registrations.
+    perform from {schema}.promises p where p.job_id = target.job_id and p.name = '' and p.kind = target.kind for key share;
+    if not found then
+      problem := 'unknown';
+      return;
+    end if;
+    needed := needed || target.job_id;
+  end loop;
+  perform {schema}.activate();
+  if batch = 'new' then
+    insert into {schema}.promises as p (job_id, name, kind, secret, check_at)
+    values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at)
+    returning p.job_id into owner;
+    -- A batch begins by watching itself, which is always due.
+    insert into {schema}.watches values (owner, null, owner, '');
+    insert into {schema}.wake_ups values (array[owner]);
+  elsif batch is not null then
+    -- Settling the batch conflicts with this lock.
+    select p.job_id into owner from {schema}.promises p
+     where p.job_id = target.job_id and p.name = '' and p.kind = 'batch' and p.outcome is null for share;
+    if not found then
+      problem := 'finished';
+      return;
+    end if;
+  end if;
+
+  if depends then
+    run_at[1] := never;
+  elsif 'follow_up' = any (roles) then
+    run_at[array_position(roles, 'follow_up')] := never;
+  end if;
+  payloads := array(
+    select case when j.role in ('hook', 'cancel_hook') then j.payload
+                else coalesce(j.payload, '{}')
+                     || case when depends or j.role = 'follow_up' then '{"tracked": "after"}' else '{"tracked": true}'::jsonb end end
+      from unnest(payloads, roles) with ordinality as j (payload, role, place)
+     order by j.place);
+  -- If a lane was deleted, the slot or the lane is NULL and the insert fails: an error, not a lost job.
+  has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
+  is_new := true;
+  if key is not null then
+    select * into unique_job
+      from {schema}.enqueue_unique(lanes[:1], kinds[:1], args[:1], max_attempts[:1], payloads[:1], run_at[:1],
+                                   array[key], array[until], array[period], null, null, null, '{}', wait_ms, true);
+    if unique_job.isolation is not null then
+      raise exception 'a unique key needs a read committed transaction, and this one is %', unique_job.isolation using errcode = '25001';
+    end if;
+    jobs := unique_job.jobs;
+    is_new := unique_job.is_new[1];
+  else
+    with stored as (
+      insert into {schema}.ready_entries as r (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
+      select case when has_lanes then (select s.current_slot from {schema}.queue_ring_state s) end,
+             (select s.generation from {schema}.queue_ring_state s), j.lane_id, j.kind, j.args, j.max_attempts, j.payload
+        from unnest(lanes, kinds, args, max_attempts, payloads, run_at, roles) with ordinality
+             as j (lane_id, kind, args, max_attempts, payload, run_at, role, place)
+       where j.run_at is null and j.role not in ('hook', 'cancel_hook')
+       order by j.place
+      returning r.job_id
+    )
+    select array_agg(s.job_id order by s.job_id) into ready from stored s;
+    jobs := coalesce(ready, '{}');
+    if cardinality(array_remove(run_at, null)) > 0 then
+      with stored as (
+        insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload)
+        select case when has_lanes then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload
+          from unnest(lanes, kinds, args, max_attempts, payloads, run_at) with ordinality
+               as j (lane_id, kind, args, max_attempts, payload, run_at, place)
+         where j.run_at is not null
+         order by j.place
+        returning d.job_id
+      )
+      select array_agg(s.job_id order by s.job_id) into deferred from stored s;
+      jobs := array(select case when j.run_at is null then ready[j.number] else deferred[j.number] end
+                      from (select u.*, row_number() over (partition by u.run_at is null order by u.place) as number
+                              from unnest(run_at, roles) with ordinality as u (run_at, role, place)
+                             where u.role not in ('hook', 'cancel_hook')) as j
+                     order by j.place);
+    end if;
+  end if;
+
+  if is_new then
+    xid := pg_current_xact_id();
+    insert into {schema}.promises (job_id, name, kind, secret, check_at)
+    select j.job_id, '', 'job', gen_random_uuid(), check_at from unnest(jobs) as j (job_id);
+    if roles && array['hook', 'cancel_hook'] then
+      insert into {schema}.failure_hooks (job_id, lane_id, max_attempts, on_cancel, kind, args, payload)
+      select jobs[h.number], case when has_lanes then h.lane_id end, h.max_attempts, h.role = 'cancel_hook', h.kind, h.args, h.payload
+        from (select u.*, count(*) filter (where u.role not in ('hook', 'cancel_hook')) over (order by u.place) as number
+                from unnest(lanes, kinds, args, max_attempts, payloads, roles) with ordinality
+                     as u (lane_id, kind, args, max_attempts, payload, role, place)) as h
+       where h.role in ('hook', 'cancel_hook');
+    end if;
+    if depends then
+      waiter := jobs[1];
+    elsif 'follow_up' = any (roles) then
+      waiter := jobs[cardinality(jobs)];
+      needed := array[owner];
+    end if;
+    if owner is not null then
+      insert into {schema}.needs select owner, j.job_id, true from unnest(jobs) as j (job_id) where j.job_id is distinct from waiter;
+    end if;
+    if waiter is not null then
+      needed := array(select distinct n.job_id from unnest(needed) as n (job_id) order by 1);
+      insert into {schema}.needs select waiter, n.job_id, true from unnest(needed) as n (job_id);
+      insert into {schema}.watches values (waiter, 0, needed[1], '');
+      insert into {schema}.wake_ups values (needed[:1]);
+    end if;
+  end if;
+
+  select p.kind || '_' || p.job_id || '_' || replace(p.secret::text, '-', '') into handle
+    from {schema}.promises p where p.job_id = coalesce(owner, jobs[1]) and p.name = '';
+  select 'job_' || p.job_id || '_' || replace(p.secret::text, '-', '') into follow_up
+    from {schema}.promises p where p.job_id = waiter and p.name = '' and owner is not null;
+  if handle is null then
+    problem := 'untracked';
+    handle := jobs[1];
+  end if;
+end
+{quote};
+
+-- Validates a job that is given as a JSON object. insert_job has the checks, so the job is stored by it and removed again.
+create or replace function {schema}.read_job(
+  job jsonb, role text,
+  out lane_id bigint, out kind text, out args jsonb, out max_attempts smallint, out payload jsonb, out run_at timestamptz
+)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+declare
+  allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline']
+    || case when role in ('job', 'member') then array['run_at'] end
+    || case when role = 'hook' then array['on_cancel'] else array['on_failure'] end;
+  wrong text;
+  id    bigint;
+begin
+  if jsonb_typeof(job) is distinct from 'object' then
+    raise exception 'a % must be a JSON object, such as {"kind": "mail", "args": {}}', role using errcode = '22023';
+  end if;
+  select k.key into wrong from jsonb_object_keys(job) as k (key) where k.key <> all (allowed) order by 1;
+  if wrong is not null then
+    raise exception 'a % cannot have the field "%"; its fields are %', role, wrong, array_to_string(allowed, ', ') using errcode = '22023';
+  end if;
+  run_at := case when (job ->> 'run_at')::timestamptz > now() then (job ->> 'run_at')::timestamptz end;
+  id := {schema}.insert_job(
+    coalesce(job ->> 'queue', 'default'), job ->> 'kind', coalesce(job -> 'args', '{}'),
+    coalesce((job ->> 'priority')::int, {PRIORITY_DEFAULT}), coalesce(run_at, '{RUN_AT_MAX}'),
+    coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT}), coalesce((job ->> 'shard')::int, 0), nullif(job -> 'metadata', 'null'),
+    case when job -> 'tags' <> 'null' then array(select jsonb_array_elements_text(job -> 'tags')) end, (job ->> 'deadline')::interval);
+  delete from {schema}.deferred_jobs j
+   where j.ctid = (select d.ctid from {schema}.deferred_jobs d where d.job_id between id and id order by d.job_id limit 1)
+  returning j.lane_id, j.kind, j.args, j.max_attempts, j.payload into lane_id, kind, args, max_attempts, payload;
+end
+{quote};
+
+-- Calls track_jobs with jobs that are JSON objects, and notifies workers.
+create or replace function {schema}.track_documents(
+  jobs jsonb[], roles text[], parents text[], batch text, out handle text, out follow_up text
+)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off
+as {quote}
+declare
+  given   record;
+  problem text;
+begin
+  select coalesce(array_agg(r.lane_id order by d.place, d.part), '{}') as lanes,
+         coalesce(array_agg(r.kind order by d.place, d.part), '{}') as kinds,
+         coalesce(array_agg(r.args order by d.place, d.part), '{}') as args,
+         coalesce(array_agg(r.max_attempts order by d.place, d.part), '{}') as max_attempts,
+         coalesce(array_agg(r.payload order by d.place, d.part), '{}') as payloads,
+         coalesce(array_agg(r.run_at order by d.place, d.part), '{}') as run_at,
+         coalesce(array_agg(case when d.role = 'hook' and (d.job ->> 'on_cancel')::boolean then 'cancel_hook'
+                                 when d.role = 'follow-up' then 'follow_up' else d.role end order by d.place, d.part), '{}') as roles
+    into given
+    from (select u.place, v.*
+            from unnest(jobs, roles) with ordinality as u (job, role, place)
+           cross join lateral (values (1, u.job, u.role), (2, u.job -> 'on_failure', 'hook')) as v (part, job, role)
+           where v.part = 1 or v.job <> 'null') as d
+   cross join lateral {schema}.read_job(d.job, d.role) as r;
+  select t.handle, t.follow_up, t.problem into handle, follow_up, problem
+    from {schema}.track_jobs(given.lanes, given.kinds, given.args, given.max_attempts, given.payloads, given.run_at, given.roles,
+                             parents, batch, null, null, null, null) as t;
+  if problem is not null then
+    raise exception 'no tracked job or batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
+  end if;
+  perform {schema}.announce_job(l.lane)
+     from (select unnest(given.lanes) union select 0 where batch is not null or cardinality(parents) > 0) as l (lane);
+end
+{quote};
+
+create or replace function {schema}.track(job jsonb, after text[] default '{}') returns text
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  wrong constant text := case
+    when after is null or array_position(after, null) is not null then 'after must not be null or hold a null'
+    when cardinality(after) > {PARENTS_MAX} then format('after has %s handles; at most {PARENTS_MAX} are allowed', cardinality(after))
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  return ({schema}.track_documents(array[job], array[case when cardinality(after) > 0 then 'dependent job' else 'job' end], after, null)).handle;
+end
+{quote};
+comment on function {schema}.track(jsonb, text[]) is
+  'Enqueues a job in the caller''s transaction and returns a handle for its result. The job waits for the jobs and batches in after, and is cancelled unless they all succeed.';
+
+create or replace function {schema}.batch(members jsonb, then_run jsonb default null, out handle text, out follow_up text)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  wrong constant text := case
+    when jsonb_typeof(members) is distinct from 'array' then 'members must be a JSON array of jobs'
+    when jsonb_array_length(members) > {ENQUEUE_ROWS_MAX} then
+      format('members has %s jobs; at most {ENQUEUE_ROWS_MAX} are allowed', jsonb_array_length(members))
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  select t.handle, t.follow_up into handle, follow_up
+    from {schema}.track_documents(
+      array(select m.job from jsonb_array_elements(members) with ordinality as m (job, place) order by m.place)
+        || case when then_run is not null then array[then_run] end,
+      array_fill('member'::text, array[jsonb_array_length(members)]) || case when then_run is not null then array['follow-up'] end,
+      '{}', 'new') as t;
+end
+{quote};
+comment on function {schema}.batch(jsonb, jsonb) is
+  'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished. Returns the handles of both.';
+
+-- Settles a signal: see SendSignal.sql.
+create or replace function {schema}.send_signal(token text, value jsonb) returns text
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+declare
+  target  record;
+  earlier text;
+begin
+  select * into target from {schema}.promise_of(token);
+  -- The sweep skips locked registrations, so it never waits for this transaction.
+  perform from {schema}.promises p where p.job_id = target.job_id and p.name = '' and target.kind = 'signal' for key share;
+  if not found then
+    return 'unknown_token';
+  end if;
+  update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
+   where p.job_id = target.job_id and p.name = target.name and p.outcome is null;
+  if found then
+    insert into {schema}.wake_ups values (array[target.job_id]);
+    return 'accepted';
+  end if;
+  select p.outcome into earlier from {schema}.promises p where p.job_id = target.job_id and p.name = target.name;
+  return case earlier when 'completed' then 'duplicate' when 'timed_out' then 'timed_out' else 'unknown_token' end;
+end
+{quote};
+
+create or replace function {schema}.signal(token text, value jsonb default 'null') returns text
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  outcome text;
+  wrong   constant text := case
+    when token is null then 'token must not be null'
+    when value is null then 'value must not be null: use the JSON value null'
+    when octet_length(value::text) > {PROMISE_BYTES_MAX} then
+      format('value is %s bytes long; at most {PROMISE_BYTES_MAX} are allowed', octet_length(value::text))
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  outcome := {schema}.send_signal(token, value);
+  if outcome = 'accepted' then
+    perform {schema}.announce_job(0);
+  end if;
+  return outcome;
+end
+{quote};
+comment on function {schema}.signal(text, jsonb) is
+  'Sends a signal in the caller''s transaction. Returns accepted, duplicate, timed_out or unknown_token; only an accepted value is stored.';
+
+-- Writes a promise of an open attempt, under its lock: see WritePromise.sql.
+create or replace function {schema}.write_promise(
+  slot int, receipt bigint, claimed_at timestamptz, job bigint, name text, kind text, value jsonb, wait_us bigint, awaited text
+) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set plan_cache_mode = force_generic_plan
+as {quote}
+#variable_conflict use_column
+declare
+  now      constant timestamptz := clock_timestamp();
+  until    constant timestamptz := now + make_interval(secs => wait_us / 1e6);
+  target   record;
+  is_new   boolean;
+  waits    text;
+begin
+  if not {schema}.is_open(slot, receipt)
+     or not exists (select from {schema}.lease_claim_batches b
+                     where b.claim_slot = slot and b.batch_id = receipt - receipt % {CLAIM_ROWS_MAX}
+                       and b.claimed_at = write_promise.claimed_at) then
+    return 'ended';
+  end if;
+  perform {schema}.activate();
+  select null::bigint as job_id, null::text as outcome, null::jsonb as value into target;
+  if awaited is not null then
+    select p.job_id, p.outcome, p.value into target
+      from {schema}.promises p
+     where p.job_id = (select f.job_id from {schema}.promise_of(awaited) as f where f.name = '') and p.name = '' for key share;
+    if not found then
+      return 'unknown';
+    end if;
+    insert into {schema}.needs values (job, target.job_id, false) on conflict do nothing;
+  end if;
+  -- An uncommitted signal may hold the row, and others need the fence meanwhile.
+  waits := current_setting('lock_timeout');
+  perform set_config('lock_timeout', case when write_promise.kind = 'signal' then '{LOCK_TIMEOUT_MS}ms' else waits end, true);
+  is_new := not exists (select from {schema}.promises p where p.job_id = job and p.name = write_promise.name);
+  if is_new then
+    insert into {schema}.promises (job_id, name, kind, secret, outcome, value, settled_at, check_at)
+    values (job, write_promise.name, write_promise.kind, case when write_promise.kind = 'signal' then gen_random_uuid() end,
+            case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
+            case when write_promise.kind = 'step' then now end,
+            case when write_promise.kind = 'job' then now + interval '{PROMISE_CHECKED_AFTER_US} microseconds' end);
+  end if;
+  if wait_us is not null then
+    update {schema}.promises p
+       set deadline = coalesce(p.deadline, until), value = target.value,
+           outcome = coalesce(target.outcome, case when coalesce(p.deadline, until) <= now then 'timed_out' end),
+           settled_at = case when target.outcome is not null or coalesce(p.deadline, until) <= now then now end
+     where p.job_id = job and p.name = write_promise.name and p.kind = write_promise.kind and p.outcome is null
+       and (p.deadline is null or p.deadline <= now or target.outcome is not null);
+  end if;
+  perform set_config('lock_timeout', waits, true);
+  return case when is_new then 'new' else 'exists' end;
+end
+{quote};
+
+-- The promises that these handles name.
+create or replace function {schema}.read_promises(handles text[])
+returns table (job_id bigint, name text, kind text, secret uuid, outcome text, value jsonb, deadline timestamptz)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off
+as {quote}
+begin
+  return query
+  select p.*
+    from unnest(handles) as h (handle)
+   cross join lateral {schema}.promise_of(h.handle) as f
+   cross join lateral (select p.job_id, p.name::text collate "default", p.kind::text collate "default", p.secret,
+                              p.outcome::text collate "default", p.value, p.deadline
+                         from {schema}.promises p
+                        where p.job_id = f.job_id and p.name = f.name
+                       offset 0) as p;
+end
+{quote};
+
+-- A page of a batch's members, by id.
+create or replace function {schema}.read_members(batch text, after bigint, size bigint)
+returns table (job_id bigint, name text, kind text, secret uuid, outcome text, value jsonb, deadline timestamptz)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_custom_plan
+as {quote}
+declare
+  owner constant bigint := (select f.job_id from {schema}.promise_of(batch) as f where f.kind = 'batch');
+begin
+  return query
+  select p.*
+    from (select n.on_job from {schema}.needs n where n.job_id = owner and n.on_job > after order by n.on_job limit size) as n
+   cross join lateral (select p.job_id, p.name::text collate "default", p.kind::text collate "default", p.secret,
+                              p.outcome::text collate "default", p.value, p.deadline
+                         from {schema}.promises p
+                        where p.job_id = n.on_job and p.name = ''
+                       offset 0) as p
+   order by n.on_job;
+end
+{quote};
+
+create or replace function {schema}.result(handle text, out state text, out value jsonb, out error text)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  select coalesce(p.outcome, 'pending'), case when p.outcome = 'completed' then p.value end,
+         case when p.outcome <> 'completed' then p.value #>> '{}' end
+    into state, value, error
+    from {schema}.read_promises(array[handle]) as p
+   where p.name = '';
+  if not found then
+    raise exception 'no tracked job or batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
+  end if;
+end
+{quote};
+comment on function {schema}.result(text) is
+  'The outcome of a tracked job or a batch: pending, completed with its value, or failed or cancelled with its last error.';
+
+create or replace function {schema}.batch_progress(
+  handle text, out pending bigint, out completed bigint, out failed bigint, out cancelled bigint
+)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_custom_plan
+as {quote}
+declare
+  owner constant bigint := (select f.job_id from {schema}.promise_of(handle) as f where f.kind = 'batch');
+begin
+  if owner is null then
+    raise exception 'no batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
+  end if;
+  select count(*) filter (where p.outcome is null), count(*) filter (where p.outcome = 'completed'),
+         count(*) filter (where p.outcome = 'failed'), count(*) filter (where p.outcome = 'cancelled')
+    into pending, completed, failed, cancelled
+    from {schema}.needs n
+   cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
+   where n.job_id = owner;
+end
+{quote};
+comment on function {schema}.batch_progress(text) is 'The exact numbers of a batch''s members, by outcome.';
+
+-- Settling the batch first waits for members that are being added, and rejects later ones.
+create or replace function {schema}.cancel_batch(handle text, grace interval default '10 s') returns bigint
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_custom_plan
+as {quote}
+declare
+  owner constant bigint := (select f.job_id from {schema}.promise_of(handle) as f where f.kind = 'batch');
+  asked bigint;
+begin
+  if owner is null then
+    raise exception 'no batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
+  elsif (grace between '0 s' and '100 years') is not true then
+    raise exception 'grace must lie between 0 s and a century' using errcode = '22023';
+  elsif current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    raise exception 'cancelling a batch needs a read committed transaction' using errcode = '25001';
+  end if;
+  perform {schema}.settle_jobs(array[owner], '{0}', '{cancelled}', array[null::jsonb]);
+  with members as materialized (
+    select n.on_job, (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '') as outcome
+      from {schema}.needs n
+     where n.job_id = owner
+  ),
+  -- A member that failed may have been retried.
+  requested as (
+    insert into {schema}.requests (verb, job_id, grace_us)
+    select 'cancel', m.on_job, extract(epoch from grace) * 1000000 from members m where m.outcome is distinct from 'completed'
+  )
+  select count(*) into asked from members m where m.outcome is null;
+  return asked;
+end
+{quote};
+comment on function {schema}.cancel_batch(text, interval) is
+  'Cancels a batch with its follow-up, and requests that its unfinished members are cancelled. Returns their number.';

@@ -1,0 +1,70 @@
+//! Samples of the steps for promises.
+
+use awa_core::promise::{Entry, Handle, PromiseKind, Settlement, TrackedJob, Tracking, Watch};
+use awa_core::{
+    AttemptId, BatchId, JobId, JobKey, Kind, NewJob, Place, Receipt, RunLease, Slot, Span, Step,
+    Until, UserError,
+};
+
+use super::{LANE, at};
+
+const JOB: JobId = JobId(70);
+
+fn handle(kind: &str) -> Result<Handle, UserError> {
+    format!("{kind}_61_{:032x}", 0xabc).parse()
+}
+
+fn tracking() -> Result<Vec<Step>, UserError> {
+    let job = NewJob::new(LANE, Kind::new("mail")?, "{}".to_owned(), 3, None)?;
+    let mut single = Tracking::default();
+    single.jobs.push(TrackedJob::new(job.clone(), None, Some((job.clone(), true))));
+    (single.parents, single.key) = (vec![handle("job")?], Some((JobKey([7; 32]), Until::Done, 50)));
+    let mut members = Tracking::default();
+    members.jobs.push(TrackedJob::new(job.clone(), Some(at()), None));
+    let mut batch = members.clone();
+    (batch.opens_batch, batch.follow_up) = (true, Some(TrackedJob::new(job, None, None)));
+    members.joins = Some(handle("batch")?);
+    Ok([single, batch, members].map(|all| Step::TrackJobs { tracking: Box::new(all) }).into())
+}
+
+pub(super) fn all() -> Result<Vec<Step>, UserError> {
+    let (batch, run_lease, limit) = (handle("batch")?, RunLease(2), 10);
+    let receipt = Receipt {
+        claim_slot: Slot(1),
+        batch: BatchId(4096),
+        index: Place::new(1)?,
+        job: JOB,
+        run_lease,
+    };
+    let mut entry = Entry::new("child", PromiseKind::Wait);
+    (entry.timeout, entry.awaits) = (Some(Span::from_secs(60)), Some(handle("job")?));
+    let mut steps = tracking()?;
+    steps.extend([
+        Step::SendSignal { token: handle("signal")?, value: "true".to_owned() },
+        Step::HoldAttempt { receipt },
+        Step::WritePromise { attempt: AttemptId::new(receipt, at()), entry },
+        Step::SettleJobs {
+            settlements: vec![Settlement::completed(JOB, run_lease, Some("1".to_owned()))],
+        },
+        Step::StoreWatches { watches: vec![Watch::new(JOB, Some(run_lease), JOB, "paid")] },
+        Step::AppendWakeUp { jobs: vec![JOB] },
+        Step::TakeWakeUps { limit },
+        Step::LockWatches { on: vec![JOB], limit },
+        Step::FindOpenNeeds { after: vec![(JOB, JobId(61))] },
+        Step::ResumeJobs { jobs: vec![(JOB, run_lease)] },
+        Step::DropWatches { jobs: vec![JOB] },
+        Step::ReadHandles { handles: vec![batch] },
+        Step::ReadMembers { batch, after: JobId(0), limit },
+        Step::ReadJournal { job: JOB, name: None },
+        Step::ReadJournal { job: JOB, name: Some("paid".to_owned()) },
+        Step::ReadParents { job: JOB, limit },
+        Step::ReadDependants { job: JOB, limit },
+        Step::ReadAwaited { job: JOB },
+        Step::LockDuePromises { limit },
+        Step::ExpirePromises { jobs: vec![JOB] },
+        Step::PostponeReviews { until: vec![(JOB, at())] },
+        Step::CountMembers { batch },
+        Step::CancelBatch { batch, grace: Span::from_secs(10) },
+    ]);
+    Ok(steps)
+}

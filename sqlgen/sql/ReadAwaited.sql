@@ -1,0 +1,6 @@
+-- Reads the promise that the suspended job $1 bigint watches. Columns, in one row or none: see leaf/promise.sql.
+select {promise}
+  from (select d.* {deferred_job}) as d
+  join {schema}.watches a on a.job_id = $1
+ cross join lateral (select p.* from {schema}.promises p where p.job_id = a.on_job and p.name = a.on_name offset 0) as p
+ where {is_suspended}

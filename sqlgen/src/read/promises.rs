@@ -1,0 +1,107 @@
+//! Reads the replies to the steps for promises.
+
+use awa_core::promise::{
+    BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
+    Tracked, Watch,
+};
+use awa_core::{Instant, JobId, JobState, Reply, RunLease, UserError};
+
+use super::{each, instant};
+use crate::row::{JsonText, Misshapen, Row, Xid8};
+
+/// Reads a column that holds one of an enum's words, or NULL.
+fn word<R: Row, T>(
+    row: &R,
+    name: &str,
+    read: fn(&str) -> Option<T>,
+) -> Result<Option<T>, Misshapen> {
+    let known = |word| read(word).ok_or_else(|| Misshapen::new(format!("{name} is {word:?}")));
+    row.get::<Option<&str>>(name)?.map(known).transpose()
+}
+
+fn required<R: Row, T>(row: &R, name: &str, read: fn(&str) -> Option<T>) -> Result<T, Misshapen> {
+    word(row, name, read)?.ok_or_else(|| Misshapen::new(format!("{name} is NULL")))
+}
+
+fn handle(text: &str) -> Option<Handle> {
+    text.parse().ok()
+}
+
+fn now<R: Row>(rows: &[R]) -> Result<Option<Instant>, Misshapen> {
+    rows.first().map_or(Ok(None), |row| instant(row, "now"))
+}
+
+pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    Ok(Reply::JobsTracked(match row.get("problem")? {
+        None => {
+            let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
+            Ok(Tracked::new(required(row, "handle", handle)?, word(row, "follow_up", handle)?, xid))
+        }
+        Some("unknown") => {
+            Err(UserError::UnknownHandle { handle: required(row, "handle", handle)? })
+        }
+        Some("finished") => Err(UserError::BatchFinished),
+        Some("untracked") => {
+            let job = required(row, "handle", |id| id.parse().ok().map(JobId))?;
+            Err(UserError::UntrackedHolder { job })
+        }
+        Some(other) => return Err(Misshapen::new(format!("the problem {other:?} is unknown"))),
+    }))
+}
+
+pub(super) fn signal_sent<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
+    Ok(Reply::SignalSent { outcome: required(row, "outcome", SignalOutcome::from_word)?, xid })
+}
+
+pub(super) fn written<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    Ok(Reply::PromiseWritten(match row.get("outcome")? {
+        "new" => Ok(true),
+        "exists" => Ok(false),
+        "ended" => Err(UserError::AttemptEnded),
+        "unknown" => Err(UserError::UnknownHandle { handle: required(row, "awaited", handle)? }),
+        other => return Err(Misshapen::new(format!("the outcome {other:?} is unknown"))),
+    }))
+}
+
+fn promise<R: Row>(row: &R) -> Result<Promise, Misshapen> {
+    let kind = required(row, "kind", PromiseKind::from_word)?;
+    let secret = word(row, "secret", |hex| u128::from_str_radix(hex, 16).ok())?;
+    let mut promise = Promise::new(JobId(row.get("job_id")?), row.get("name")?, kind, secret);
+    promise.outcome = word(row, "outcome", PromiseOutcome::from_word)?;
+    promise.value = row.get::<Option<JsonText>>("value")?.map(|JsonText(text)| text);
+    promise.deadline = instant(row, "deadline")?;
+    Ok(promise)
+}
+
+pub(super) fn promises<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    Ok(Reply::PromisesRead { now: now(rows)?, promises: each(rows, promise)? })
+}
+
+pub(super) fn watch<R: Row>(row: &R) -> Result<(Watch, bool), Misshapen> {
+    let (job, on_job) = (JobId(row.get("job_id")?), JobId(row.get("on_job")?));
+    let run_lease = row.get::<Option<i64>>("run_lease")?.map(RunLease);
+    Ok((Watch::new(job, run_lease, on_job, row.get("on_name")?), row.get("is_free")?))
+}
+
+pub(super) fn need<R: Row>(row: &R) -> Result<(JobId, JobId), Misshapen> {
+    Ok((JobId(row.get("job_id")?), JobId(row.get("on_job")?)))
+}
+
+pub(super) fn progress<R: Row>(row: &R) -> Result<BatchProgress, Misshapen> {
+    let mut progress = BatchProgress::default();
+    (progress.pending, progress.completed) = (row.get("pending")?, row.get("completed")?);
+    (progress.failed, progress.cancelled) = (row.get("failed")?, row.get("cancelled")?);
+    Ok(progress)
+}
+
+pub(super) fn due<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let due = |row: &R| {
+        let (job, state) = (JobId(row.get("job_id")?), word(row, "state", JobState::from_word)?);
+        let mut due =
+            DuePromise::new(job, row.get("is_batch")?, instant(row, "settled_at")?, state);
+        due.watches = row.get::<Option<i64>>("watches")?.map(JobId);
+        Ok(due)
+    };
+    Ok(Reply::DuePromisesLocked { now: now(rows)?, due: each(rows, due)? })
+}

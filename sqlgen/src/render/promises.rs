@@ -1,0 +1,116 @@
+//! Renders the steps for promises. Statements that name its tables are planned each time, because those can grow from
+//! nothing to millions of rows between two analyses.
+
+use awa_core::promise::{Entry, Handle, Settlement, TrackedJob, Tracking, Watch};
+use awa_core::{AttemptId, Instant, JobId, NewJob, Receipt, RunLease};
+
+use super::{Text, Texts, fence_key, jobs, keys, sql, values};
+use crate::Statement;
+use crate::encode::{Json, Values};
+
+/// A job and its hook, each with its time and role.
+fn with_hook<'a>(
+    tracked: &'a TrackedJob,
+    role: &'static str,
+) -> impl Iterator<Item = (&'a NewJob, Option<Instant>, &'static str)> {
+    let hook = tracked
+        .hook
+        .iter()
+        .map(|(hook, on_cancel)| (hook, None, if *on_cancel { "cancel_hook" } else { "hook" }));
+    [(&tracked.job, tracked.run_at, role)].into_iter().chain(hook)
+}
+
+pub(super) fn track(sql: &Texts, tracking: &Tracking) -> Statement {
+    let Tracking { parents, key, opens_batch, follow_up, joins, .. } = tracking;
+    let batch = joins.map(|batch| batch.to_string()).or_else(|| opens_batch.then(|| "new".into()));
+    let role = if batch.is_some() { "member" } else { "job" };
+    let all = tracking.jobs.iter().flat_map(|job| with_hook(job, role));
+    let all: Vec<_> =
+        all.chain(follow_up.iter().flat_map(|job| with_hook(job, "follow_up"))).collect();
+    let (until, period) = keys::until(key.map(|(_, until, _)| until));
+    let values = jobs::columns(all.iter().map(|(job, ..)| *job))
+        .many(all.iter().map(|(_, run_at, _)| *run_at))
+        .many(all.iter().map(|(.., role)| *role));
+    let values = handles(values, parents)
+        .one(batch.as_deref())
+        .one(key.map(|(key, ..)| key))
+        .one(until)
+        .one(period)
+        .one(key.map(|(.., wait_ms)| i64::from(wait_ms)));
+    sql.bind(sql!("TrackJobs"), values)
+}
+
+pub(super) fn handles(values: Values, handles: &[Handle]) -> Values {
+    let texts: Vec<_> = handles.iter().map(Handle::to_string).collect();
+    values.many(texts.iter().map(String::as_str))
+}
+
+pub(super) fn handle(handle: Handle) -> Values {
+    values![handle.to_string().as_str()]
+}
+
+pub(super) fn ids(jobs: &[JobId]) -> Values {
+    values![].many(jobs.iter().map(|job| job.0))
+}
+
+pub(super) fn hold(sql: &Texts, receipt: &Receipt) -> Statement {
+    sql.bind(sql!("HoldAttempt"), values![fence_key(&receipt.batch), receipt.id().0 as i32])
+}
+
+pub(super) fn write(sql: &Texts, attempt: &AttemptId, entry: &Entry) -> Statement {
+    let (receipt, awaits) = (attempt.receipt, entry.awaits.map(|handle| handle.to_string()));
+    let values = values![receipt.claim_slot.0, receipt.id().0, attempt.claimed_at, receipt.job.0]
+        .one(entry.name.as_str())
+        .one(entry.kind.as_str())
+        .one(entry.value.as_deref().map(Json))
+        .one(entry.timeout.map(|timeout| timeout.us()))
+        .one(awaits.as_deref());
+    sql.bind(sql!("WritePromise"), values)
+}
+
+pub(super) fn settle(sql: &Texts, settlements: &[Settlement]) -> Statement {
+    let values = values![]
+        .many(settlements.iter().map(|s| s.job.0))
+        .many(settlements.iter().map(|s| s.run_lease.0))
+        .many(settlements.iter().map(|s| s.outcome.as_str()))
+        .many(settlements.iter().map(|s| s.value.as_deref().map(Json)));
+    sql.bind(sql!("SettleJobs"), values)
+}
+
+pub(super) fn store_watches(sql: &Texts, watches: &[Watch]) -> Statement {
+    let values = values![]
+        .many(watches.iter().map(|w| w.job.0))
+        .many(watches.iter().map(|w| w.run_lease.map(|lease| lease.0)))
+        .many(watches.iter().map(|w| w.on_job.0))
+        .many(watches.iter().map(|w| w.on_name.as_str()));
+    sql.bind(sql!("StoreWatches"), values)
+}
+
+/// A statement about jobs, each with one more value.
+fn by_job<T: crate::encode::Encode>(
+    sql: &Texts,
+    text: Text,
+    rows: impl Iterator<Item = (JobId, T)> + Clone,
+) -> Statement {
+    let values = values![].many(rows.clone().map(|(job, _)| job.0));
+    sql.plan_and_bind(text, values.many(rows.map(|(_, value)| value)))
+}
+
+pub(super) fn find_open_needs(sql: &Texts, after: &[(JobId, JobId)]) -> Statement {
+    by_job(sql, sql!("FindOpenNeeds"), after.iter().map(|(job, need)| (*job, need.0)))
+}
+
+pub(super) fn resume(sql: &Texts, jobs: &[(JobId, RunLease)]) -> Statement {
+    by_job(sql, sql!("ResumeJobs"), jobs.iter().map(|(job, lease)| (*job, lease.0)))
+}
+
+pub(super) fn postpone(sql: &Texts, until: &[(JobId, Instant)]) -> Statement {
+    by_job(sql, sql!("PostponeReviews"), until.iter().copied())
+}
+
+pub(super) fn read_journal(sql: &Texts, job: JobId, name: Option<&str>) -> Statement {
+    match name {
+        Some(name) => sql.plan_and_bind(sql!("ReadJournal").part("one"), values![job.0, name]),
+        None => sql.plan_and_bind(sql!("ReadJournal").part("all"), values![job.0]),
+    }
+}
