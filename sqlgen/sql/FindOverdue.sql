@@ -9,6 +9,6 @@ with wanted as materialized (
      and b.batch_id <> all ($2::bigint[])
 ),
 extended as not materialized (
-  select l.receipt_id from {schema}.leases l where l.deadline_at > statement_timestamp()
+  select l.receipt_id from {schema}.leases l where l.{heap_scan} and l.deadline_at > statement_timestamp()
 ),
 {open_attempts}

@@ -95,9 +95,10 @@ attempts as (
 found as (
   select r.job_id, a.lane_id, r.kind, a.attempt, a.run_lease, r.max_attempts, r.run_at, r.created_at, a.claimed_at,
          r.payload #>> '{errors,-1,error}' as last_error,
-         coalesce(w.state, 'running') as state, a.worker_id
+         -- IN is hashed here. A join could compare every attempt with every lease.
+         case when a.receipt_id in (select w.receipt_id from {schema}.leases w where w.{heap_scan} and w.state = 'waiting_external')
+              then 'waiting_external' else 'running' end as state, a.worker_id
     from attempts a
-    left join {schema}.leases w on w.receipt_id = a.receipt_id
    cross join lateral (select r.*
                          from {schema}.ready_entries r
                         where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq

@@ -43,7 +43,8 @@ select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_
     offset 0) as r on true
  where (c.receipts @> int8range(o.batch_id, o.batch_id + o.n)) is not true
    and not coalesce(c.receipts, '{}') @> (o.batch_id + u.place - 1)
-   and not exists (select from extended l where l.receipt_id = o.batch_id + u.place - 1)
+   -- NOT IN is hashed. As a join, it could compare every attempt with every lease.
+   and o.batch_id + u.place - 1 not in (select l.receipt_id from extended l)
    and not exists (select from {schema}.deferred_jobs where false)
  order by o.deadline_at, o.batch_id, u.place
  limit (select $1::bigint)) as found
