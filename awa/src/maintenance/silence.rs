@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{FindSilent, WaitBriefly};
-use awa_driver::core::ops::{FindSilentAttempts, RescueOne, RescueSilent, Rescued};
+use awa_driver::core::ask::{FindSilent, ReadHistory, WaitBriefly};
+use awa_driver::core::ops::{FindSilentAttempts, InHistory, RescueOne, RescueSilent, Rescued};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::runtime::silence::{Silence, Sweep};
-use awa_driver::core::{SilentWorker, WorkerId, limits};
+use awa_driver::core::{HistoryId, SilentWorker, WorkerId, limits};
 
 use super::Shared;
 use crate::client::Client;
@@ -32,10 +32,22 @@ impl Shared {
 
     async fn look_for_silent_by(&self, client: &Client) -> Result<(), Error> {
         let after = self.silence().reported_after();
-        let looked = client.run((WaitBriefly, FindSilent { after })).await;
+        let looked = match client.run((WaitBriefly, FindSilent { after })).await {
+            Ok(Ok(((), found))) if found.is_empty() => Ok(Ok((found, None))),
+            Ok(Ok(((), found))) => {
+                let read = client.run((WaitBriefly, ReadHistory { creates: true })).await;
+                read.map(|read| read.map(|((), history)| (found, history)))
+            }
+            Ok(Err(refusal)) => Ok(Err(refusal)),
+            Err(error) => Err(error),
+        };
         let now = self.clock.now();
         match looked {
-            Ok(Ok(((), found))) => self.silence().handle_looked(found, now),
+            Ok(Ok((found, history))) => {
+                let mut silence = self.silence();
+                silence.handle_history(history);
+                silence.handle_looked(found, now);
+            }
             // While their table is locked, no worker can send a heartbeat.
             Ok(Err(refusal)) => {
                 tracing::debug!(%refusal, "a look for silent workers is put off");
@@ -66,9 +78,12 @@ impl Shared {
     /// Ends the open attempts of workers that count as silent. A failure with one worker does not stop the others.
     pub(super) async fn rescue_silent(&self) -> Result<DutyReport, Error> {
         let (mut done, mut failed) = (0, None);
-        let due = self.silence().due(self.clock.now());
+        let (due, history) = {
+            let silence = self.silence();
+            (silence.due(self.clock.now()), silence.history())
+        };
         for sweep in due {
-            let swept = self.sweep_all(&sweep).await;
+            let swept = self.sweep_all(&sweep, history).await;
             let is_clear = matches!(swept, Ok((_, true)));
             self.silence().handle_swept(&sweep, is_clear, self.clock.now());
             match swept {
@@ -85,9 +100,13 @@ impl Shared {
     }
 
     /// Ends a worker's attempts as far as they can be ended now. Returns their number, and whether none is open.
-    async fn sweep_all(&self, sweep: &Sweep) -> Result<(u64, bool), Error> {
+    async fn sweep_all(
+        &self,
+        sweep: &Sweep,
+        history: Option<HistoryId>,
+    ) -> Result<(u64, bool), Error> {
         let mut done = 0;
-        while let Some(rescued) = self.sweep(sweep).await? {
+        while let Some(rescued) = self.sweep(sweep, history).await? {
             let closed = rescued.closed.len() as u64;
             done += closed;
             self.tell_silent(&sweep.worker, &rescued);
@@ -100,20 +119,27 @@ impl Shared {
         Ok((done, false))
     }
 
-    /// Ends some of a worker's attempts; `None` if a lock is in the way.
-    async fn sweep(&self, sweep: &Sweep) -> Result<Option<Rescued>, Error> {
+    /// Ends some of a worker's attempts; `None` if a lock is in the way, or the server has left `history`.
+    async fn sweep(
+        &self,
+        sweep: &Sweep,
+        history: Option<HistoryId>,
+    ) -> Result<Option<Rescued>, Error> {
         let (worker, limit) = (&sweep.worker, limits::RESCUE_ROWS_MAX);
         let rescue = RescueSilent::new(worker.clone(), limit)?;
         let rescue = if sweep.removes { rescue.and_remove() } else { rescue };
-        match self.client.run(rescue).await {
-            Ok(Ok(rescued)) => Ok(Some(rescued)),
+        match self.client.run(InHistory::new(history, rescue)).await {
+            Ok(Ok(rescued)) => Ok(rescued),
             Ok(Err(refusal)) => {
                 tracing::debug!(%refusal, "the rescue of a silent worker's jobs is put off");
                 Ok(None)
             }
             Err(error) if error.is_invalid_data() => {
                 let find = FindSilentAttempts { worker: worker.clone(), limit };
-                let found = self.client.run_settled(find).await?;
+                let Some(found) = self.client.run_settled(InHistory::new(history, find)).await?
+                else {
+                    return Ok(None);
+                };
                 let error = worker.error();
                 self.client.rescue_each(found, None, &error, RescueOne::after_death).await.map(Some)
             }

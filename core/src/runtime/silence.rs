@@ -7,8 +7,9 @@
 //!
 //! - **An outage of the server**, after which all workers look silent: the leader begins to watch when
 //!   its own looks succeed again, so that the others can send a heartbeat first.
-//! - **A failover to a standby that lagged behind**: the last heartbeats are lost. It breaks the connection by which a
-//!   process asks to lead. One that doesn't lead yet then begins to watch anew; one that leads does so when a look fails.
+//! - **A failover to a standby that lagged behind**: the last heartbeats are lost, but the leases that they
+//!   granted continue. Pools and poolers can hide a failover, so silence counts only within one history of the server
+//!   ([`Silence::handle_history`]), and the rescue checks that history again ([`crate::ops::InHistory`]).
 //! - **A server's clock that is set forwards.** If it is set back, heartbeats seem to lie ahead, and the
 //!   leader's clock alone counts.
 //! - **Another leader**, which leads within 10 s. If it has just been started, it begins to watch only then, and its predecessor's jobs
@@ -32,6 +33,7 @@ use super::Tick;
 use super::heartbeat::HeartbeatTimes;
 use crate::ids::WorkerId;
 use crate::time::Span;
+use crate::visibility::HistoryId;
 use crate::worker::SilentWorker;
 
 /// A worker whose open attempts are to be ended.
@@ -61,19 +63,34 @@ struct Watched {
 pub struct Silence {
     times: HeartbeatTimes,
     watched: BTreeMap<WorkerId, Watched>,
+    history: Option<HistoryId>,
 }
 
 impl Silence {
     /// Knows of no worker.
     #[must_use]
     pub const fn new(times: HeartbeatTimes) -> Self {
-        Self { times, watched: BTreeMap::new() }
+        Self { times, watched: BTreeMap::new(), history: None }
     }
 
     /// The silence from which on looks must report a worker, so that it can be watched in time.
     #[must_use]
     pub const fn reported_after(&self) -> Span {
         self.times.reported_after
+    }
+
+    /// Records the identity of the server's history, before the look that it belongs to. If it has changed, every watch
+    /// starts again.
+    pub fn handle_history(&mut self, history: Option<HistoryId>) {
+        if core::mem::replace(&mut self.history, history) != history {
+            self.clear();
+        }
+    }
+
+    /// The history in which the workers were watched.
+    #[must_use]
+    pub const fn history(&self) -> Option<HistoryId> {
+        self.history
     }
 
     /// Records a look: all workers that have been silent for [`Silence::reported_after`].

@@ -5,5 +5,6 @@ mod activation;
 mod conformance;
 mod fleet;
 mod installation;
+mod lost_heartbeats;
 mod sequences;
 mod timing;

@@ -117,6 +117,30 @@ async fn works_in_a_process_of_its_own() {
     println!("{} completed, {} stale", stats.completed, stats.stale);
 }
 
+/// H17: a promotion empties the history marker, and behind a pooler the leader notices nothing else. The worker may
+/// hold a lease from a heartbeat that was lost, so its silence counts from then.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hidden_failover_restarts_the_watch() {
+    let bench = Bench::new().await;
+    bench.enqueue(1).await;
+    let killed = Process::start(&bench, false);
+    running(&bench, 1).await;
+    drop(killed);
+    bench.execute("update S.workers set beat_at = beat_at - interval '30 s'").await;
+    // Its lease is 1 s.
+    let leader = hasty_leader(&bench).await;
+    soon("it leads", leader.watch().wait_for(|s| s.leading)).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    // The lock waits for a rescue that has already checked the history.
+    let fail_over =
+        "truncate S.history_marker; create temp table failover as select clock_timestamp() as at";
+    bench.execute(fail_over).await;
+    soon("a rescue", leader.watch().wait_for(|s| s.rescued == 1)).await.unwrap();
+    leader.shutdown().await;
+    let early = "select count(*) from S.lease_claim_closures, failover where closed_at - at between '0 s' and '1 s'";
+    assert_eq!(bench.number(early).await, 0);
+}
+
 /// H06, R026-14: a worker process is killed with a thousand jobs that have an hour. All run again, each once, also if the
 /// process led.
 #[tokio::test(flavor = "multi_thread")]
