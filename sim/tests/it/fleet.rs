@@ -22,7 +22,8 @@ fn a_seed_replays_exactly() {
 mod slow {
     use super::*;
 
-    /// Found a rescue under the lease of a heartbeat that a failover had lost.
+    /// Found a rescue under the lease of a heartbeat that a failover had lost. It did so only with `-p awa-sim`, because
+    /// the workspace's `metrics` feature changes the schedule; `lost_heartbeats.rs` doesn't depend on a seed.
     #[test]
     #[ignore = "slow tier"]
     fn seed_15549() {
