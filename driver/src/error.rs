@@ -1,8 +1,6 @@
 //! Errors of the driver. Methods tell refusals, unknown outcomes, bugs and user errors apart, so
 //! that more causes can be added.
 
-mod mismatch;
-
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +10,7 @@ use awa_core::{Fault, Refusal, UserError};
 use tokio_postgres::error::SqlState;
 
 pub use awa_connect::{ClientError, ServerError};
-pub use mismatch::{Damage, Mismatch};
+pub use awa_migrations::{Damage, Mismatch};
 
 /// An error from an Awa operation.
 ///

@@ -35,15 +35,13 @@ pub use executor::{Answers, Executor, Prepared};
 pub use flush::{Flush, Flushed};
 pub use interface::{BoxFuture, Connection, Driver, Era, Need, Subscription, TextRow};
 pub use lock_holder::LockHolder;
-pub use migrate::{
-    Migrated, MigrationScript, UnknownVersion, check, drop_installation, migrate, migrate_within,
-};
+pub use migrate::{Migrated, check, drop_installation, migrate, migrate_within};
 pub use pool::{SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Session, Statements};
 pub use tokio_postgres;
 
-pub use awa_migrations::Access;
+pub use awa_migrations::{Access, MigrationScript, UnknownVersion};
 
 /// The name of this host; empty if the system doesn't say.
 #[must_use]

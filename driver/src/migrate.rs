@@ -4,14 +4,12 @@
 //! each lock, and retries as a whole, with pauses, until its time limit.
 
 mod found;
-mod script;
 
 use std::time::{Duration, Instant};
 
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
 pub(crate) use found::Found;
-pub use script::{MigrationScript, UnknownVersion};
 use tokio_postgres::{Client, IsolationLevel, Transaction, TransactionBuilder};
 
 use crate::error::{Error, Mismatch};

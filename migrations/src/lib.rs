@@ -5,10 +5,14 @@
 //! and `{strays_seq}` (the sequences as `regclass` literals), `{channel}` (the name of the notifications' channel as a
 //! string literal) and `{quote}` (a dollar quote that the name can't end).
 
+mod for_tools;
 mod functions;
+mod mismatch;
 mod script;
 mod spell;
 
+pub use for_tools::{MigrationScript, UnknownVersion};
+pub use mismatch::{Damage, Mismatch};
 pub use script::checked_script;
 use sha2::{Digest, Sha256};
 use spell::{spell, spell_for};

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use awa_core::SchemaName;
-use awa_migrations::{LATEST, MIGRATIONS, checked_script, patience};
+
+use crate::{LATEST, MIGRATIONS, checked_script, patience};
 
 /// The SQL that installs or upgrades Awa, for a migration tool to run. Use [`ToString`] to get it.
 ///
