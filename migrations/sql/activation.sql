@@ -100,12 +100,18 @@ begin
   if current_setting('transaction_isolation') <> 'read committed' then
     raise exception 'deactivate needs a read committed transaction' using errcode = '25001';
   end if;
-  lock table {schema}.activations in access exclusive mode;
+  -- The check can scan a large backlog, so it first runs without the lock.
+  for locks in 0 .. 1 loop
+    if locks = 1 then
+      lock table {schema}.activations in access exclusive mode;
+    end if;
+    select coalesce(array_agg(b.feature order by b.feature collate "C"), '{}'),
+           coalesce(array_agg(b.uses order by b.feature collate "C"), '{}')
+      into features, uses
+      from {schema}.activation_blockers() as b;
+    exit when cardinality(features) > 0;
+  end loop;
   was_activated := exists (select from {schema}.activations);
-  select coalesce(array_agg(b.feature order by b.feature collate "C"), '{}'),
-         coalesce(array_agg(b.uses order by b.feature collate "C"), '{}')
-    into features, uses
-    from {schema}.activation_blockers() as b;
   if was_activated and cardinality(features) = 0 then
     truncate {schema}.activations;
   end if;

@@ -1558,7 +1558,7 @@ begin
         ('done_entries', 'DELETE', array['delete_finished']),
         ('ready_entries', 'INSERT', tracks || results),
         ('ready_entries', 'SELECT', results),
-        ('lease_claim_batches', 'INSERT', array['promise_of', 'settle_jobs', 'write_promise']),
+        ('lease_claim_batches', 'INSERT', array['promise_of', 'read_job', 'track_documents', 'settle_jobs', 'write_promise']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
           'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])

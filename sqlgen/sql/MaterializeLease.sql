@@ -42,4 +42,6 @@ flagged as (
   select p.job_id, p.run_lease, clock.instant, true from proved p cross join clock
       on conflict (job_id, run_lease) do update set leased = true where not a.leased
 )
-select exists (select from proved) as is_open
+-- The worker relies on the new deadline, so it must survive a crash.
+select exists (select from proved) as is_open,
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end

@@ -35,6 +35,7 @@ struct State {
     /// The names that this run has used.
     used: BTreeSet<String>,
     result: Option<String>,
+    waits_in_place: i32,
     suspension: Option<(Duration, Option<Watch>)>,
 }
 
@@ -56,6 +57,14 @@ impl Journal {
     /// The outcome of an attempt that has suspended.
     pub(crate) fn suspension(&self) -> Option<Failure> {
         Some(Failure::snooze(self.lock().as_ref()?.suspension.as_ref()?.0))
+    }
+
+    /// Changes the number of waits in place, and returns it.
+    pub(super) fn count_waits(&self, change: i32) -> i32 {
+        self.with(|state| {
+            state.waits_in_place += change;
+            state.waits_in_place
+        })
     }
 
     pub(super) fn watch(&self) -> Option<Watch> {

@@ -13,6 +13,8 @@ use crate::handler::Attempt;
 
 /// How long a job is suspended when its wait meets a signal that has not committed yet.
 const BEHIND_SENDER: Duration = Duration::from_secs(1);
+/// Time for a wait in place to record its timeout, on top of what the handler had left.
+const AFTER_WAIT: Duration = Duration::from_secs(10);
 
 /// A value that a job expects from outside. See [`Attempt::signal`].
 #[derive(Clone)]
@@ -187,33 +189,65 @@ impl Signal {
         let left = attempt
             .deadline()
             .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
-        let lease = async |duration: Duration, state| {
-            // An attempt cannot be extended further, and would not last that long.
-            let leased = attempt.lease(duration.min(limits::DELAY_MAX), Some(state)).await;
-            leased.map_err(|error| Failure::from(error).into_step())
-        };
-        let mut has_waited = false;
+        let mut waiting = None;
         let signal = loop {
             let remaining = match attempt.poll_wait(self.entry(), timeout).await? {
                 Ok(settled) => break settled,
                 Err(remaining) => remaining,
             };
-            lease(remaining + left, LeaseState::WaitingExternal).await?;
-            has_waited = true;
-            tokio::select! {
+            waiting.get_or_insert_with(|| InPlace::begin(attempt));
+            lease(attempt, remaining + left + AFTER_WAIT, LeaseState::WaitingExternal).await?;
+            let polled = tokio::select! {
                 biased;
                 _ = attempt.stopping() => return Err(Failure::stopped().into_step()),
-                polled = client.polls().wait(client, token, remaining) => drop(polled?),
+                polled = client.polls().wait(client, token, remaining) => polled,
+            };
+            if let Some(error) = polled.err().filter(|error| !error.is_connection()) {
+                return Err(error.into());
             }
         };
-        if has_waited {
-            lease(left, LeaseState::Running).await?;
+        if waiting.is_some_and(|mut waiting| waiting.end().is_some()) {
+            lease(attempt, left, LeaseState::Running).await?;
         }
         received(&signal)
     }
 
     fn entry(&self) -> Entry {
         Entry::new(&self.promise.name, PromiseKind::Signal)
+    }
+}
+
+async fn lease(attempt: &Attempt, duration: Duration, state: LeaseState) -> Result<(), StepError> {
+    // An attempt cannot be extended further, and would not last that long.
+    let leased = attempt.lease(duration.min(limits::DELAY_MAX), Some(state)).await;
+    leased.map_err(|error| Failure::from(error).into_step())
+}
+
+/// One of an attempt's waits in place. The job is `running` again once the last one has ended or was dropped.
+struct InPlace(Option<Attempt>);
+
+impl InPlace {
+    fn begin(attempt: &Attempt) -> Self {
+        attempt.journal().count_waits(1);
+        Self(Some(attempt.clone()))
+    }
+
+    /// Returns the attempt if this was its last wait.
+    fn end(&mut self) -> Option<Attempt> {
+        self.0.take().filter(|attempt| attempt.journal().count_waits(-1) == 0)
+    }
+}
+
+impl Drop for InPlace {
+    fn drop(&mut self) {
+        let Some(attempt) = self.end() else { return };
+        attempt.client().process().clone().try_spawn(async move {
+            if attempt.journal().count_waits(0) == 0
+                && let Err(error) = lease(&attempt, Duration::ZERO, LeaseState::Running).await
+            {
+                tracing::debug!(%error, "an attempt keeps the state waiting_external until it ends");
+            }
+        });
     }
 }
 

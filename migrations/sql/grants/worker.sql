@@ -33,6 +33,7 @@ grant insert, update, delete
 grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, jsonb), {schema}.cancel_batch(text, interval),
   {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
   {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.promise_of(text),
+  {schema}.read_job(jsonb, text), {schema}.track_documents(jsonb[], text[], text[], text),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
 grant usage on all sequences in schema {schema} to {role};

@@ -44,6 +44,10 @@ impl World {
     }
 
     fn try_deactivate(&mut self, s: SessionId) -> Done<DeactivateOutcome> {
+        let blockers = self.activation_blockers(s)?;
+        if !blockers.is_empty() {
+            return Ok(DeactivateOutcome::new(self.is_activated(s)?, blockers));
+        }
         self.lock(s, Key::Activation)?;
         // PostgreSQL logs exclusive locks for standbys, which assigns a transaction id.
         let by = self.xid(s);

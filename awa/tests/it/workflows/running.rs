@@ -146,3 +146,25 @@ async fn a_locked_watch_is_served_later_and_the_sweep_repairs_a_deleted_wake_up(
     testing::advance(client, HOUR).await.unwrap();
     assert_eq!(states(&drain(client, by_kind).await), [("next", JobState::Completed)]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_is_running_again_once_its_wait_in_place_is_dropped() {
+    let bench = Bench::new().await;
+    let (give_up, gives_up) = tokio::sync::watch::channel(false);
+    let handler = move |attempt: Attempt| {
+        let mut gives_up = gives_up.clone();
+        async move {
+            let never = attempt.signal("never").await?;
+            tokio::select! {
+                ended = never.wait_in_place::<u32>(DAY) => panic!("{ended:?}"),
+                _ = gives_up.changed() => {}
+            }
+            std::future::pending().await
+        }
+    };
+    let _worker = worker(&bench.client, handler).start().await.unwrap();
+    bench.client.enqueue(job("order")).await.unwrap();
+    bench.until(SUSPENDED, |n| n == 1).await;
+    give_up.send(true).unwrap();
+    bench.until("select running from S.counts('q')", |n| n == 1).await;
+}
