@@ -15,7 +15,9 @@ pub(crate) mod retention;
 mod schedules;
 pub(crate) mod script;
 mod serve;
+mod show;
 mod work;
+mod workflows;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -28,9 +30,7 @@ use serde_json::{Value, json};
 
 use crate::draw::{self, Style};
 use crate::options::{Command, Explain, List, Options, Prune};
-use crate::output::{
-    Failed, JobView, ListedView, NOT_ALLOWED, NOT_FOUND, instant, job_text, listed_line, say,
-};
+use crate::output::{Failed, ListedView, NOT_ALLOWED, NOT_FOUND, instant, listed_line, say};
 use crate::progress::Progress;
 use crate::wording::counted;
 
@@ -105,6 +105,7 @@ pub(crate) async fn run(options: Options) -> Done {
             Ok(ExitCode::SUCCESS)
         }
         Command::Enqueue { file, queue } => enqueue::enqueue(&place, &file, &queue).await,
+        Command::Workflows(command) => workflows::run(&place, command).await,
         Command::Work(options) => work::work(&place, options).await,
         Command::Serve(options) => serve::serve(&place, options).await,
         Command::Counts { queues } if queues.is_empty() => queues::queues(&place, false).await,
@@ -112,7 +113,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Queues { watch } => queues::queues(&place, watch).await,
         Command::Doctor(options) => doctor::doctor(&place, options).await,
         Command::List(list) => self::list(&place, list).await,
-        Command::Show { job } => show(&place, JobId(job)).await,
+        Command::Show { job } => show::show(&place, JobId(job)).await,
         Command::Cancel(cancel) => cancel::cancel(&place, &cancel).await,
         Command::Reschedule { job, at } => reschedule(&place, JobId(job), at).await,
         Command::Move(options) => moves::move_jobs(&place, &options).await,
@@ -274,16 +275,6 @@ async fn list(place: &Place, list: List) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn show(place: &Place, job: JobId) -> Done {
-    match place.client().await?.load(job).await? {
-        Some(row) => {
-            place.say(&job_text(&row, Style::of_stdout()), &JobView::whole(&row)?)?;
-            Ok(ExitCode::SUCCESS)
-        }
-        None => not_found(place, job),
-    }
-}
-
 fn no_such(job: JobId) -> String {
     format!("Job {job} was not found: it never existed, or was pruned or discarded.")
 }
@@ -295,6 +286,15 @@ fn not_found(place: &Place, job: JobId) -> Done {
 
 async fn reschedule(place: &Place, job: JobId, at: Option<awa::Instant>) -> Done {
     let client = place.client().await?;
+    // Another time would not end its wait, and could only postpone its timeout.
+    if let Some(awaited) = client.workflow(job).await?.awaited {
+        let text = format!(
+            "Job {job} is waiting for a {}, so it cannot be rescheduled: see `awa show {job}`.",
+            awaited.kind
+        );
+        place.say(&text, &json!({ "job": job.0, "rescheduled": false }))?;
+        return Ok(ExitCode::from(NOT_ALLOWED));
+    }
     let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
     client.flush_notifications().await;
     let (text, code) = match (outcome, at) {

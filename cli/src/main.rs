@@ -1,5 +1,6 @@
 //! The `awa` command. Exit codes: 0 done; 1 failed; 2 wrong usage; 3 the state of the job, slot or ring
-//! does not allow it and nothing was changed; 4 no such job; 65 the input is malformed, or names a queue
+//! does not allow it and nothing was changed; 4 no such job; 5 to 7 see commands/workflows.rs;
+//! 65 the input is malformed, or names a queue
 //! or schema that is not there, and nothing was written.
 
 mod commands;

@@ -6,6 +6,7 @@ mod jobs;
 #[cfg(test)]
 mod reference;
 pub(crate) mod serve;
+pub(crate) mod workflows;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,21 +21,7 @@ use crate::commands::doctor::Doctor;
 use crate::commands::hold::HoldPruning;
 use crate::commands::retention::ChangeRetention;
 
-const EXIT_CODES: &str = "\
-Exit codes:
-  0   success
-  1   failure, such as a database or file error
-  2   invalid usage
-  3   not allowed in the current state of the job, slot or ring; nothing was changed
-  4   job not found
-  65  invalid input, or an unknown queue or schema; nothing was written
-
-Without --database-url or $DATABASE_URL, awa connects like psql: it uses $PGHOST, $PGUSER,
-$PGPASSWORD, $PGSERVICE and related variables, ~/.pgpass and ~/.postgresql, and defaults
-to the local server.
-
-Errors go to standard error, even with --json. For more logging, set AWA_LOG to info,
-debug or trace.";
+const EXIT_CODES: &str = include_str!("exit_codes.txt").trim_ascii_end();
 const COMMON: &str = "Global options";
 
 /// Run and operate Awa, a job queue on PostgreSQL.
@@ -106,6 +93,8 @@ pub(crate) enum Command {
         #[arg(long, default_value = "default")]
         queue: String,
     },
+    #[command(flatten)]
+    Workflows(workflows::Workflows),
     /// Start a worker that runs a shell command for each job.
     Work(Work),
     /// Start the web dashboard.
@@ -131,9 +120,9 @@ pub(crate) enum Command {
     Doctor(Doctor),
     /// List jobs with their last errors, newest first.
     List(List),
-    /// Show one job, including its args.
+    /// Show one job: its args, what it is waiting for, its steps, result and dependencies.
     Show {
-        /// Job id.
+        /// Id of a job or a batch.
         job: i64,
     },
     /// Cancel waiting or running jobs.
@@ -315,7 +304,7 @@ pub(crate) struct Work {
         value_parser = clap::value_parser!(u32).range(1..=10_000)
     )]
     pub(crate) concurrency: u32,
-    /// Exit once no jobs are available or running, without waiting for scheduled or retryable jobs.
+    /// Exit once no jobs are available or running, without waiting for scheduled, retryable or suspended jobs.
     #[arg(long)]
     pub(crate) drain: bool,
     /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use awa::engine::limits;
 use awa::{Instant, JobRow, JobState, UnreadableJob};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -122,7 +123,8 @@ pub(crate) struct JobView<'a> {
     attempt: i16,
     max_attempts: i16,
     run_lease: i64,
-    run_at: String,
+    /// Null if the job has no time of its own, because it depends on other jobs.
+    run_at: Option<String>,
     created_at: String,
     attempted_at: Option<String>,
     finalized_at: Option<String>,
@@ -180,7 +182,7 @@ impl<'a> JobView<'a> {
             attempt: row.attempt.0,
             max_attempts: row.max_attempts,
             run_lease: row.run_lease.0,
-            run_at: instant(row.run_at),
+            run_at: run_at(row).map(instant),
             created_at: instant(row.created_at),
             attempted_at: row.attempted_at.map(instant),
             finalized_at: row.finalized_at.map(instant),
@@ -202,6 +204,11 @@ impl<'a> JobView<'a> {
     }
 }
 
+/// A dependent job is stored with the latest possible time, which it keeps if it is cancelled.
+fn run_at(row: &JobRow) -> Option<Instant> {
+    (row.run_at < limits::RUN_AT_MAX || row.state == JobState::Scheduled).then_some(row.run_at)
+}
+
 /// A job as text for a person, with one field a line.
 pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
     let name = |text: &str| draw::shown(text, usize::MAX, style);
@@ -215,7 +222,7 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
         ("kind", Some(name(&row.kind))),
         ("attempt", Some(format!("{} of {}", row.attempt.0, row.max_attempts))),
         ("run_lease", Some(row.run_lease.0.to_string())),
-        ("run_at", Some(instant(row.run_at))),
+        ("run_at", run_at(row).filter(|_| row.state != JobState::WaitingExternal).map(instant)),
         ("created_at", Some(instant(row.created_at))),
         ("attempted_at", row.attempted_at.map(instant)),
         ("finalized_at", row.finalized_at.map(instant)),
@@ -229,7 +236,7 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
 
 /// Stored JSON, safe to print: unsafe characters, which occur only inside strings, get JSON's
 /// escapes.
-fn json_shown(text: &str, style: Style) -> String {
+pub(crate) fn json_shown(text: &str, style: Style) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
         if draw::is_unsafe(c) || !(style.unicode || c.is_ascii()) {
@@ -277,7 +284,8 @@ fn error_line(error: &str, style: Style) -> String {
 fn job_line(row: &JobRow, style: Style) -> String {
     let when = match row.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => None,
-        JobState::Running | JobState::WaitingExternal => row.attempted_at,
+        JobState::Running => row.attempted_at,
+        JobState::WaitingExternal => row.attempted_at.or(Some(row.created_at)),
         JobState::Completed | JobState::Failed | JobState::Cancelled => row.finalized_at,
     };
     let name = |text: &str| draw::shown(text, usize::MAX, style);

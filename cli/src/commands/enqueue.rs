@@ -25,13 +25,7 @@ const PIECE_JOBS: usize = 5_000;
 const PIECE_BYTES: usize = 32 << 20;
 
 pub(super) async fn enqueue(place: &Place, file: &Path, queue: &str) -> Done {
-    let queue = QueueName::new(queue)?;
-    let source = Source { name: name_of(file), queue };
-    let lines = read(file, place.progress).map_err(|error| match error {
-        Unread::Open(error) => Failed::other(&source.name, error),
-        Unread::Lines(error) if error.is_unreadable() => Failed::other(&source.name, error),
-        Unread::Lines(error) => Failed::input(format!("{}: {error}", source.name)),
-    })?;
+    let (source, lines) = Source::read(place, file, queue)?;
     let count = lines.len();
     let client = place.client().await?;
     let mut pieces = pieces(lines);
@@ -154,12 +148,8 @@ async fn store(
     pieces: Vec<Vec<JobLine>>,
     bar: &ProgressBar,
 ) -> Result<Vec<EnqueueOutcome>, Failed> {
-    let not_begun = |error| awa::Error::postgres("begin", error);
-    let transaction = connection.transaction().await.map_err(not_begun)?;
-    // If this process freezes, the server releases its unique keys and its slot.
     let largest = pieces.iter().map(|lines| lines.iter().map(JobLine::bytes).sum()).max();
-    let limit = awa::engine::limit_idle_time(largest.unwrap_or(0));
-    transaction.batch_execute(&limit).await.map_err(not_begun)?;
+    let transaction = begin(connection, largest.unwrap_or(0)).await?;
     let mut done = Vec::new();
     for lines in pieces {
         let piece = source.piece(lines)?;
@@ -172,8 +162,24 @@ async fn store(
         bar.set_position(done.len() as u64);
     }
     bar.set_message("committing");
+    commit(transaction).await.map(|()| done)
+}
+
+/// Begins a transaction whose statements have up to `largest` bytes of jobs.
+pub(super) async fn begin(
+    connection: &mut tokio_postgres::Client,
+    largest: usize,
+) -> Result<tokio_postgres::Transaction<'_>, Failed> {
+    let not_begun = |error| awa::Error::postgres("begin", error);
+    let transaction = connection.transaction().await.map_err(not_begun)?;
+    // If this process freezes, the server releases its unique keys and its slot.
+    transaction.batch_execute(&awa::engine::limit_idle_time(largest)).await.map_err(not_begun)?;
+    Ok(transaction)
+}
+
+pub(super) async fn commit(transaction: tokio_postgres::Transaction<'_>) -> Result<(), Failed> {
     let was_closed = transaction.client().is_closed();
-    let Err(error) = transaction.commit().await else { return Ok(done) };
+    let Err(error) = transaction.commit().await else { return Ok(()) };
     if was_closed {
         return Err(awa::Error::postgres("commit", error).into());
     }
@@ -185,28 +191,43 @@ async fn store(
 }
 
 /// The source of the jobs, for errors, and the queue of lines that name none.
-struct Source {
+pub(super) struct Source {
     name: String,
     queue: QueueName,
 }
 
 /// Some jobs, with the place of each.
-struct Piece {
-    jobs: Vec<Job>,
-    places: Vec<LinePlace>,
+pub(super) struct Piece {
+    pub(super) jobs: Vec<Job>,
+    pub(super) places: Vec<LinePlace>,
     /// Whether one of them has a unique key.
     is_keyed: bool,
 }
 
 /// The parts of a line that an error may be about.
-struct LinePlace {
-    line: usize,
+pub(super) struct LinePlace {
+    pub(super) line: usize,
     queue: Option<QueueName>,
     shard: Shard,
 }
 
 impl Source {
-    fn piece(&self, lines: Vec<JobLine>) -> Result<Piece, Failed> {
+    /// Reads all lines of a file, whose jobs default to `queue`.
+    pub(super) fn read(
+        place: &Place,
+        file: &Path,
+        queue: &str,
+    ) -> Result<(Self, Vec<JobLine>), Failed> {
+        let source = Self { name: name_of(file), queue: QueueName::new(queue)? };
+        let lines = read(file, place.progress).map_err(|error| match error {
+            Unread::Open(error) => Failed::other(&source.name, error),
+            Unread::Lines(error) if error.is_unreadable() => Failed::other(&source.name, error),
+            Unread::Lines(error) => Failed::input(format!("{}: {error}", source.name)),
+        })?;
+        Ok((source, lines))
+    }
+
+    pub(super) fn piece(&self, lines: Vec<JobLine>) -> Result<Piece, Failed> {
         let is_keyed = lines.iter().any(|line| line.key.is_some());
         let mut piece = Piece { jobs: Vec::new(), places: Vec::new(), is_keyed };
         for line in lines {
@@ -218,12 +239,12 @@ impl Source {
         Ok(piece)
     }
 
-    fn at(&self, line: usize, what: &str) -> Failed {
+    pub(super) fn at(&self, line: usize, what: &str) -> Failed {
         Failed::input(format!("{}: line {line}: {what}; nothing was enqueued", self.name))
     }
 
     /// The error with the first line that it is about.
-    fn failed(&self, places: &[LinePlace], error: awa::Error) -> Failed {
+    pub(super) fn failed(&self, places: &[LinePlace], error: awa::Error) -> Failed {
         let queue_of = |place: &LinePlace| match &place.queue {
             Some(queue) => queue.as_str().to_owned(),
             None => self.queue.as_str().to_owned(),
@@ -248,7 +269,7 @@ impl Source {
 }
 
 impl JobLine {
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.args.len() + self.metadata.as_ref().map_or(0, String::len)
     }
 

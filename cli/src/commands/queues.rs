@@ -68,6 +68,9 @@ fn told(
         cells.extend([&times.run, &times.wait].map(half_and_most));
         text.push(line(&shown(status.queue.as_str()), cells));
         text.extend(status.counts.as_ref().err().map(|wrong| format!("  {wrong}")));
+        if let Some(jobs @ 1..) = fields["waiting_external"].as_i64() {
+            text.push(format!("  {} waiting for a signal or another job", counted(jobs, "job")));
+        }
         if !status.counts_age.is_zero() {
             text.push(format!("  counted {} ago (large backlog)", brief(status.counts_age)));
         }

@@ -3,7 +3,9 @@
 pub(crate) mod exec;
 mod exec_pool;
 mod probes;
+mod results;
 mod reuse;
+mod wake_ups;
 
 use std::collections::BTreeSet;
 use std::env::{self, VarError};
@@ -25,7 +27,9 @@ use crate::options::Work;
 use crate::output::Failed;
 use crate::progress::Unit;
 use exec_pool::{ExecPool, Summary};
+use results::Results;
 use reuse::{Processes, SharedOutput};
+use wake_ups::WakeUps;
 
 /// Interval at which `--drain` checks whether jobs are left.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -77,6 +81,7 @@ impl Started {
         let pool = Arc::new(ExecPool {
             exec: options.exec.clone(),
             reused: options.reuse.then(|| processes(options, &bar)),
+            results: Results::new(),
             passes_output: options.pass_output,
             client: client.clone(),
             not_run: AtomicU64::new(0),
@@ -221,11 +226,15 @@ async fn drained(
     queues: &BTreeSet<String>,
     pool: &ExecPool,
 ) -> Result<(), Failed> {
-    let mut said = false;
+    let (mut said, mut wake_ups) = (false, WakeUps::default());
     loop {
-        match left(client, queues).await {
-            Ok(0) => return Ok(()),
-            Ok(_) => said = false,
+        let is_drained = match left(client, queues).await {
+            Ok(0) => wake_ups.are_done(client, queues).await,
+            left => left.map(|_| false),
+        };
+        match is_drained {
+            Ok(true) => return Ok(()),
+            Ok(false) => said = false,
             Err(error) if is_passing(&error) => {
                 if !said {
                     pool.say(&format!("could not count the remaining jobs, retrying: {error:#}"));

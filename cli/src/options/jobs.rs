@@ -182,20 +182,22 @@ pub(crate) struct Cancel {
     pub(crate) grace_s: u64,
 }
 
+/// Parses a duration such as `90s` or `7d`.
+pub(super) fn duration(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let seconds: u64 = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 3_600,
+        "d" => 86_400,
+        _ => return None,
+    };
+    Some(Duration::from_secs(number.parse::<u64>().ok()?.checked_mul(seconds)?))
+}
+
 /// The time that `text` names.
 fn when(text: &str) -> Result<When, String> {
-    let ago = || {
-        let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-        let seconds: u64 = match unit {
-            "s" => 1,
-            "m" => 60,
-            "h" => 3_600,
-            "d" => 86_400,
-            _ => return None,
-        };
-        Some(Duration::from_secs(number.parse::<u64>().ok()?.checked_mul(seconds)?))
-    };
-    match ago() {
+    match duration(text) {
         Some(ago) => Ok(When::Ago(ago)),
         None => instant(text).map(When::At).map_err(|why| format!("{why}, or an age such as 30m")),
     }

@@ -31,3 +31,4 @@ mod tls;
 mod tls_common;
 mod wakes;
 mod work;
+mod workflows;

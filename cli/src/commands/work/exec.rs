@@ -5,11 +5,13 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use awa::Attempt;
+use awa::{Attempt, FailedJob};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
+
+use super::results::ResultFile;
 
 /// The exit code by which a command reports that its job failed for good. No program ends so by
 /// accident: shells and signals use 126 to 192, systemd 200 to 245, and programs that end with an
@@ -50,8 +52,20 @@ pub(super) enum Verdict {
 pub(super) type Output<'a> = &'a (dyn Fn(&[u8]) + Sync);
 
 /// Starts `sh -c` for one job. A child that is dropped is killed.
-pub(super) fn start(exec: &str, attempt: &Attempt, keeps_output: bool) -> io::Result<Child> {
-    command(exec)
+pub(super) fn start(
+    exec: &str,
+    attempt: &Attempt,
+    result: &ResultFile,
+    keeps_output: bool,
+) -> io::Result<Child> {
+    let mut command = command(exec, result);
+    if let Some(failed) = attempt.failed_job() {
+        command
+            .env("AWA_FAILED_JOB_ID", failed.job.0.to_string())
+            .env("AWA_FAILED_STATE", state_of(&failed))
+            .env("AWA_FAILED_ERROR", failed.error.unwrap_or_default());
+    }
+    command
         .env("AWA_JOB_ID", attempt.job().0.to_string())
         .env("AWA_KIND", attempt.kind())
         .env("AWA_ATTEMPT", attempt.number().to_string())
@@ -59,11 +73,20 @@ pub(super) fn start(exec: &str, attempt: &Attempt, keeps_output: bool) -> io::Re
         .spawn()
 }
 
+pub(super) const fn state_of(failed: &FailedJob) -> &'static str {
+    if failed.is_cancelled { "cancelled" } else { "failed" }
+}
+
 /// `sh -c`, without its standard output.
-pub(super) fn command(exec: &str) -> Command {
+pub(super) fn command(exec: &str, result: &ResultFile) -> Command {
     let mut command = Command::new("sh");
+    result.name_in(&mut command);
     command
         .args(["-c", exec])
+        // This worker may itself have been started by a failure hook.
+        .env_remove("AWA_FAILED_JOB_ID")
+        .env_remove("AWA_FAILED_STATE")
+        .env_remove("AWA_FAILED_ERROR")
         // Commands must not see the worker's own credentials.
         .env_remove("DATABASE_URL")
         .env_remove("AWA_DIRECT_URL")

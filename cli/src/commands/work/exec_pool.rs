@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::exec::{self, Verdict};
+use super::results::Results;
 use super::reuse::Processes;
 use crate::draw::shown_lines;
 use crate::wording::counted;
@@ -29,6 +30,7 @@ pub(super) struct ExecPool {
     pub(super) exec: String,
     /// The commands' processes, if they take more than one job.
     pub(super) reused: Option<Processes>,
+    pub(super) results: Results,
     /// Whether the commands' output is passed on.
     pub(super) passes_output: bool,
     pub(super) client: Client,
@@ -88,14 +90,20 @@ impl ExecPool {
         let pass_on = |lines: &[u8]| pass_on(&self.bar, lines);
         let output: Option<exec::Output<'_>> = self.passes_output.then_some(&pass_on);
         loop {
+            if let Err(error) = self.results.check() {
+                return Verdict::NotRun(format!("the directory for results is unusable: {error}"));
+            }
             let error = if let Some(reused) = &self.reused {
-                match reused.run(&self.exec, attempt).await {
+                match reused.run(&self.exec, attempt, &self.results).await {
                     Ok(verdict) => return verdict,
                     Err(error) => error,
                 }
             } else {
-                match exec::start(&self.exec, attempt, self.passes_output) {
-                    Ok(child) => return exec::hand(child, attempt, output).await,
+                let result = self.results.file();
+                match exec::start(&self.exec, attempt, &result, self.passes_output) {
+                    Ok(child) => {
+                        return result.collect(attempt, exec::hand(child, attempt, output).await);
+                    }
                     Err(error) => error,
                 }
             };

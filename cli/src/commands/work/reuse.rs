@@ -12,6 +12,7 @@ use awa::Attempt;
 use tokio::task::JoinSet;
 
 use super::exec::{self, Verdict};
+use super::results::Results;
 use process::{Ending, Process};
 
 /// Receives whole lines of the processes' output.
@@ -41,10 +42,15 @@ impl Processes {
     ///
     /// # Errors
     /// No process could be started.
-    pub(super) async fn run(&self, exec: &str, attempt: &Attempt) -> io::Result<Verdict> {
+    pub(super) async fn run(
+        &self,
+        exec: &str,
+        attempt: &Attempt,
+        results: &Results,
+    ) -> io::Result<Verdict> {
         loop {
             let idle = lock(&self.idle).pop();
-            let mut process = idle.map_or_else(|| Process::start(exec), Ok)?;
+            let mut process = idle.map_or_else(|| Process::start(exec, results.file()), Ok)?;
             let group = process.group();
             let running = process.run(attempt, self.output.as_deref().map(|output| output as _));
             match exec::terminated_if_cancelled(group, attempt, running).await {

@@ -22,6 +22,7 @@ use tokio::process::Child;
 use super::pipes::{Input, Stream};
 use super::response::Response;
 use crate::commands::work::exec::{self, Group, LAST_WORDS, Lines, Output, Said, Verdict};
+use crate::commands::work::results::ResultFile;
 
 /// How long to wait for the exit code of a process that closed its channel without responding.
 const EXIT_WITHIN: Duration = Duration::from_secs(5);
@@ -40,6 +41,8 @@ pub(super) struct Process {
     stderr: Stream,
     channel: Channel,
     jobs_run: u64,
+    /// Last, so that it is removed after the process was killed.
+    result: ResultFile,
 }
 
 /// Where a process responds.
@@ -91,7 +94,7 @@ impl<'a> Log<'a> {
 }
 
 impl Process {
-    pub(super) fn start(exec: &str) -> io::Result<Self> {
+    pub(super) fn start(exec: &str, result: ResultFile) -> io::Result<Self> {
         let _starting = super::lock(&STARTING);
         let (input, its_stdin) = Input::new()?;
         let (stdout, its_stdout) = Stream::new()?;
@@ -99,7 +102,7 @@ impl Process {
         let (descriptor, its_descriptor) = Stream::new()?;
         let its_descriptor = File::from(OwnedFd::from(its_descriptor));
         fcntl_setfd(&its_descriptor, FdFlags::empty())?;
-        let child = exec::command(exec)
+        let child = exec::command(exec, &result)
             .env("AWA_RESPONSE_FD", its_descriptor.as_raw_fd().to_string())
             .env("AWA_RESPONSE_INODE", its_descriptor.metadata()?.ino().to_string())
             .stdin(its_stdin)
@@ -108,7 +111,7 @@ impl Process {
             .spawn()?;
         let group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
         let (input, channel) = (Some(input), Channel::Undecided);
-        Ok(Self { group, child, input, descriptor, stdout, stderr, channel, jobs_run: 0 })
+        Ok(Self { group, child, input, descriptor, stdout, stderr, channel, jobs_run: 0, result })
     }
 
     pub(super) const fn group(&self) -> Option<Pid> {
@@ -125,7 +128,9 @@ impl Process {
         let (why, limit) = match self.exchange(attempt, &mut sent, &mut log).await {
             Ok(response) => {
                 self.jobs_run += 1;
-                return Ending::Responded(response.verdict(&log.said));
+                return Ending::Responded(
+                    self.result.collect(attempt, response.verdict(&log.said)),
+                );
             }
             Err(NoResponse::Closed) => ("it exited or closed its output".to_owned(), EXIT_WITHIN),
             Err(NoResponse::Invalid(why)) => (why, LAST_WORDS),
@@ -165,8 +170,16 @@ impl Process {
     ) -> Result<Response, NoResponse> {
         let (job, kind, number) = (attempt.job().0, json!(attempt.kind()), attempt.number());
         let args = attempt.args();
-        let line =
-            format!("{{\"job\":{job},\"kind\":{kind},\"attempt\":{number},\"args\":{args}}}\n");
+        let hook = attempt.failed_job().map_or_else(String::new, |failed| {
+            let (job, state) = (failed.job.0, exec::state_of(&failed));
+            format!(
+                "\"failed_job\":{},",
+                json!({ "job": job, "state": state, "error": failed.error })
+            )
+        });
+        let line = format!(
+            "{{\"job\":{job},\"kind\":{kind},\"attempt\":{number},{hook}\"args\":{args}}}\n"
+        );
         let (mut response, mut has_exited) = (None, false);
         loop {
             let unsent = &line.as_bytes()[*sent..];

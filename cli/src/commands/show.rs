@@ -1,0 +1,229 @@
+//! `awa show`: one job, with what it waits for, its steps, its result and its dependencies.
+
+use std::process::ExitCode;
+
+use awa::{BatchProgress, Handle, JobId, Promise, PromiseKind, PromiseOutcome, Workflow};
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use super::{Done, Place, not_found};
+use crate::draw::{self, Style, thousands};
+use crate::output::{Failed, JobView, instant, job_text, json_shown};
+use crate::wording::counted;
+
+/// How many parents and dependants the picture has.
+const DRAWN_MAX: usize = 10;
+/// Characters of a step's value in the text form.
+const VALUE_WIDTH: usize = 120;
+
+pub(super) async fn show(place: &Place, job: JobId) -> Done {
+    #[derive(Serialize)]
+    struct View<'a> {
+        /// Absent for a batch.
+        #[serde(flatten)]
+        job: Option<JobView<'a>>,
+        /// Absent for a plain job.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        workflow: Option<WorkflowView<'a>>,
+    }
+    let client = place.client().await?;
+    let (row, workflow) = (client.load(job).await?, client.workflow(job).await?);
+    let style = Style::of_stdout();
+    let mut text = match (&row, &workflow.own) {
+        (Some(row), _) => job_text(row, style),
+        (None, Some(own)) if own.kind == PromiseKind::Batch => {
+            format!("{:<13} {}", "state", state_of(own.outcome))
+        }
+        (None, _) => return not_found(place, job),
+    };
+    for (label, lines) in sections(&workflow, style) {
+        for (index, line) in lines.iter().enumerate() {
+            text += &format!("\n{:<13} {line}", if index == 0 { label } else { "" });
+        }
+    }
+    let view = View {
+        job: row.as_ref().map(JobView::whole).transpose()?,
+        workflow: workflow.own.as_ref().map(|own| WorkflowView::of(own, &workflow)).transpose()?,
+    };
+    place.say(&text, &view)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn sections(workflow: &Workflow, style: Style) -> Vec<(&'static str, Vec<String>)> {
+    let Some(own) = &workflow.own else { return Vec::new() };
+    let result = value_of(own).map(|json| json_shown(json, style));
+    let batch =
+        workflow.batch.map(|(handle, progress)| vec![handle.to_string(), progress_text(progress)]);
+    vec![
+        ("handle", own.handle.iter().map(Handle::to_string).collect()),
+        ("waiting_for", workflow.awaited.iter().flat_map(|on| awaited_text(on, style)).collect()),
+        ("steps", workflow.steps.iter().map(|step| step_text(step, style)).collect()),
+        ("result", result.into_iter().collect()),
+        ("batch", batch.unwrap_or_default()),
+        ("dependencies", picture(own, workflow)),
+    ]
+}
+
+fn awaited_text(awaited: &Promise, style: Style) -> Vec<String> {
+    if awaited.kind != PromiseKind::Signal {
+        return vec![node(awaited)];
+    }
+    let token = awaited.handle.map(|token| format!("token {token}"));
+    [format!("signal {}{}", name(awaited, style), until(awaited))]
+        .into_iter()
+        .chain(token)
+        .collect()
+}
+
+fn step_text(step: &Promise, style: Style) -> String {
+    let detail = match (step.outcome, value_of(step), step.handle) {
+        (None, _, Some(token)) => format!("{}, token {token}", until(step)),
+        (None, _, None) => until(step),
+        (Some(_), Some(json), _) => {
+            format!(": {}", draw::shown(&json_shown(json, style), VALUE_WIDTH, style))
+        }
+        (Some(_), None, _) => String::new(),
+    };
+    format!("{} {} {}{detail}", step.kind, name(step, style), step_state(step))
+}
+
+fn name(promise: &Promise, style: Style) -> String {
+    format!("\"{}\"", draw::shown(&promise.name, usize::MAX, style))
+}
+
+fn until(promise: &Promise) -> String {
+    promise.deadline.map(|at| format!(" until {}", instant(at))).unwrap_or_default()
+}
+
+/// A sleep is stored as a wait that times out.
+fn step_state(step: &Promise) -> &'static str {
+    let is_over = step.kind == PromiseKind::Sleep && step.outcome.is_some();
+    state_of(if is_over { Some(PromiseOutcome::Completed) } else { step.outcome })
+}
+
+/// The parents above the job, and its dependants below.
+fn picture(own: &Promise, workflow: &Workflow) -> Vec<String> {
+    let listed = |all: &[Promise]| {
+        let mut lines: Vec<_> = all.iter().take(DRAWN_MAX).map(node).collect();
+        if all.len() > DRAWN_MAX {
+            let or_more = if all.len() == Workflow::NEIGHBOURS_MAX { "at least " } else { "" };
+            lines.push(format!("and {or_more}{} more", all.len() - DRAWN_MAX));
+        }
+        lines
+    };
+    let (parents, dependants) = (listed(&workflow.parents), listed(&workflow.dependants));
+    if parents.is_empty() && dependants.is_empty() {
+        return Vec::new();
+    }
+    let width = parents.iter().map(String::len).max().unwrap_or(0);
+    let mut lines: Vec<_> = parents.iter().map(|node| format!("{node:<width$} -+")).collect();
+    let own = format!("this {}", own.kind);
+    let stem = if parents.is_empty() { String::new() } else { format!("{:width$}  +-> ", "") };
+    lines.push(format!("{stem}{own}"));
+    let indent = " ".repeat(stem.len() + 1);
+    lines.extend(dependants.iter().map(|node| format!("{indent}+-> {node}")));
+    lines
+}
+
+fn node(promise: &Promise) -> String {
+    format!("{} {} ({})", promise.kind, promise.job, state_of(promise.outcome))
+}
+
+pub(super) fn state_of(outcome: Option<PromiseOutcome>) -> &'static str {
+    outcome.map_or("pending", PromiseOutcome::as_str)
+}
+
+pub(super) fn progress_text(progress: BatchProgress) -> String {
+    let BatchProgress { pending, completed, failed, cancelled, .. } = progress;
+    let [pending, completed, failed, cancelled] =
+        [pending, completed, failed, cancelled].map(thousands);
+    let members = counted(progress.total(), "member");
+    format!(
+        "{members}: {pending} pending, {completed} completed, {failed} failed, {cancelled} cancelled"
+    )
+}
+
+/// The value of a promise that completed. Other outcomes store an error there.
+fn value_of(promise: &Promise) -> Option<&str> {
+    promise.value.as_deref().filter(|_| promise.outcome == Some(PromiseOutcome::Completed))
+}
+
+/// Stored JSON as it is, so that no number is rounded.
+pub(super) fn raw(json: Option<&str>) -> Result<Option<&RawValue>, Failed> {
+    json.map(serde_json::from_str).transpose().map_err(|e| Failed::other("read a stored value", e))
+}
+
+#[derive(Serialize)]
+struct WorkflowView<'a> {
+    handle: Option<String>,
+    state: &'static str,
+    result: Option<&'a RawValue>,
+    waiting_for: Option<PromiseView<'a>>,
+    steps: Vec<PromiseView<'a>>,
+    parents: Vec<PromiseView<'a>>,
+    dependants: Vec<PromiseView<'a>>,
+    batch: Option<ProgressView>,
+}
+
+impl<'a> WorkflowView<'a> {
+    fn of(own: &'a Promise, workflow: &'a Workflow) -> Result<Self, Failed> {
+        let all = |all: &'a [Promise]| all.iter().map(PromiseView::of).collect::<Result<_, _>>();
+        Ok(Self {
+            handle: own.handle.map(|handle| handle.to_string()),
+            state: state_of(own.outcome),
+            result: raw(value_of(own))?,
+            waiting_for: workflow.awaited.as_ref().map(PromiseView::of).transpose()?,
+            steps: all(&workflow.steps)?,
+            parents: all(&workflow.parents)?,
+            dependants: all(&workflow.dependants)?,
+            batch: workflow.batch.map(|(handle, progress)| ProgressView::of(handle, progress)),
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum PromiseView<'a> {
+    /// A job or a batch.
+    Node { kind: &'static str, id: i64, state: &'static str, handle: Option<String> },
+    Step {
+        kind: &'static str,
+        name: &'a str,
+        state: &'static str,
+        value: Option<&'a RawValue>,
+        token: Option<String>,
+        deadline: Option<String>,
+    },
+}
+
+impl<'a> PromiseView<'a> {
+    fn of(promise: &'a Promise) -> Result<Self, Failed> {
+        let (kind, state) = (promise.kind.as_str(), step_state(promise));
+        let handle = promise.handle.map(|handle| handle.to_string());
+        Ok(if promise.name.is_empty() {
+            Self::Node { kind, id: promise.job.0, state, handle }
+        } else {
+            let (value, deadline) = (raw(value_of(promise))?, promise.deadline.map(instant));
+            Self::Step { kind, name: &promise.name, state, value, token: handle, deadline }
+        })
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct ProgressView {
+    id: i64,
+    handle: String,
+    total: i64,
+    pending: i64,
+    completed: i64,
+    failed: i64,
+    cancelled: i64,
+}
+
+impl ProgressView {
+    pub(super) fn of(batch: Handle, progress: BatchProgress) -> Self {
+        let BatchProgress { pending, completed, failed, cancelled, .. } = progress;
+        let (id, handle, total) = (batch.id().0, batch.to_string(), progress.total());
+        Self { id, handle, total, pending, completed, failed, cancelled }
+    }
+}

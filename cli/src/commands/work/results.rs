@@ -1,0 +1,160 @@
+//! The files through which commands return their jobs' results.
+//!
+//! A worker has one private directory. It only names the files, so a command that writes no result
+//! costs no write to the disk.
+
+use std::fs::{self, DirBuilder, File};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, ErrorKind, Read as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use awa::Attempt;
+use awa::engine::limits::PROMISE_BYTES_MAX;
+use tokio::process::Command;
+
+use super::exec::Verdict;
+
+const VARIABLE: &str = "AWA_RESULT_FILE";
+/// The largest result, and a line ending.
+const FILE_BYTES_MAX: u64 = PROMISE_BYTES_MAX as u64 + 2;
+
+/// The directory of a worker's result files, which is removed once the last file is.
+pub(super) struct Results {
+    /// `None` if it could not be created. Commands then run without the variable.
+    directory: Option<Arc<Directory>>,
+    next: AtomicU64,
+}
+
+struct Directory(PathBuf);
+
+/// The result file of one process. Dropping it removes the file.
+pub(super) struct ResultFile(Option<(Arc<Directory>, PathBuf)>);
+
+impl Results {
+    pub(super) fn new() -> Self {
+        let name = format!("awa-results-{:016x}", RandomState::new().hash_one(std::process::id()));
+        // A command may change its working directory.
+        let created = std::path::absolute(std::env::temp_dir().join(name))
+            .and_then(|path| create(&path).map(|()| Arc::new(Directory(path))));
+        if let Err(error) = &created {
+            tracing::warn!(%error, "commands cannot return results: set TMPDIR to a writable directory");
+        }
+        Self { directory: created.ok(), next: AtomicU64::new(0) }
+    }
+
+    pub(super) fn file(&self) -> ResultFile {
+        ResultFile(self.directory.as_ref().map(|directory| {
+            let name = format!("{}.json", self.next.fetch_add(1, Ordering::Relaxed));
+            (Arc::clone(directory), directory.0.join(name))
+        }))
+    }
+
+    /// Recreates the directory if it was removed, as cleaners of temporary files do.
+    ///
+    /// # Errors
+    /// It is missing and cannot be created, or another user has taken its name.
+    pub(super) fn check(&self) -> io::Result<()> {
+        let Some(Directory(path)) = self.directory.as_deref() else { return Ok(()) };
+        let found = match fs::symlink_metadata(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => match create(path) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                    fs::symlink_metadata(path)
+                }
+                created => return created,
+            },
+            found => found,
+        }?;
+        if found.is_dir() && found.uid() == rustix::process::geteuid().as_raw() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("{} was replaced", path.display())))
+        }
+    }
+}
+
+fn create(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        warn_unless_removed(&self.0, fs::remove_dir_all(&self.0));
+    }
+}
+
+fn warn_unless_removed(path: &Path, removed: io::Result<()>) {
+    if let Err(error) = removed
+        && error.kind() != ErrorKind::NotFound
+    {
+        tracing::warn!(%error, "could not remove {}", path.display());
+    }
+}
+
+impl ResultFile {
+    pub(super) fn name_in(&self, command: &mut Command) {
+        match &self.0 {
+            Some((_, path)) => command.env(VARIABLE, path),
+            None => command.env_remove(VARIABLE),
+        };
+    }
+
+    /// Stores the file's content as the result if the command succeeded, and removes the file. An
+    /// invalid result fails the job permanently, as it does in the library.
+    pub(super) fn collect(&self, attempt: &Attempt, verdict: Verdict) -> Verdict {
+        let Some((_, path)) = &self.0 else { return verdict };
+        let is_file = match fs::symlink_metadata(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return verdict,
+            found => found.map(|found| found.is_file()),
+        };
+        let verdict = match (verdict, is_file) {
+            (Verdict::Completed, Ok(true)) => read(path).map_or_else(unreadable, |bytes| {
+                set(attempt, &bytes).map_or_else(|why| invalid(&why), |()| Verdict::Completed)
+            }),
+            (Verdict::Completed, Ok(false)) => invalid("it is not a regular file"),
+            (Verdict::Completed, Err(error)) => unreadable(error),
+            (verdict, _) => verdict,
+        };
+        self.remove();
+        verdict
+    }
+
+    fn remove(&self) {
+        let Some((_, path)) = &self.0 else { return };
+        let removed = match fs::remove_file(path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => fs::remove_dir_all(path),
+            removed => removed,
+        };
+        warn_unless_removed(path, removed);
+    }
+}
+
+impl Drop for ResultFile {
+    fn drop(&mut self) {
+        self.remove();
+    }
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn set(attempt: &Attempt, bytes: &[u8]) -> Result<(), String> {
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(format!("it is longer than {PROMISE_BYTES_MAX} bytes"));
+    }
+    let text = std::str::from_utf8(bytes.trim_ascii_end()).map_err(|error| error.to_string())?;
+    attempt.set_result_json(text).map_err(|error| error.to_string())
+}
+
+fn invalid(why: &str) -> Verdict {
+    Verdict::Failed(format!("the command succeeded, but ${VARIABLE} is invalid: {why}"))
+}
+
+fn unreadable(error: io::Error) -> Verdict {
+    Verdict::TryAgain(format!("the command succeeded, but ${VARIABLE} cannot be read: {error}"))
+}

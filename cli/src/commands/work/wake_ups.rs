@@ -1,0 +1,67 @@
+//! Keeps `--drain` running while a finished job or a signal may still make other jobs due.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use awa::engine::ask::ReadNextDue;
+use awa::engine::ops::ServeWakeUps;
+use awa::{Client, Error};
+use tokio::time::Instant;
+
+/// How long to wait for work that this process cannot take: a wake-up that another session is
+/// serving, or a request or review while no leader runs them.
+const OTHERS_WITHIN: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct WakeUps {
+    /// Since when only other processes' work is left.
+    waiting_since: Option<Instant>,
+}
+
+impl WakeUps {
+    /// Whether the queues, which had no job to run a moment ago, will stay that way.
+    pub(super) async fn are_done(
+        &mut self,
+        client: &Client,
+        queues: &BTreeSet<String>,
+    ) -> Result<bool, Error> {
+        if !client.is_activated().await? {
+            return Ok(true);
+        }
+        let before = marks(client, queues).await?;
+        if serve(client, queues).await? {
+            self.waiting_since = None;
+            return Ok(false);
+        }
+        let read = client.run(ReadNextDue).await?;
+        let (_, _, is_pending) = read.map_err(|why| Error::refused("look for wake-ups", why))?;
+        // A job that was resumed and has finished since `before` may have left a new wake-up.
+        if super::left(client, queues).await? > 0 || marks(client, queues).await? != before {
+            self.waiting_since = None;
+            return Ok(false);
+        }
+        let since = *self.waiting_since.get_or_insert_with(Instant::now);
+        Ok(!is_pending || since.elapsed() >= OTHERS_WITHIN)
+    }
+}
+
+/// Serves the wake-ups that no other session holds, and returns whether there were any.
+async fn serve(client: &Client, queues: &BTreeSet<String>) -> Result<bool, Error> {
+    let served = client.run(ServeWakeUps::default()).await?;
+    let served = served.map_err(|why| Error::refused("resume suspended jobs", why))?;
+    if !served.resumed.is_empty() {
+        for queue in queues {
+            client.notify_workers(queue).await?;
+        }
+    }
+    Ok(served.found)
+}
+
+/// The numbers of suspended and of finished jobs, one of which changes when a job is resumed and runs.
+async fn marks(client: &Client, queues: &BTreeSet<String>) -> Result<Vec<Option<[i64; 2]>>, Error> {
+    let counts = client.counts_many(queues).await?.into_iter();
+    let mark = |n: awa::QueueCounts| {
+        [n.waiting_external, n.terminal_retained() + n.pruned_other + n.pruned_failed]
+    };
+    Ok(counts.map(|counts| counts.ok().map(mark)).collect())
+}

@@ -1,0 +1,101 @@
+//! `awa track` and `awa batch create`: enqueue all jobs of the input, or none.
+
+use std::process::ExitCode;
+
+use awa::{Client, Connector, Handle, Job, Tracked, tokio_postgres};
+use serde_json::json;
+
+use super::looked_up;
+use crate::commands::enqueue::{self, Piece, Source};
+use crate::commands::{Done, Place};
+use crate::ndjson::{JobLine, read_jobs};
+use crate::options::workflows::Jobs;
+use crate::output::Failed;
+use crate::progress::Unit;
+
+pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Done {
+    let parents = after.iter().map(|text| text.parse()).collect::<Result<Vec<Handle>, _>>()?;
+    let (source, mut piece, largest) = read(place, options)?;
+    piece.jobs = piece.jobs.into_iter().map(|job| job.after(&parents)).collect();
+    let client = place.client().await?;
+    let store = async |connection: &mut _| {
+        Ok(store(place, connection, &client, &source, piece, largest).await)
+    };
+    let tracked = Connector::from_text(&place.url())?.with(store).await??;
+    client.flush_notifications().await;
+    let handles: Vec<_> = tracked.iter().map(|job| job.handle().to_string()).collect();
+    let ids: Vec<_> = tracked.iter().map(|job| job.id().0).collect();
+    place.say(&handles.join("\n"), &json!({ "jobs": ids, "handles": handles }))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn store(
+    place: &Place,
+    connection: &mut tokio_postgres::Client,
+    client: &Client,
+    source: &Source,
+    Piece { jobs, places, .. }: Piece,
+    largest: usize,
+) -> Result<Vec<Tracked>, Failed> {
+    let bar = place.progress.bar("Enqueuing", Some(jobs.len() as u64), Unit::Jobs);
+    let transaction = enqueue::begin(connection, largest).await?;
+    let mut tracked = Vec::new();
+    for (job, line) in jobs.into_iter().zip(&places) {
+        let job = client.track(job).tx(&transaction).await;
+        tracked.push(job.map_err(|error| match error.as_user_error() {
+            Some(awa::UserError::UnknownHandle { .. }) => looked_up(error),
+            Some(_) => source.at(line.line, &error.to_string()),
+            None => error.into(),
+        })?);
+        bar.inc(1);
+    }
+    enqueue::commit(transaction).await?;
+    bar.finish_and_clear();
+    Ok(tracked)
+}
+
+pub(super) async fn batch(place: &Place, options: &Jobs, then: Option<&str>) -> Done {
+    let follow_up = then.map(|text| job_of("--then", text, &options.queue)).transpose()?;
+    let (source, Piece { jobs, places, .. }, _) = read(place, options)?;
+    let client = place.client().await?;
+    let mut batch = client.batch(jobs);
+    if let Some(follow_up) = follow_up {
+        batch = batch.then(follow_up);
+    }
+    let batch = batch.await.map_err(|error| source.failed(&places, error))?;
+    client.flush_notifications().await;
+    let handle = batch.handle().to_string();
+    let follow_up = batch.follow_up().map(|job| job.handle().to_string());
+    let value = json!({
+        "id": batch.handle().id().0,
+        "handle": handle,
+        "follow_up": follow_up,
+        "members": places.len(),
+    });
+    place.say(&format!("{handle}\n{}", follow_up.unwrap_or_default()), &value)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads the jobs and attaches their failure hook. Also returns the size of the largest job.
+fn read(place: &Place, options: &Jobs) -> Result<(Source, Piece, usize), Failed> {
+    let hook = options.on_failure.as_deref();
+    let hook = hook.map(|text| job_of("--on-failure", text, &options.queue)).transpose()?;
+    let (source, lines) = Source::read(place, &options.file, &options.queue)?;
+    let largest = lines.iter().map(JobLine::bytes).max().unwrap_or(0);
+    let mut piece = source.piece(lines)?;
+    if let Some(hook) = hook {
+        let attach = if options.on_cancel { Job::on_failure_or_cancel } else { Job::on_failure };
+        piece.jobs = piece.jobs.into_iter().map(|job| attach(job, hook.clone())).collect();
+    }
+    Ok((source, piece, largest))
+}
+
+/// The job that a flag describes.
+fn job_of(flag: &str, text: &str, queue: &str) -> Result<Job, Failed> {
+    let lines =
+        read_jobs(text.as_bytes()).map_err(|why| Failed::input(format!("{flag}: {why}")))?;
+    match <[JobLine; 1]>::try_from(lines) {
+        Ok([line]) => line.into_job(queue),
+        Err(_) => Err(Failed::input(format!("{flag}: expected one job, on one line"))),
+    }
+}

@@ -1,0 +1,131 @@
+//! Options of the commands for tracked jobs, results, signals and batches.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+const TRACK_HELP: &str = "\
+The input is the same as for `awa enqueue`. With --after, a job cannot have a run time.
+
+  report=$(echo '{\"kind\":\"report\"}' | awa track --queue mail)
+  echo '{\"kind\":\"send\"}' | awa track --queue mail --after \"$report\"";
+
+const RESULT_HELP: &str = "\
+Without --json, only a result goes to standard output; it is null if the job set none.
+
+Exit codes:
+  0  the job completed, or the batch finished
+  4  no job or batch has this handle; it may have expired
+  5  it has not finished yet
+  6  it failed permanently
+  7  it was cancelled";
+
+const SIGNAL_HELP: &str = "\
+A token accepts one value, so it is safe to repeat this command.
+
+Exit codes:
+  0  accepted: the job will receive the value
+  3  duplicate: an earlier signal used this token
+  4  unknown token; it may have expired
+  5  the job's wait has already timed out";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Workflows {
+    /// Enqueue tracked jobs from NDJSON, atomically, and print a handle for each.
+    ///
+    /// A tracked job has a result, and can have dependencies and a failure hook.
+    #[command(after_help = TRACK_HELP)]
+    Track {
+        #[command(flatten)]
+        jobs: Jobs,
+        /// Wait for this job or batch, and cancel the jobs unless it succeeds. Repeatable.
+        #[arg(long, value_name = "HANDLE")]
+        after: Vec<String>,
+    },
+    /// Print the result of a tracked job or a batch.
+    #[command(after_help = RESULT_HELP)]
+    Result {
+        /// Handle of the job or batch.
+        handle: String,
+        /// Wait up to this long for it to finish, such as 90s, 30m, 2h or 7d.
+        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        wait: Option<Duration>,
+    },
+    /// Send a signal to the job that created a token.
+    #[command(after_help = SIGNAL_HELP)]
+    Signal {
+        /// The signal's token, which `awa show` prints.
+        token: String,
+        /// Up to 64 KiB of JSON, or `-` to read it from standard input.
+        #[arg(default_value = "null", allow_negative_numbers = true)]
+        value: String,
+    },
+    /// Create, inspect or cancel a batch of jobs.
+    Batch {
+        #[command(subcommand)]
+        action: Batch,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Batch {
+    /// Enqueue up to 100,000 jobs from NDJSON as a batch, atomically.
+    ///
+    /// The input is the same as for `awa enqueue`, without unique keys. Prints the handle of the
+    /// batch and, on a second line, that of its follow-up.
+    Create {
+        #[command(flatten)]
+        jobs: Jobs,
+        /// Job to run once all members have finished, whatever their outcomes: a JSON object like
+        /// an input line, without a key or a run time.
+        #[arg(long, value_name = "JOB")]
+        then: Option<String>,
+    },
+    /// Show a batch's state and count its members by outcome.
+    Show {
+        /// Handle of the batch.
+        handle: String,
+        /// Also list up to this many members with their results, 1 to 10000.
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=10_000))]
+        members: Option<i64>,
+        /// Continue after this member, the last one on the previous page.
+        #[arg(long, value_name = "JOB", requires = "members")]
+        after: Option<i64>,
+    },
+    /// Cancel a batch, its unfinished members and its follow-up.
+    ///
+    /// The members no longer start, and a running worker then ends them. Exits with 3 if the batch
+    /// had already finished.
+    Cancel {
+        /// Handle of the batch.
+        handle: String,
+        /// Grace period for running members to stop.
+        #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+        grace_s: u64,
+    },
+}
+
+/// The jobs to enqueue.
+#[derive(Debug, Args)]
+pub(crate) struct Jobs {
+    /// Input file, or `-` for standard input.
+    #[arg(default_value = "-")]
+    pub(crate) file: PathBuf,
+    /// Queue for jobs that do not specify one. It must be declared.
+    #[arg(long, default_value = "default")]
+    pub(crate) queue: String,
+    /// Job to enqueue for each input job that fails permanently: a JSON object like an input line,
+    /// without a key or a run time.
+    #[arg(long, value_name = "JOB")]
+    pub(crate) on_failure: Option<String>,
+    /// Also enqueue the --on-failure job for each input job that is cancelled.
+    #[arg(long, requires = "on_failure")]
+    pub(crate) on_cancel: bool,
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let wrong = "expected a duration such as 90s, 30m, 2h or 7d, of at most 100 years";
+    let read = super::jobs::duration(text).filter(|read| *read <= awa::engine::limits::DELAY_MAX);
+    read.ok_or_else(|| wrong.to_owned())
+}
