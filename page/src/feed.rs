@@ -8,7 +8,7 @@ use std::time::Duration;
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::{
     Client, DiagnoseOptions, Error, Finding, JobId, JobRow, JobState, ListFilter, QueueStatus,
-    Severity, StoredRetention, UnreadableJob, WorkerStatus,
+    Severity, StoredRetention, UnreadableJob, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -142,6 +142,7 @@ pub(crate) struct Workers {
 pub(crate) struct OneJob {
     pub(crate) now: awa::Instant,
     pub(crate) job: Option<JobRow>,
+    pub(crate) workflow: Workflow,
 }
 
 /// A page of a list.
@@ -250,7 +251,11 @@ impl Feed {
     pub(crate) async fn job(&self, client: &Client, job: JobId) -> Reading<OneJob> {
         let client = client.clone();
         let read = async move {
-            Ok(OneJob { now: client.database_time().await?, job: client.load(job).await? })
+            Ok(OneJob {
+                now: client.database_time().await?,
+                job: client.load(job).await?,
+                workflow: client.workflow(job).await?,
+            })
         };
         self.jobs.get(job, read).await
     }

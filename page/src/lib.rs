@@ -27,6 +27,7 @@ mod guard;
 mod layout;
 mod live;
 mod searches;
+mod secrets;
 mod views;
 mod words;
 

@@ -7,6 +7,7 @@ mod now;
 mod queues;
 mod ring;
 mod workers;
+mod workflow;
 
 use std::sync::Arc;
 

@@ -6,6 +6,8 @@ use awa::Instant;
 use awa::engine::is_control;
 use maud::{Markup, html};
 
+use crate::secrets::{redacted, secrets};
+
 /// `n` with a comma between thousands.
 pub(crate) fn thousands(n: impl Into<i128>) -> String {
     let n = n.into();
@@ -60,7 +62,7 @@ pub(crate) fn shown(name: &str) -> String {
     for c in name.chars() {
         if is_control(c) || turns(c) { text.extend(c.escape_default()) } else { text.push(c) }
     }
-    text
+    redacted(text)
 }
 
 /// A time as a reader thinks of it, `14 min ago` or `in 3 h`, and exactly: a button at the top changes from one to the other.
@@ -84,7 +86,10 @@ pub(crate) fn stamped(at: Instant, about: &str) -> Markup {
 /// Up to `len` bytes of a text, from its beginning on.
 pub(crate) fn start_of(text: &str, len: usize) -> &str {
     let end = (0..=len.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or_default()]
+    let end = end.unwrap_or_default();
+    // A part of a secret would not be recognised later.
+    let near = secrets(text).take_while(|secret| secret.start < end).last();
+    &text[..near.filter(|secret| secret.end > end).map_or(end, |secret| secret.start)]
 }
 
 /// Levels by which JSON is indented at most. Values in deeper ones stand below each other, so that a line is never much longer than its value.
@@ -127,7 +132,7 @@ pub(crate) fn indented(json: &str) -> String {
             }
         }
     }
-    text
+    redacted(text)
 }
 
 #[cfg(test)]

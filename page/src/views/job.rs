@@ -1,13 +1,15 @@
 //! One job: its state, attempts with their errors, and args.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use awa::{Instant, JobId, JobRow, JobState};
+use awa::{Instant, JobId, JobRow, JobState, PromiseKind};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
-use super::query;
+use super::{query, workflow};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, indented, shown, span, stamped, start_of, time};
 use crate::{App, Retention};
@@ -43,11 +45,19 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         Err(error) => return layout::unread(section, &error),
     };
     let now = read.now;
+    let flow = &read.workflow;
     let Some(job) = &read.job else {
+        if let Some(batch) = flow.own.as_ref().filter(|own| own.kind == PromiseKind::Batch) {
+            let title = workflow::batch_title(batch);
+            let main = html! { h1 { (title) } (workflow::sections(viewer, flow, false, now)) };
+            return Page { status: StatusCode::OK, section, title, main, now: Some(now) };
+        }
         let why = "It never existed, or it has been pruned or discarded.";
         return layout::failed(section, StatusCode::NOT_FOUND, &format!("Job {id} not found"), why);
     };
-    let title = format!("{} {}", shown(&job.kind), finding(job));
+    let waits = workflow::waits_for(job, flow);
+    let title =
+        format!("{} {}", shown(&job.kind), waits.map_or_else(|| finding(job), workflow::finding));
     let main = html! {
         p.soft {
             a href={ (viewer.root) "jobs" (query(&[("state", job.state.as_str()), ("queue", &job.queue)])) } {
@@ -55,14 +65,29 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             }
         }
         h1 { (title) }
-        p.lede { (outlook(retention, job, now)) }
+        p.lede {
+            @if let Some(awaited) = waits { (workflow::outlook(viewer, flow, awaited, now)) }
+            @else { (outlook(retention, job, now)) }
+        }
         @if app.settings.may_write { (actions(viewer, job)) }
         (facts(job, now))
+        (workflow::sections(viewer, flow, app.is_hidden(&job.kind), now))
         (attempts(app, job))
         @if app.is_hidden(&job.kind) { h2 { "Args" } p.soft { "Hidden for jobs of this kind." } }
-        @else { (folded("Args", id, job.args.as_deref())) (folded("Metadata, tags and errors", id, job.payload.as_deref())) }
+        @else { (folded("Args", id, job.args.as_deref())) (folded("Metadata, tags and errors", id, payload(app, job).as_deref())) }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(now) }
+}
+
+/// A failure hook's payload quotes the error of another job, whose kind may be hidden.
+fn payload(app: &App, job: &JobRow) -> Option<String> {
+    let payload = job.payload.as_deref()?;
+    if app.settings.hidden_kinds.is_empty() || !payload.contains("\"hook_of\"") {
+        return Some(payload.to_owned());
+    }
+    let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(payload).ok()?;
+    members.remove("hook_of");
+    serde_json::to_string(&members).ok()
 }
 
 fn finding(job: &JobRow) -> String {
@@ -90,9 +115,8 @@ fn outlook(retention: Retention, job: &JobRow, now: Instant) -> Markup {
         @match job.state {
             JobState::Available => { "It has been due for " (stamped(job.run_at, &span(now.since(job.run_at).into()))) "." }
             JobState::Scheduled | JobState::Retryable => { "It is due " (time(job.run_at, now)) "." }
-            JobState::Running | JobState::WaitingExternal => {
-                "This is attempt " (job.attempt.0) " of " (job.max_attempts) "."
-            }
+            JobState::Running => { "This is attempt " (job.attempt.0) " of " (job.max_attempts) "." }
+            JobState::WaitingExternal => { "It continues when its wait is over." }
             JobState::Completed => { "It finished " (time(ended, now)) "." }
             // Only failed jobs are carried on when their slot is emptied.
             JobState::Cancelled => { "It can be retried until its slot is pruned, which may be soon." }

@@ -235,7 +235,8 @@ fn table(
         JobState::Available => ("Due", false),
         JobState::Scheduled => ("Due", false),
         JobState::Retryable => ("Due", true),
-        JobState::Running | JobState::WaitingExternal => ("Started", false),
+        JobState::Running => ("Started", false),
+        JobState::WaitingExternal => ("Last ran or enqueued", false),
         JobState::Completed => ("Finished", false),
         JobState::Failed | JobState::Cancelled => ("Finished", true),
     };
@@ -272,7 +273,8 @@ pub(super) fn retry_within(until: awa::Instant, now: awa::Instant) -> Markup {
 fn instant_of(row: &JobRow) -> awa::Instant {
     let at = match row.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => None,
-        JobState::Running | JobState::WaitingExternal => row.attempted_at,
+        JobState::Running => row.attempted_at,
+        JobState::WaitingExternal => row.attempted_at.or(Some(row.created_at)),
         JobState::Completed | JobState::Failed | JobState::Cancelled => row.finalized_at,
     };
     at.unwrap_or(row.run_at)

@@ -211,7 +211,12 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
             }
             td.n.now[health.needs_a_hand()] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
             td.n data-l="Available" { (number("available")) }
-            td.n data-l="Scheduled" { (number("scheduled")) }
+            td.n data-l="Scheduled" {
+                (number("scheduled"))
+                @if let Some(waiting @ 1..) = count(queue, "waiting_external") {
+                    small { a href=(jobs("waiting_external")) { "+ " (thousands(waiting)) " waiting" } }
+                }
+            }
             td.n data-l="Retryable" { (number("retryable")) }
             td.n data-l="Running" { (number("running")) }
             td.n data-l="Failed" {

@@ -106,10 +106,14 @@ fn sum(queues: &Queues) -> Markup {
             "available, scheduled or retryable",
             sum(|c| c.available + c.scheduled + c.retryable),
         ),
-        ("+", "running", sum(|c| c.running + c.waiting_external)),
+        ("+", "running", sum(|c| c.running)),
         ("+", "finished, still stored", sum(QueueCounts::terminal_retained)),
         ("+", "pruned", sum(|c| c.pruned_other + c.pruned_failed)),
     ];
+    let mut parts = Vec::from(parts);
+    if let waiting @ 1.. = sum(|c| c.waiting_external) {
+        parts.insert(2, ("+", "waiting for a signal or job", waiting));
+    }
     html! {
         h2 { "Jobs by state" }
         @if counts.len() < queues.all.len() { p.now { "Queues with inconsistent counts are excluded. To recount, run " code { "awa rebuild-counts" } } }

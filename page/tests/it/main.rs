@@ -7,3 +7,4 @@ mod common;
 mod many_queues;
 mod retention;
 mod views;
+mod workflows;

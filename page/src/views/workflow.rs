@@ -1,0 +1,176 @@
+//! What a job waits for, its steps, its result, its batch and its dependencies. Handles and tokens
+//! are never rendered.
+
+use awa::{
+    BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
+};
+use maud::{Markup, html};
+
+use crate::layout::Viewer;
+use crate::words::{counted, indented, shown, start_of, thousands, time};
+
+/// How many parents and dependants the picture has.
+const DRAWN_MAX: usize = 8;
+/// Bytes of a step's value that are shown. A job can have 1,000 values of 64 KiB.
+const VALUE_LEN_MAX: usize = 200;
+
+/// The signal, job, batch or sleep that the job is waiting for now.
+pub(super) fn waits_for<'a>(job: &JobRow, flow: &'a Workflow) -> Option<&'a Promise> {
+    let begun = |kind| {
+        let is_open = |step: &&Promise| step.outcome.is_none() && step.deadline.is_some();
+        flow.steps.iter().filter(is_open).find(|step| step.kind == kind)
+    };
+    if job.state == JobState::WaitingExternal {
+        // A job that waits in place has no watch.
+        flow.awaited.as_ref().or_else(|| begun(PromiseKind::Signal))
+    } else {
+        begun(PromiseKind::Sleep).filter(|_| job.state == JobState::Scheduled)
+    }
+}
+
+pub(super) fn finding(awaited: &Promise) -> String {
+    if awaited.kind == PromiseKind::Sleep {
+        "is sleeping".to_owned()
+    } else if awaited.kind == PromiseKind::Signal {
+        format!("is waiting for the signal “{}”", shown(&awaited.name))
+    } else {
+        format!("is waiting for {} {}", awaited.kind, awaited.job)
+    }
+}
+
+pub(super) fn outlook(viewer: &Viewer, flow: &Workflow, awaited: &Promise, now: Instant) -> Markup {
+    let is_waiting = |step: &&Promise| step.kind == PromiseKind::Wait && step.outcome.is_none();
+    let deadline = awaited.deadline.or_else(|| flow.steps.iter().find(is_waiting)?.deadline);
+    html! {
+        @match (awaited.kind, deadline) {
+            (PromiseKind::Sleep, Some(at)) => { "It continues " (time(at, now)) "." }
+            (PromiseKind::Signal, Some(at)) => {
+                "The wait times out " (time(at, now)) ". For the signal's token, run " code { "awa show " (awaited.job.0) }
+            }
+            (_, Some(at)) => { "It continues when " (link(viewer, awaited)) " finishes. The wait times out " (time(at, now)) "." }
+            (_, None) => { "It runs once everything that it depends on has succeeded, and is cancelled otherwise. It has no timeout." }
+        }
+    }
+}
+
+pub(super) fn batch_title(batch: &Promise) -> String {
+    let state = match batch.outcome {
+        None => "is in progress",
+        Some(PromiseOutcome::Cancelled) => "was cancelled",
+        Some(_) => "has finished",
+    };
+    format!("Batch {} {state}", batch.job)
+}
+
+/// Empty for a plain job. `is_hidden` withholds the values of steps and the result.
+pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool, now: Instant) -> Markup {
+    let Some(own) = &flow.own else { return html! {} };
+    html! {
+        @if let Some(result) = value_of(own) {
+            h2 { "Result" }
+            @if is_hidden { p.soft { "Hidden for jobs of this kind." } }
+            @else { pre.value tabindex="0" { (indented(result)) } }
+        }
+        @if !flow.steps.is_empty() { (steps(&flow.steps, is_hidden, now)) }
+        @if let Some((batch, progress)) = flow.batch {
+            h2 { @if batch.id() == own.job { "Progress" } @else { a href={ (viewer.root) "jobs/" (batch.id().0) } { "Batch " (batch.id().0) } } }
+            (progress_bar(progress))
+        }
+        @if !flow.parents.is_empty() || !flow.dependants.is_empty() { (graph(viewer, own, flow)) }
+    }
+}
+
+/// The value of a promise that completed. A wait's value belongs to another job, whose kind may be hidden.
+fn value_of(promise: &Promise) -> Option<&str> {
+    let has_value = promise.outcome == Some(PromiseOutcome::Completed);
+    promise.value.as_deref().filter(|_| has_value && promise.kind != PromiseKind::Wait)
+}
+
+fn steps(steps: &[Promise], is_hidden: bool, now: Instant) -> Markup {
+    html! {
+        h2 { "Steps" }
+        table.steps {
+            thead { tr { th { "Name" } th { "State" } th { "Value" } } }
+            tbody { @for step in steps { tr {
+                td { (shown(&step.name)) small { (step.kind.as_str()) } }
+                td {
+                    (state(step))
+                    @if let (None, Some(at)) = (step.outcome, step.deadline) {
+                        small { @if step.kind == PromiseKind::Sleep { "ends " } @else { "times out " } (time(at, now)) }
+                    }
+                }
+                td.wide { @match value_of(step) {
+                    Some(_) if is_hidden => span.soft { "Hidden for jobs of this kind." },
+                    Some(value) => code { (shown(start_of(value, VALUE_LEN_MAX))) @if value.len() > VALUE_LEN_MAX { "…" } },
+                    None => {}
+                } }
+            } } }
+        }
+    }
+}
+
+fn state(promise: &Promise) -> Markup {
+    html! {
+        @match promise.outcome {
+            None => "pending",
+            // A sleep is stored as a wait that times out.
+            Some(_) if promise.kind == PromiseKind::Sleep => span.well { "completed" },
+            Some(PromiseOutcome::Completed) => span.well { "completed" },
+            Some(PromiseOutcome::Failed) => span.now { "failed" },
+            Some(PromiseOutcome::TimedOut) => span.soon { "timed out" },
+            Some(other) => (other.as_str()),
+        }
+    }
+}
+
+fn progress_bar(progress: BatchProgress) -> Markup {
+    let BatchProgress { pending, completed, failed, cancelled, .. } = progress;
+    let parts = [
+        ("completed", 0, completed),
+        ("failed", completed, failed),
+        ("cancelled", completed + failed, cancelled),
+    ];
+    html! {
+        svg.progress viewBox={ "0 0 " (progress.total().max(1)) " 1" } preserveAspectRatio="none" aria-hidden="true" {
+            @for (name, x, width) in parts { rect class=(name) x=(x) width=(width) height="1" {} }
+        }
+        p.lede {
+            (counted(progress.total(), "member")) ": " (thousands(pending)) " pending"
+            @for (name, _, jobs) in parts { ", " (thousands(jobs)) " " (name) }
+        }
+    }
+}
+
+fn link(viewer: &Viewer, to: &Promise) -> Markup {
+    html! { a href={ (viewer.root) "jobs/" (to.job.0) } { (to.kind.as_str()) " " (to.job.0) } }
+}
+
+/// The parents, the job and its dependants, in the order in which they finish.
+fn graph(viewer: &Viewer, own: &Promise, flow: &Workflow) -> Markup {
+    let nodes = |label: &str, all: &[Promise]| {
+        // Completed jobs are the first to be left out.
+        let mut drawn: Vec<_> = all.iter().collect();
+        drawn.sort_by_key(|node| node.outcome == Some(PromiseOutcome::Completed));
+        drawn.truncate(DRAWN_MAX);
+        drawn.sort_by_key(|node| node.job);
+        html! {
+            ul aria-label=(label) {
+                @for node in drawn { li { (link(viewer, node)) small { (state(node)) } } }
+                @if all.len() > DRAWN_MAX {
+                    li.soft { "and " @if all.len() == Workflow::NEIGHBOURS_MAX { "at least " } (all.len() - DRAWN_MAX) " more" }
+                }
+            }
+        }
+    };
+    let arrow = html! {
+        svg.arrow width="24" height="24" aria-hidden="true" { path d="M0 12H23M17 6l6 6-6 6" {} }
+    };
+    html! {
+        h2 { "Dependencies" }
+        div.graph {
+            @if !flow.parents.is_empty() { (nodes("Depends on", &flow.parents)) (arrow) }
+            ul { li aria-current="true" { "this " (own.kind.as_str()) small { (state(own)) } } }
+            @if !flow.dependants.is_empty() { (arrow) (nodes("Needed by", &flow.dependants)) }
+        }
+    }
+}
