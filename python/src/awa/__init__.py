@@ -13,20 +13,29 @@ They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL an
 
 from ._run import Busy, Error, NotReady, Refused
 from ._schema import Counts, Enqueued, Job, Schema
-from ._work import Attempt, GiveUp, work
+from ._work import Attempt, FailedJob, GiveUp, work
+from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 __all__ = [
     "Attempt",
+    "Batch",
+    "BatchProgress",
     "Busy",
     "Counts",
     "Enqueued",
     "Error",
+    "FailedJob",
     "GiveUp",
     "Job",
     "NotReady",
     "Refused",
+    "Result",
     "Schema",
+    "SignalOutcome",
+    "batch",
+    "batch_progress",
     "cancel",
+    "cancel_batch",
     "counts",
     "enqueue",
     "enqueue_many",
@@ -34,7 +43,10 @@ __all__ = [
     "job_state",
     "notify_workers",
     "request_outcome",
+    "result",
     "retry",
+    "signal",
+    "track",
     "work",
 ]
 
@@ -48,3 +60,9 @@ cancel = _awa.cancel
 retry = _awa.retry
 request_outcome = _awa.request_outcome
 job_state = _awa.job_state
+batch = _awa.batch
+batch_progress = _awa.batch_progress
+cancel_batch = _awa.cancel_batch
+result = _awa.result
+signal = _awa.signal
+track = _awa.track

@@ -18,7 +18,7 @@ Rows = list[tuple[Any, ...]]
 
 @dataclass(frozen=True)
 class Json:
-    """An element of an array parameter that is sent as JSON text."""
+    """A parameter, or an element of an array parameter, that is sent as JSON text."""
 
     value: object
 

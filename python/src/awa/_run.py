@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
+import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -35,9 +37,9 @@ class Busy(Error):
 
 
 class NotReady(Error):
-    """Awa's schema is missing or outdated, or the role lacks a privilege.
+    """Awa's schema is missing or outdated, the role lacks a privilege, or older workers block a feature.
 
-    The message includes the command that fixes it.
+    The message says how to fix it.
     """
 
 
@@ -50,6 +52,7 @@ _MEANINGS: dict[str, tuple[type[Error], str]] = {
     "55P03": (Busy, "another transaction holds the lock: roll back, and try again"),  # lock_not_available
     "40P01": (Busy, "roll back, and try again"),  # deadlock_detected
     "55000": (NotReady, ""),  # object_not_in_prerequisite_state
+    "AWA10": (NotReady, ""),  # older workers prevent activation
     "42883": (NotReady, _MIGRATE),  # undefined_function
     "3F000": (NotReady, _MIGRATE),  # invalid_schema_name
     "42501": (NotReady, _GRANT),  # insufficient_privilege
@@ -95,6 +98,17 @@ class Query(Generic[Answer]):
 
     statement: Statement
     read: Callable[[Rows], Answer]
+    is_final: Callable[[Answer], bool] = lambda _: True
+    wait: float = 0
+    """For how many seconds the statement is repeated until its answer is final."""
+
+
+def _pauses(wait: float) -> Iterator[float]:
+    """Yield growing pauses until ``wait`` seconds have passed."""
+    until, pause = time.monotonic() + wait, 0.01
+    while (left := until - time.monotonic()) > 0:
+        yield min(pause, left)
+        pause = min(pause * 2, 0.25)
 
 
 def _checked(statement: Statement) -> Statement:
@@ -108,12 +122,24 @@ def _checked(statement: Statement) -> Statement:
 def _run(connection: object, query: Query[Answer]) -> Answer:
     send = sync_driver(connection)
     with _translated():
-        return query.read(send(connection, _checked(query.statement)))
+        answer = query.read(send(connection, _checked(query.statement)))
+        for pause in _pauses(query.wait):
+            if query.is_final(answer):
+                break
+            time.sleep(pause)
+            answer = query.read(send(connection, query.statement))
+        return answer
 
 
 async def _run_async(send: Callable[[Any, Statement], Awaitable[Rows]], connection: object, query: Query[Answer]) -> Answer:
     with _translated():
-        return query.read(await send(connection, _checked(query.statement)))
+        answer = query.read(await send(connection, _checked(query.statement)))
+        for pause in _pauses(query.wait):
+            if query.is_final(answer):
+                break
+            await asyncio.sleep(pause)
+            answer = query.read(await send(connection, query.statement))
+        return answer
 
 
 # These match by shape, so that type checking needs none of the supported libraries.

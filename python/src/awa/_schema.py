@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import datetime, timedelta
@@ -10,8 +11,9 @@ from inspect import signature
 from typing import Any, Concatenate, Literal, ParamSpec, cast
 from uuid import UUID
 
-from ._drivers import Json, Statement
-from ._run import Query, call
+from ._drivers import Json, Rows, Statement
+from ._run import Query, Refused, call
+from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 OfJob = ParamSpec("OfJob")
 
@@ -36,6 +38,8 @@ class Job:
     - ``max_attempts``: 1 to 32767.
     - ``shard``: less than the queue's shard count.
     - ``metadata``, ``tags``: stored and displayed with the job.
+    - ``on_failure``: a job to enqueue once if this job fails permanently or, with ``on_cancel``, is
+      cancelled. Only for :func:`awa.track` and :func:`awa.batch`.
     """
 
     queue: str
@@ -52,8 +56,12 @@ class Job:
     shard: int = 0
     metadata: Mapping[str, Any] | None = None
     tags: list[str] | tuple[str, ...] | None = None
+    on_failure: Job | None = None
+    on_cancel: bool = False
 
     def __post_init__(self) -> None:
+        if self.on_cancel and self.on_failure is None:
+            raise ValueError("on_cancel needs an on_failure job")
         if self.run_at is not None and self.run_at.tzinfo is None:
             raise ValueError("run_at has no time zone: use an aware datetime, such as datetime.now(timezone.utc)")
 
@@ -82,7 +90,7 @@ class Counts:
     """Waiting to be retried after a failed attempt."""
     running: int
     waiting_external: int
-    """Waiting for an external event."""
+    """Waiting for a signal or another job."""
     completed: int
     failed: int
     """Failed permanently; can still be retried manually."""
@@ -144,6 +152,25 @@ def _text(value: object) -> object:
     return str(value) if isinstance(value, UUID) or type(value) is int else value
 
 
+def _document(job: Job) -> dict[str, object]:
+    """Describe a job as ``awa.track`` and ``awa.batch`` expect. They reject the fields that they do not support."""
+    hook, deadline = job.on_failure, job.deadline
+    document = {
+        **vars(job),
+        "key": _text(job.key),
+        "period": _interval(job.period) if job.period is not None else None,
+        "deadline": _interval(deadline) if deadline is not None else None,
+        "run_at": job.run_at and job.run_at.isoformat(),
+        "on_failure": hook and {**_document(hook), "on_cancel": job.on_cancel},
+        "on_cancel": None,
+    }
+    return {name: value for name, value in document.items() if value is not None or name == "args"}
+
+
+def _interval(span: timedelta) -> str:
+    return f"{span.days * 24} hours {span.seconds} seconds {span.microseconds} microseconds"
+
+
 def _first(query: Query[list[Enqueued]]) -> Query[Enqueued]:
     return Query(query.statement, lambda rows: query.read(rows)[0])
 
@@ -169,7 +196,10 @@ class Schema:
             }
             for job in jobs
         ]
-        arrays = {column.name: [row[column.name] for row in rows] for column in fields(Job)}
+        if any(row["on_failure"] is not None for row in rows):
+            raise Refused("a job with on_failure must be enqueued with awa.track or awa.batch")
+        columns = [column.name for column in fields(Job) if column.name not in ("on_failure", "on_cancel")]
+        arrays = {column: [row[column] for row in rows] for column in columns}
         statement = self._statement(_ENQUEUE, **arrays, token=_text(token))
         return Query(statement, lambda told: [Enqueued(*row) for row in told])
 
@@ -268,3 +298,79 @@ class Schema:
         """
         statement = self._statement("select {schema}.job_state({job}::bigint)", job=job)
         return Query(statement, lambda rows: cast("str | None", rows[0][0]))
+
+    @call
+    def track(self, job: Job, *, after: Iterable[str] = ()) -> Query[str]:
+        """Enqueue a job in the connection's transaction, and return a handle for its result.
+
+        The job waits for the tracked jobs and batches whose handles are in ``after``, and is cancelled
+        unless they all succeed. It cannot have a unique key or, with ``after``, a ``run_at``.
+        """
+        if isinstance(after, str):
+            raise TypeError("after must be a list of handles, not a single handle")
+        query = "select {schema}.track({job}::text::jsonb, {after}::text[])"
+        return Query(self._statement(query, job=Json(_document(job)), after=list(after)), lambda rows: str(rows[0][0]))
+
+    @call
+    def batch(self, members: Iterable[Job], *, then: Job | None = None) -> Query[Batch]:
+        """Enqueue up to 100,000 jobs without unique keys as a batch, in the connection's transaction.
+
+        The follow-up ``then`` runs once all members have finished, whatever their outcomes.
+        """
+        statement = self._statement(
+            "select handle, follow_up from {schema}.batch({members}::text::jsonb, {then}::text::jsonb)",
+            members=Json([_document(member) for member in members]),
+            then=then and Json(_document(then)),
+        )
+        return Query(statement, lambda rows: Batch(*rows[0]))
+
+    @call
+    def result(self, handle: str, *, wait: timedelta = timedelta(0)) -> Query[Result]:
+        """Return the outcome of a tracked job or a batch. An unknown handle raises :class:`awa.Refused`.
+
+        With ``wait``, poll until it has finished, and return a ``pending`` result if it has not by
+        then. Commit the job first, or it cannot start. Waiting requires READ COMMITTED, and keeps any
+        transaction open, so prefer a connection in autocommit mode.
+        """
+        if wait < timedelta(0):
+            raise ValueError("wait must not be negative")
+
+        def read(rows: Rows) -> Result:
+            state, value, error, isolation = rows[0]
+            if wait and not isolation.startswith("read "):
+                raise Refused(f"waiting for a result needs a READ COMMITTED transaction, and this one is {isolation}")
+            return Result(state, None if value is None else json.loads(value), error)
+
+        query = """
+            select state, value::text, error, pg_catalog.current_setting('transaction_isolation')
+              from {schema}.result({handle}::text)"""
+        statement = self._statement(query, handle=handle)
+        return Query(statement, read, lambda result: result.state != "pending", wait.total_seconds())
+
+    @call
+    def signal(self, token: str, value: Any = None) -> Query[SignalOutcome]:
+        """Send up to 64 KiB of JSON to the job that created ``token``, in the connection's transaction.
+
+        ``token`` may be untrusted input. Only an ``accepted`` value is stored; the other outcomes are
+        ``duplicate``, ``timed_out`` and ``unknown_token``.
+        """
+        # PostgreSQL cannot receive NUL, which no token contains.
+        token = "" if "\0" in token else token
+        statement = self._statement("select {schema}.signal({token}::text, {value}::text::jsonb)", token=token, value=Json(value))
+        return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
+
+    @call
+    def batch_progress(self, handle: str) -> Query[BatchProgress]:
+        """Count a batch's members by outcome."""
+        query = "select pending, completed, failed, cancelled from {schema}.batch_progress({handle}::text)"
+        return Query(self._statement(query, handle=handle), lambda rows: BatchProgress(*rows[0]))
+
+    @call
+    def cancel_batch(self, handle: str, grace: timedelta = timedelta(seconds=10)) -> Query[int]:
+        """Cancel a batch, its follow-up and its unfinished members; return the number of those members.
+
+        Running members have the ``grace`` period to stop. Requires ``worker`` privileges and a READ
+        COMMITTED transaction.
+        """
+        query = "select {schema}.cancel_batch({handle}::text, {grace}::interval)"
+        return Query(self._statement(query, handle=handle, grace=grace), _number)

@@ -8,10 +8,20 @@ import traceback
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Any, TextIO
+from typing import Any, Literal, TextIO
 
 from ._complete import EventLoop, complete
 from ._django import refresh_connections
+
+
+@dataclass(frozen=True)
+class FailedJob:
+    """The job that a failure hook runs for."""
+
+    job: int
+    state: Literal["failed", "cancelled"]
+    error: str | None
+    """Its last error. A cancelled job may have none."""
 
 
 @dataclass(frozen=True)
@@ -23,6 +33,23 @@ class Attempt:
     number: int
     """The attempt number, starting at 1."""
     args: Any
+    failed_job: FailedJob | None = None
+    """Set if this job is a failure hook."""
+    # Not a field, so that it is absent from comparisons and `dataclasses.asdict`.
+    _result = b""
+
+    def set_result(self, value: object) -> None:
+        """Set the job's result: any value that ``json.dumps`` accepts, stored if the handler returns.
+
+        A later call replaces it. A result of more than 64 KiB fails the job permanently.
+        """
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        object.__setattr__(self, "_result", text.encode())
+
+    @property
+    def result(self) -> Any:
+        """The result that was set, or ``None``. Use it to test a handler."""
+        return json.loads(self._result) if self._result else None
 
 
 class GiveUp(Exception):
@@ -37,19 +64,23 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
     future, its result decides; all awaitables run on one event loop. A generator fails the attempt.
     Delivery is at least once, so handlers must be idempotent. Returns when the worker stops.
     """
-    process = os.getpid()
+    process, result_file = os.getpid(), os.environ.get("AWA_RESULT_FILE")
     with _take_input() as jobs, _take_responses() as responses, closing(EventLoop()) as loop:
         for line in jobs:
             job = json.loads(line)
             if not isinstance(job, dict) or not job.keys() >= {"job", "kind", "attempt", "args"}:
                 raise SystemExit("awa.work did not receive a job: run it under `awa work --exec .. --reuse`")
-            attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"])
+            hook = job.get("failed_job")
+            failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
+            attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"], failed)
             _refresh_django(loop, check=True)
             code, error = _run(handlers, attempt, loop)
             _flush_output()
             if os.getpid() != process:
                 # The handler forked, and its child returned too. Only the parent may respond.
                 os._exit(code)
+            if code == 0 and attempt._result:
+                code, error = _store_result(result_file, attempt._result)
             _refresh_django(loop, check=False)
             # Unpaired surrogates, as in undecodable file names, are not valid in JSON.
             error = error.encode(errors="backslashreplace").decode()
@@ -96,6 +127,18 @@ def _run(handlers: Mapping[str, Callable[[Attempt], object]], attempt: Attempt, 
     except (Exception, asyncio.CancelledError) as error:
         _print_traceback()
         return 1, "".join(traceback.format_exception_only(error)).strip()
+    return 0, ""
+
+
+def _store_result(path: str | None, result: bytes) -> tuple[int, str]:
+    """Write the result where the worker reads it. Return an exit code and the error."""
+    if not path:
+        return 1, "cannot store the result without AWA_RESULT_FILE: upgrade `awa work`, and give it a writable TMPDIR"
+    try:
+        with open(path, "wb") as file:
+            file.write(result)
+    except OSError as error:
+        return 1, f"cannot store the result: {error}"
     return 0, ""
 
 
