@@ -45,6 +45,7 @@ pub fn worker(shop: &Shop) -> Worker {
         .handler(send_receipt)
         .handler(export)
         .handler(report)
+        .handler(crate::transfers::collect)
         .cron("nightly", "30 2 * * *", "Europe/London", Report {})
 }
 

@@ -1,6 +1,8 @@
-//! A web shop: an order and its jobs are stored in one transaction, exports take long and can be watched and cancelled.
+//! A web shop: an order and its jobs are stored in one transaction, exports take long and can be watched and cancelled,
+//! and a job waits for each bank transfer.
 
 mod jobs;
+mod transfers;
 
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgPool;
 
 pub use jobs::{ChargeCard, Export, SendReceipt, worker};
+pub use transfers::CollectTransfer;
 
 /// All that requests and handlers share.
 #[derive(Clone)]
@@ -77,6 +80,9 @@ pub fn routes(shop: Shop) -> Router {
         .route("/orders", post(order))
         .route("/exports/{customer}/{rows}", post(export))
         .route("/exports/job/{job}", get(progress).delete(cancel))
+        .route("/transfers", post(transfers::start))
+        .route("/transfers/{handle}", get(transfers::owed))
+        .route("/payments/{token}", post(transfers::paid))
         .with_state(shop)
 }
 

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{CancelOutcome, Client, JobId, JobState};
+use awa::{CancelOutcome, Client, JobId, JobState, SignalOutcome};
 use awa_devpg::Server;
-use shop::{ChargeCard, Export, Order, SendReceipt, Shop, worker};
+use shop::{ChargeCard, CollectTransfer, Export, Order, SendReceipt, Shop, worker};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 
 async fn open() -> (Database, Shop) {
@@ -100,4 +100,23 @@ async fn a_producer_opens_no_connection_outside_the_pool() {
                      (select backend_start from pg_stat_activity where pid = pg_backend_pid()))";
     let sessions: i64 = sqlx::query_scalar(newer).fetch_one(&shop.pool).await.unwrap();
     assert_eq!(sessions, 1);
+}
+
+#[tokio::test]
+async fn a_transfer_is_awaited_for_three_days() {
+    let (_database, shop) = open().await;
+    let invoice = || CollectTransfer { email: "ada@example.org".to_owned(), cents: 1000 };
+    let paid = shop.jobs.track(invoice()).await.unwrap();
+    let unpaid = shop.jobs.track(invoice()).await.unwrap();
+    testing::drain(worker(&shop)).await.unwrap();
+    assert_eq!(shop.jobs.counts("orders").await.unwrap().waiting_external, 2);
+
+    let token = shop.jobs.workflow(paid.id()).await.unwrap().awaited.unwrap().handle.unwrap();
+    assert_eq!(shop.jobs.signal(&token.to_string(), &900).await.unwrap(), SignalOutcome::Accepted);
+    testing::drain(worker(&shop)).await.unwrap();
+    assert_eq!(paid.status().await.unwrap().value::<i64>().unwrap(), 100);
+
+    testing::advance(&shop.jobs, Duration::from_secs(4 * 86_400)).await.unwrap();
+    testing::drain(worker(&shop)).await.unwrap();
+    assert_eq!(unpaid.status().await.unwrap().error().unwrap(), "not paid within three days");
 }

@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 10] = [
+const PROGRAMS: [(&str, &str); 14] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
@@ -22,6 +22,10 @@ const PROGRAMS: [(&str, &str); 10] = [
     ("schedule", env!("CARGO_BIN_EXE_schedule")),
     ("export", env!("CARGO_BIN_EXE_export")),
     ("extend", env!("CARGO_BIN_EXE_extend")),
+    ("result", env!("CARGO_BIN_EXE_result")),
+    ("steps", env!("CARGO_BIN_EXE_steps")),
+    ("signal", env!("CARGO_BIN_EXE_signal")),
+    ("depend", env!("CARGO_BIN_EXE_depend")),
     ("deploy", env!("CARGO_BIN_EXE_deploy")),
     ("watch", env!("CARGO_BIN_EXE_watch")),
     ("repair", env!("CARGO_BIN_EXE_repair")),
