@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use awa::{BatchProgress, Handle, JobId, Promise, PromiseKind, PromiseOutcome, Workflow};
+use awa::{BatchProgress, Handle, JobId, JobState, Promise, PromiseKind, PromiseOutcome, Workflow};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -27,7 +27,13 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         workflow: Option<WorkflowView<'a>>,
     }
     let client = place.client().await?;
-    let (row, workflow) = (client.load(job).await?, client.workflow(job).await?);
+    let (row, mut workflow) = (client.load(job).await?, client.workflow(job).await?);
+    if row.as_ref().is_some_and(|row| row.state == JobState::WaitingExternal) {
+        // A job that waits in place has no watch.
+        let is_awaited = |step: &&Promise| step.outcome.is_none() && step.deadline.is_some();
+        let in_place = || workflow.steps.iter().find(is_awaited).cloned();
+        workflow.awaited = workflow.awaited.take().or_else(in_place);
+    }
     let style = Style::of_stdout();
     let mut text = match (&row, &workflow.own) {
         (Some(row), _) => job_text(row, style),

@@ -65,9 +65,8 @@ async fn a_job_shows_its_workflow_without_secrets() {
         assert!(!secrets.iter().any(|row| body.contains(row.get::<_, &str>(0))), "{path}: {body}");
     }
 
-    let mut settings = Settings::default();
-    settings.hidden_kinds = ["good", "bad", "order"].map(String::from).into();
-    let hiding = bench.page(settings).await;
+    let hidden_kinds = ["good", "bad", "order"].map(String::from).into();
+    let hiding = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;
     let hook = client.list(awa::ListFilter::newest(JobState::Completed, 1)).await.unwrap();
     let hook = hook[0].as_ref().unwrap().job;
     for (job, text) in [(good, "alert(1)"), (order, "example.org"), (hook, "private error")] {
