@@ -54,7 +54,7 @@ async fn main() -> anyhow::Result<()> {
     let jobs = Client::connect(&url, "awa").await?;
     jobs.declare_queue("photos", 1).await?;
 
-    let files = ["notes.txt", "beach.jpg", "hills.jpg"];
+    let files = ["party.mov", "beach.jpg", "hills.jpg"];
     let members = files.map(|file| Job::from(Resize(file.into())).on_failure(Alert {}));
     let batch = jobs.batch(members).then(Album {}).await?;
     let published = jobs.track(Job::from(Publish {}).after(&batch.follow_up())).await?;
