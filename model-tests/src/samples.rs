@@ -31,6 +31,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.push(Step::ReadHistory { creates: false });
     steps.extend(installation());
     steps.extend(leases()?);
+    steps.extend(dead_letters());
     steps.extend(promises::all()?);
     Ok(steps)
 }
@@ -60,6 +61,14 @@ fn installation() -> Vec<Step> {
         Step::Activate,
         Step::ReadActivation,
         Step::Deactivate,
+    ]
+}
+
+fn dead_letters() -> [Step; 2] {
+    let (job, filter) = (JobId(7), JobFilter::default());
+    [
+        Step::MatchFailed { jobs: Some(vec![job]), filter, after: None, limit: 100 },
+        Step::MoveFailed { rows: vec![TerminalRef { job, lane: LANE, lane_seq: SEQ }] },
     ]
 }
 
@@ -385,13 +394,6 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::ChangeDeferred { job: JobId(7), run_at: Some(at()), to: Some(LANE) },
         Step::MoveReady { from: LANE, to: LaneId(6), first: SEQ, last: SEQ, limit: 100 },
         Step::RetryTerminal { rows: vec![row], args: Some("{}".to_owned()), keyed: true },
-        Step::MatchFailed {
-            jobs: Some(vec![JobId(7)]),
-            filter: every.clone(),
-            after: None,
-            limit: 100,
-        },
-        Step::MoveFailed { rows: vec![row] },
         Step::RetakeKeys { rows: vec![row] },
         Step::DiscardTerminal { rows: vec![row] },
         Step::HideCompleted { slot: SLOT, lane: LANE, lane_seq: SEQ },

@@ -282,6 +282,10 @@ const fn kept(on: bool, completed: bool) -> &'static str {
     }
 }
 
+fn claim_for(f: &mut fmt::Formatter<'_>, lane: LaneName, limit: u16, seconds: u64) -> fmt::Result {
+    write!(f, "claim {lane} {limit} for {seconds}s")
+}
+
 /// The queue of a pause; `None`: all.
 struct Paused(Option<char>);
 
@@ -309,9 +313,7 @@ impl fmt::Display for Op {
             Self::Abort(producer) => write!(f, "abort p{producer}"),
             Self::Promote(limit) => write!(f, "promote {limit}"),
             Self::Claim { lane, limit, for_s: None } => write!(f, "claim {lane} {limit}"),
-            Self::Claim { lane, limit, for_s: Some(s) } => {
-                write!(f, "claim {lane} {limit} for {s}s")
-            }
+            Self::Claim { lane, limit, for_s: Some(s) } => claim_for(f, *lane, *limit, *s),
             Self::Finish(whose, how) => how.write(whose, f),
             Self::Progress(n, whose) => write!(f, "progress {n} of {whose}"),
             Self::Rescue => f.write_str("rescue"),

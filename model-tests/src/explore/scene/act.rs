@@ -133,10 +133,7 @@ impl Scene {
             | Task::CancelClaimed
             | Task::ForceCancel => self.cancelling(state, a, task)?,
             Task::Rescue => RunningOperation::Rescue(Driving::new(s, rescue())),
-            Task::Beat => {
-                let process = WorkerProcess { worker: worker(a), ..WorkerProcess::default() };
-                RunningOperation::Beat(Driving::new(s, Beat { process }))
-            }
+            Task::Beat => RunningOperation::Beat(Driving::new(s, beat(a))),
             Task::RescueSilent => {
                 let rescue = RescueSilent::new(state.silent().pop()?, 100).expect(LEGAL);
                 RunningOperation::RescueSilent(Driving::new(s, rescue))
@@ -369,6 +366,10 @@ fn pause() -> BeginPause {
 
 fn retry() -> RetryFailed {
     RetryFailed::new(TerminalFilter::Failed(JobFilter::of_queue(queue())), 100).expect(LEGAL)
+}
+
+fn beat(a: u8) -> Beat {
+    Beat { process: WorkerProcess { worker: worker(a), ..WorkerProcess::default() } }
 }
 
 fn rescue() -> Rescue {
