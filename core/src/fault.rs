@@ -196,6 +196,7 @@ texts! {
 }
 
 impl fmt::Display for UserError {
+    #[allow(clippy::too_many_lines, reason = "one arm a variant")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Empty { field } => write!(f, "{field} must not be empty"),

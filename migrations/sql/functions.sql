@@ -686,7 +686,10 @@ select d.job_id, case when {is_suspended} then 'waiting_external' else d.state e
   from {schema}.deferred_jobs d
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
 union all
-select r.job_id, 'running', l.queue, l.priority, l.enqueue_shard, r.kind, a.attempt, a.run_lease,
+select r.job_id,
+       case when (r.job_id, a.run_lease) in (select w.job_id, w.run_lease from {schema}.leases w where w.state = 'waiting_external')
+            then 'waiting_external' else 'running' end,
+       l.queue, l.priority, l.enqueue_shard, r.kind, a.attempt, a.run_lease,
        r.args, r.max_attempts, r.run_at, r.created_at, b.claimed_at, r.payload
   from (select b.claim_slot, b.batch_id, b.ready_slot, b.lane_id, b.lane_seqs, b.attempts, b.run_leases, b.claimed_at
           from {schema}.lease_claim_batches b

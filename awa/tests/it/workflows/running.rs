@@ -119,6 +119,10 @@ async fn a_wait_in_place_keeps_its_handler_and_extends_the_deadline() {
     let order = client.track(job("order").deadline(HOUR / 2)).await.unwrap();
     bench.until("select count(*) from S.leases where state = 'waiting_external' and deadline_at > now() + '23 h'", |n| n == 1).await;
     assert_eq!(bench.number(SUSPENDED).await, 1);
+    assert_eq!(
+        bench.number("select count(*) from S.live_jobs where state = 'waiting_external'").await,
+        1
+    );
     assert_eq!(client.signal(&seen.all()[0], &7).await.unwrap(), Accepted);
     assert_eq!(soon("the result", order.result::<u32>(HOUR)).await.unwrap(), 7);
     assert_eq!(
