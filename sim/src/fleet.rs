@@ -24,6 +24,7 @@ mod random;
 mod scheduler;
 mod stage;
 mod trace;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -46,10 +47,13 @@ pub struct Fleet {
     enqueue_every: Duration,
     /// Whether connections go through a transaction pooler, which hides failovers.
     is_pooled: bool,
+    /// Whether tracked jobs, signals, steps, dependencies, hooks and batches join the workload.
+    has_workflows: bool,
 }
 
 impl Fleet {
-    /// Two to five workers for five minutes, with about half of the kinds of fault.
+    /// Two to five workers for five minutes, with about half of the kinds of fault. Seeds from
+    /// 1,000,000 add workflows to the workload.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let random = Random::new(seed);
@@ -60,6 +64,7 @@ impl Fleet {
             faults: Fault::ALL.iter().copied().filter(|_| random.percent(50)).collect(),
             enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
             is_pooled: random.percent(30),
+            has_workflows: seed >= 1_000_000,
         }
     }
 
@@ -105,6 +110,7 @@ impl Fleet {
                     jobs: oracle.stored.len() as u64,
                     attempts: oracle.attempts,
                     faults: std::mem::take(&mut oracle.faults),
+                    workflows: std::mem::take(&mut oracle.workflows.coverage),
                     digest: oracle.trace.digest(),
                 }),
             }
@@ -124,6 +130,8 @@ pub struct Report {
     pub attempts: u64,
     /// How often each kind of fault was injected.
     pub faults: BTreeMap<Fault, u64>,
+    /// How often each feature of workflows was checked, by name.
+    pub workflows: BTreeMap<&'static str, u64>,
     /// A hash of all events and their times. Equal settings give equal digests.
     pub digest: u64,
 }

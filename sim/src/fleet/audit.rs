@@ -49,6 +49,7 @@ impl Oracle {
     pub(super) fn audit(&mut self, world: &World) -> Option<JobRow> {
         self.latest = self.latest.max(world.now);
         let rows = world.job_rows(|id| !self.is_known_completed(id));
+        rows.iter().for_each(|row| self.workflows.found(row));
         for row in &rows {
             let seen =
                 self.stored.get(&row.job).map(Stored::last).map(|(_, state, at)| (state, at));
@@ -70,6 +71,12 @@ impl Oracle {
             );
         }
         rows.into_iter().find(|row| row.finalized_at.is_none())
+    }
+
+    /// The states in which audits have found the job with this number, once it had finished.
+    pub(super) fn states(&self, number: u64) -> Vec<JobState> {
+        let copies = self.stored.values().filter(|stored| stored.task.number == number);
+        copies.flat_map(|stored| &stored.changes).map(|(_, state, _)| *state).collect()
     }
 
     fn is_known_completed(&self, id: JobId) -> bool {
@@ -112,6 +119,7 @@ impl Oracle {
         if row.state == JobState::Cancelled
             && task.key.is_none()
             && !self.cancelled.contains(&row.job)
+            && !self.workflows.explains_cancel(task.number)
         {
             return Some("is cancelled, but nobody has cancelled it");
         }

@@ -12,6 +12,7 @@ use super::network::Network;
 use super::oracle::{Ending, Running};
 use super::scheduler::Process;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
+use super::workflows::handler::follow_plan;
 
 pub(super) const KIND: &str = "task";
 pub(super) const MAX_ATTEMPTS: i64 = 3;
@@ -79,7 +80,7 @@ pub(super) async fn work(
 }
 
 fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
-    let (random, context) = (&stage.random, (Arc::clone(stage), process.clone()));
+    let (random, context) = (&stage.random, (Arc::clone(stage), process.clone(), client.clone()));
     let maintenance = Maintenance {
         failed_retention: FAILED_RETENTION,
         completed_retention: Duration::from_secs(60),
@@ -110,13 +111,14 @@ impl Drop for Observed<'_> {
 }
 
 async fn handle(
-    (stage, process): (Arc<Stage>, Process),
+    (stage, process, client): (Arc<Stage>, Process, Client),
     attempt: Attempt,
     task: Task,
 ) -> Result<(), Failure> {
     let start = |world: &mut _| stage.oracle.lock().started(world, &attempt, task, process.id);
     let running = stage.memory.with_world(start);
     let mut observed = Observed { stage: &stage, running, ending: Ending::Aborted };
+    follow_plan(&stage, &client, &attempt, &running).await?;
     if task.script == Script::Checkpoint {
         attempt.progress(&task.number)?;
     }

@@ -67,6 +67,8 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
     match stage.random.within(1..=3) {
         _ if state == JobState::Failed => {
             note("retries");
+            // The failure has effects that outlast it, such as a hook.
+            stage.audit();
             client.retry(id).await?;
         }
         1 => {

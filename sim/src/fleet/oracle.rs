@@ -14,6 +14,7 @@ use super::handler::{DEADLINE, Task};
 use super::locked;
 use super::producer::sees_changes;
 use super::trace::{Subject, Trace};
+use super::workflows::Workflows;
 
 /// How long after a failover a worker may still start jobs of the lost history: until its next heartbeat
 /// or reconciliation tells it, or its lease ends.
@@ -41,6 +42,7 @@ impl SharedOracle {
             failovers: Vec::new(),
             active: BTreeMap::new(),
             workers: BTreeMap::new(),
+            workflows: Workflows::default(),
         }))
     }
 
@@ -70,6 +72,7 @@ pub(super) struct Oracle {
     pub(super) culprits: BTreeMap<u64, Instant>,
     /// The worker of each process.
     pub(super) workers: BTreeMap<i64, WorkerId>,
+    pub(super) workflows: Workflows,
     /// The tick and time of each failover.
     failovers: Vec<(usize, Instant)>,
     /// Running handlers that nothing excuses from the guarantees, by the tick of their start.
@@ -100,7 +103,7 @@ pub(super) enum Fate {
 pub(super) struct Running {
     tick: usize,
     id: JobId,
-    task: Task,
+    pub(super) task: Task,
     process: u32,
     /// Its deadline by the database's clock, or a little earlier.
     deadline: awa::Instant,
@@ -181,6 +184,7 @@ impl Oracle {
         }
         self.stored.retain(|_, stored| stored.rewind(tick));
         self.unseen.values_mut().for_each(|changes| changes.retain(|at| *at <= tick));
+        self.workflows.rewind(tick);
         self.active.clear();
         let now = (self.mark(), Instant::now());
         self.failovers.push(now);
@@ -266,7 +270,7 @@ impl Oracle {
     }
 
     /// Whether a handler starts soon after a failover, and the database does not know of its claim.
-    fn may_be_of_lost_history(&self, world: &World, running: &Running) -> bool {
+    pub(super) fn may_be_of_lost_history(&self, world: &World, running: &Running) -> bool {
         let worker = self.workers.get(&running.process.into()).copied();
         let is_own = |row: &JobRow| row.worker == worker && task_of(row) == Some(running.task);
         self.failovers.last().is_some_and(|(_, at)| at.elapsed() < LOST_HISTORY_FOR)

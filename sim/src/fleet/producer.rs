@@ -43,7 +43,7 @@ impl Call {
     async fn make(self, key: Option<u64>) {
         let random = &self.stage.random;
         let count = if key.is_none() && random.percent(15) { random.within(2..=8) } else { 1 };
-        let (tasks, jobs): (Vec<_>, Vec<_>) = (0..count).map(|_| self.plan(key)).unzip();
+        let (tasks, jobs): (Vec<_>, Vec<_>) = (0..count).map(|_| plan(&self.stage, key)).unzip();
         let sent_at = self.stage.oracle.lock().mark();
         let enqueued = match random.within(1..=10) {
             1..=4 => self.in_transaction(&tasks, jobs).await,
@@ -102,35 +102,36 @@ impl Call {
             }
         }
     }
+}
 
-    fn plan(&self, key: Option<u64>) -> (Task, Job) {
-        let random = &self.stage.random;
-        let until = key.map(|key| (key, KEYS[key as usize]));
-        let script = match random.within(1..=200) {
-            1..=20 => Script::FailOnce,
-            _ if key.is_some() => Script::Succeed,
-            21..=36 => Script::FailPermanently,
-            37..=46 => Script::Snooze,
-            47..=56 => Script::Checkpoint,
-            57..=76 => Script::Commit,
-            77 => Script::HangOnce,
-            78 if self.stage.injects(Fault::Poison) => Script::Poison,
-            79 => Script::Extend,
-            _ => Script::Succeed,
-        };
-        let ms = random.within(0..=random.pick(&[0, 5, 100, 2_000, 10_000]));
-        let key = until.map(|(key, until)| (key, until != Until::Started));
-        let task = self.stage.oracle.lock().plan(|number| Task { number, ms, script, key });
-        let mut job = task.job(random.pick(&QUEUES)).priority(random.within(1..=3) as i64);
-        if let Some((key, until)) = until {
-            // A change must be seen even if deaths use up attempts.
-            job = job.key(&key.to_string()).unique(until).max_attempts(25);
-        }
-        if random.percent(15) {
-            job = job.run_in(random.millis(1..=15_000));
-        }
-        (task, job)
+/// Draws a job, and gives it a number.
+pub(super) fn plan(stage: &Stage, key: Option<u64>) -> (Task, Job) {
+    let random = &stage.random;
+    let until = key.map(|key| (key, KEYS[key as usize]));
+    let script = match random.within(1..=200) {
+        1..=20 => Script::FailOnce,
+        _ if key.is_some() => Script::Succeed,
+        21..=36 => Script::FailPermanently,
+        37..=46 => Script::Snooze,
+        47..=56 => Script::Checkpoint,
+        57..=76 => Script::Commit,
+        77 => Script::HangOnce,
+        78 if stage.injects(Fault::Poison) => Script::Poison,
+        79 => Script::Extend,
+        _ => Script::Succeed,
+    };
+    let ms = random.within(0..=random.pick(&[0, 5, 100, 2_000, 10_000]));
+    let key = until.map(|(key, until)| (key, until != Until::Started));
+    let task = stage.oracle.lock().plan(|number| Task { number, ms, script, key });
+    let mut job = task.job(random.pick(&QUEUES)).priority(random.within(1..=3) as i64);
+    if let Some((key, until)) = until {
+        // A change must be seen even if deaths use up attempts.
+        job = job.key(&key.to_string()).unique(until).max_attempts(25);
     }
+    if random.percent(15) {
+        job = job.run_in(random.millis(1..=15_000));
+    }
+    (task, job)
 }
 
 /// Whether an attempt must start after each enqueue with this key.

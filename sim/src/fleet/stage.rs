@@ -13,7 +13,7 @@ use super::network::Network;
 use super::oracle::SharedOracle;
 use super::random::Random;
 use super::scheduler::{Process, Scheduler};
-use super::{Fleet, operator, producer};
+use super::{Fleet, operator, producer, workflows};
 
 /// The queues. The first has two shards, and the second keeps dead letters.
 pub(super) const QUEUES: [&str; 2] = ["a", "b"];
@@ -97,6 +97,11 @@ impl Stage {
                 process.spawn(producer::produce(stage, client, process.clone()))
             });
         }
+        if self.fleet.has_workflows {
+            let (stage, process) = (Arc::clone(&self), self.scheduler.start_process());
+            let client = self.client(&process, Network::new(&self)).await?;
+            users.push(process.spawn(workflows::producer::produce(stage, client, process.clone())));
+        }
         let end = Instant::now() + self.fleet.duration;
         while Instant::now() < end && self.is_sound() {
             nemesis.step().await;
@@ -140,6 +145,6 @@ impl Stage {
             counts.push(admin.counts(queue).await?);
         }
         self.memory.with_world(|world| self.oracle.lock().conclude(world, &counts));
-        Ok(())
+        workflows::conclude(self, admin).await
     }
 }

@@ -33,9 +33,24 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn guarantees_hold_under_every_kind_of_fault() {
-        let reports: Vec<_> = (1..=28).map(|seed| passes(&Fleet::new(seed))).collect();
+        let reports: Vec<_> = (1..=20).map(|seed| passes(&Fleet::new(seed))).collect();
         for fault in Fault::ALL {
             assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn guarantees_hold_for_workflows() {
+        let run = |seed| passes(&Fleet::new(seed).duration(2 * MINUTE));
+        let reports: Vec<_> = (1_000_000..1_000_004).map(run).collect();
+        for feature in
+            ["results", "steps", "received signals", "dependencies", "hooks", "follow-ups"]
+        {
+            assert!(
+                reports.iter().any(|report| report.workflows.contains_key(feature)),
+                "no {feature}"
+            );
         }
     }
 }

@@ -1,0 +1,209 @@
+//! The part of a handler that follows its job's plan.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use awa::{Attempt, Client, Failure, Handle, JobState, StepError};
+use tokio::time::sleep;
+
+use super::Action;
+use crate::fleet::faults::Fault;
+use crate::fleet::handler::Task;
+use crate::fleet::oracle::{Fate, Running};
+use crate::fleet::stage::{QUEUES, Stage};
+
+/// Does nothing for a job that is neither tracked nor a hook.
+pub(in crate::fleet) async fn follow_plan(
+    stage: &Stage,
+    client: &Client,
+    attempt: &Attempt,
+    running: &Running,
+) -> Result<(), Failure> {
+    let number = running.task.number;
+    let started = stage.memory.with_world(|world| {
+        let mut oracle = stage.oracle.lock();
+        if let Some(&job) = oracle.workflows.hooks.get(&number) {
+            oracle.workflows.cover("hooks");
+            if attempt.failed_job().is_none() {
+                oracle.blame(number, job, "is a hook, but is not told which job failed");
+            }
+        }
+        let plan = oracle.workflows.plans.get(&number)?.clone();
+        if !oracle.may_be_of_lost_history(world, running) {
+            oracle.check_start(world, number, &plan);
+        }
+        let lease = world.job_rows(|id| id == attempt.job()).pop().map(|row| row.run_lease.0);
+        Some((plan, lease, oracle.workflows.era, oracle.mark()))
+    });
+    let Some((plan, lease, era, started_at)) = started else { return Ok(()) };
+    // The run lease tells the attempts of a job apart.
+    attempt.set_result(&(number, lease))?;
+    let run = Run { stage, client, attempt, number, era, started_at };
+    for (place, action) in plan.actions.iter().enumerate() {
+        let name = &format!("action {place}");
+        match action {
+            Action::Step => run.step(name).await?,
+            Action::Transaction(effect) => run.transaction(name, *effect).await?,
+            Action::Sleep(duration) => run.sleep(name, *duration).await?,
+            Action::Signal(timeout) => run.signal(name, *timeout).await?,
+            Action::WaitFor(other, handle, timeout) => {
+                run.wait_for(name, *other, *handle, *timeout).await?;
+            }
+            Action::AddMembers(members) => run.add_members(name, plan.member_of, members).await?,
+        }
+    }
+    Ok(())
+}
+
+struct Run<'a> {
+    stage: &'a Stage,
+    client: &'a Client,
+    attempt: &'a Attempt,
+    number: u64,
+    era: u64,
+    started_at: usize,
+}
+
+impl Run<'_> {
+    fn learn(&self, what: &'static str, name: &str, value: impl ToString) {
+        let mut oracle = self.stage.oracle.lock();
+        oracle.workflows.cover(what);
+        oracle.learn(self.era, self.number, name, value.to_string());
+    }
+
+    /// The jobs that a step has enqueued are stored.
+    fn enqueued(&self, tasks: &[Task]) {
+        let mut oracle = self.stage.oracle.lock();
+        let (tick, is_current) = (oracle.mark(), oracle.workflows.era == self.era);
+        for task in tasks.iter().filter(|_| is_current) {
+            if !oracle.is_stored(task.number) {
+                oracle.jobs.entry(task.number).and_modify(|known| known.fate = Fate::Stored(tick));
+            }
+        }
+    }
+
+    /// The body of a step, which returns a unique value. An attempt that was rescued may still run
+    /// a step that its successor has stored meanwhile.
+    async fn work(&self, name: &str) -> usize {
+        let value = {
+            let mut oracle = self.stage.oracle.lock();
+            let stored = oracle.workflows.facts.get(&(self.number, name.to_owned()));
+            if stored.is_some_and(|(at, _)| *at < self.started_at) {
+                oracle.blame(self.number, self.number, &format!("repeats its stored {name}"));
+            }
+            oracle.mark()
+        };
+        sleep(self.stage.random.millis(0..=self.stage.random.pick(&[0, 50, 2_000]))).await;
+        value
+    }
+
+    async fn step(&self, name: &str) -> Result<(), StepError> {
+        let step = async || Ok::<_, Failure>(self.work(name).await);
+        self.learn("steps", name, self.attempt.step(name, step).await?);
+        Ok(())
+    }
+
+    async fn transaction(&self, name: &str, effect: Task) -> Result<(), StepError> {
+        let value = match self.attempt.begin_step(name, &self.stage.memory).await? {
+            ControlFlow::Break(value) => value,
+            ControlFlow::Continue(mut step) => {
+                self.client.enqueue(effect.job(QUEUES[1])).tx(&mut *step).await?;
+                let value = self.work(name).await;
+                step.commit(value).await?
+            }
+        };
+        self.learn("step transactions", name, value);
+        self.enqueued(&[effect]);
+        Ok(())
+    }
+
+    async fn sleep(&self, name: &str, duration: Duration) -> Result<(), StepError> {
+        let now = || self.stage.memory.with_world(|world| world.now);
+        let step = async || Ok::<_, Failure>(now().unix_us());
+        let begun = self.attempt.step(&format!("before {name}"), step).await?;
+        self.attempt.sleep(name, duration).await?;
+        self.learn("sleeps", name, begun);
+        let slept = now().unix_us() - begun;
+        if slept < duration.as_micros() as i64
+            && !self.stage.fleet.faults.contains(&Fault::ClockStep)
+        {
+            let what = format!("slept for {slept} µs of {duration:?}");
+            self.stage.oracle.lock().blame(self.number, self.number, &what);
+        }
+        Ok(())
+    }
+
+    async fn signal(&self, name: &str, timeout: Duration) -> Result<(), StepError> {
+        let signal = self.attempt.signal(name).await?;
+        let token = signal.token();
+        self.learn("tokens", name, token);
+        {
+            let tokens = &mut self.stage.oracle.lock().workflows.tokens;
+            if tokens.iter().all(|(_, known, _)| known != token) {
+                tokens.push((self.number, token.to_owned(), timeout));
+            }
+        }
+        // Signals that arrive meanwhile are early.
+        sleep(self.stage.random.millis(0..=self.stage.random.pick(&[0, 1_000]))).await;
+        let value = signal.wait::<usize>(timeout).await?;
+        let what = if value.is_some() { "received signals" } else { "timeouts" };
+        self.learn(what, token, format!("{value:?}"));
+        let mut oracle = self.stage.oracle.lock();
+        if value.is_some_and(|value| oracle.workflows.void.contains(&value)) {
+            oracle.blame(self.number, self.number, "received a rejected or rolled-back signal");
+        }
+        Ok(())
+    }
+
+    async fn wait_for(
+        &self,
+        name: &str,
+        other: u64,
+        handle: Handle,
+        timeout: Duration,
+    ) -> Result<(), StepError> {
+        let result = match self.attempt.wait_for(name, handle, timeout).await {
+            // A failover has lost the other job.
+            Err(e) if e.failure().is_permanent() && !self.stage.oracle.lock().is_stored(other) => {
+                return Ok(());
+            }
+            result => result?,
+        };
+        self.learn("waits for jobs", name, format!("{result:?}"));
+        if let Some(json) = result.as_ref().and_then(|result| result.json()) {
+            self.stage.oracle.lock().learn(self.era, other, "the result", json.to_owned());
+        }
+        Ok(())
+    }
+
+    async fn add_members(
+        &self,
+        name: &str,
+        batch: Option<u64>,
+        members: &[Task],
+    ) -> Result<(), StepError> {
+        let jobs = members.iter().map(|task| task.job(self.stage.random.pick(&QUEUES)));
+        match self.attempt.add_members(name, jobs).await {
+            Ok(()) => {
+                self.learn("added members", name, members.len());
+                self.enqueued(members);
+                Ok(())
+            }
+            Err(error) if error.failure().is_permanent() => {
+                self.stage.audit();
+                let mut oracle = self.stage.oracle.lock();
+                let workflows = &oracle.workflows;
+                // The batch does not wait for a member's manual retry, or for a rescued attempt.
+                let may_have_finished = workflows.era != self.era
+                    || batch.is_some_and(|batch| workflows.cancelled_batches.contains(&batch))
+                    || workflows.unsuccessful.contains(&self.number)
+                    || oracle.states(self.number).contains(&JobState::Completed);
+                if !may_have_finished {
+                    oracle.blame(self.number, self.number, &format!("cannot add members: {error}"));
+                }
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
