@@ -120,6 +120,8 @@ enum Scenario {
     Page,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
+    /// Batches, tracked jobs, steps and signals, beside plain jobs.
+    Workflows,
     /// Counts that don't depend on the machine, against the limits of bench/limits.json. Runs alone.
     Gate,
     /// What bench/limits.json would say of the same counts now, with some room. Runs alone.
@@ -127,7 +129,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 18] = [
+    const EACH: [Self; 19] = [
         Self::Enqueue,
         Self::Drain,
         Self::Worker,
@@ -146,6 +148,7 @@ impl Scenario {
         Self::Cancel,
         Self::Page,
         Self::Production,
+        Self::Workflows,
     ];
 
     /// The scenarios that this one stands for.
@@ -173,6 +176,7 @@ impl Scenario {
             Self::Cancel => scenario::cancel::run(bench).await,
             Self::Page => scenario::page::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
+            Self::Workflows => scenario::workflows::run(bench).await,
             Self::All | Self::Gate | Self::Limits => anyhow::bail!("gate and limits run alone"),
         }
     }

@@ -19,6 +19,7 @@ pub(crate) mod single;
 pub(crate) mod steady;
 pub(crate) mod worker;
 pub(crate) mod workers;
+pub(crate) mod workflows;
 
 use std::fmt::Write as _;
 use std::future::Future;
@@ -119,6 +120,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         cancel::SCENARIO => cancel::NOTE,
         page::SCENARIO => page::NOTE,
         production::SCENARIO => production::NOTE,
+        workflows::SCENARIO => workflows::NOTE,
         _ => "",
     }
 }

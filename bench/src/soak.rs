@@ -23,6 +23,7 @@ mod reads;
 mod slot;
 mod witness;
 mod worker;
+mod workflows;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -106,6 +107,7 @@ impl Soak {
         let audit = Audit {
             auditor: Auditor::new(FAILED_RETENTION),
             witness: Witness::default(),
+            workflows: workflows::audit::Audit::default(),
             register: Register::default(),
             events: Arc::clone(&events),
             journal,
@@ -189,6 +191,10 @@ impl Soak {
         let (url, seed) = (&ground.url, self.seed);
         Producers::new(ground.proxy.url(), Arc::clone(&told), events)
             .spawn(&mut busy, seed, &stopped);
+        for sequence in 200..200 + PRODUCERS {
+            let (url, chance) = (ground.proxy.url(), chance::Chance::new(seed, sequence));
+            busy.spawn(workflows::produce(url, chance, Arc::clone(&told), stopped.clone()));
+        }
         busy.spawn(load::operate(url.clone(), seed, Arc::clone(&told), stopped.clone()));
         busy.spawn(load::turn(url.clone(), seed, Arc::clone(&told), stopped));
         ground.inflict(plan, began).await?;
@@ -214,6 +220,7 @@ async fn install(url: &str) -> Result<Slot> {
 struct Audit {
     auditor: Auditor,
     witness: Witness,
+    workflows: workflows::audit::Audit,
     register: Register,
     events: Arc<Events>,
     journal: Journal,
@@ -230,6 +237,7 @@ impl Audit {
             for (xid, commit) in &commits {
                 let mut audited = self.auditor.commit(commit);
                 audited.violations.extend(self.witness.commit(commit));
+                audited.violations.extend(self.workflows.commit(commit));
                 self.register.note(*xid, commit, &audited);
                 self.journal.note(commit, &audited)?;
                 for violation in &audited.violations {
@@ -266,6 +274,9 @@ impl Audit {
     fn judge_observations(&mut self, had_load: bool) -> Result<()> {
         let (violations, coverage) = self.witness.finish(&self.events.read()?);
         println!("observed: {coverage}");
+        self.violations.extend(violations);
+        let (violations, workflows) = self.workflows.finish(had_load);
+        println!("observed in workflows: {workflows}");
         self.violations.extend(violations);
         if had_load && coverage.has_gaps() {
             self.violations.push(Violation { job: None, wrong: Wrong::Untested });

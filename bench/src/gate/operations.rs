@@ -1,5 +1,6 @@
 //! The operations that the gate measures.
 
+mod batch;
 mod later;
 mod pooled;
 
@@ -52,6 +53,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.prune().await?;
     bench.later().await?;
     bench.pooled().await?;
+    bench.batch().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop((bench, contender));
     lab.clear(place).await?;

@@ -185,7 +185,8 @@ impl Auditor {
             | Change::Emptied { .. }
             | Change::Ordered { .. }
             | Change::Updated { .. }
-            | Change::Applied { .. } => {}
+            | Change::Applied { .. }
+            | Change::Workflow(_) => {}
         }
     }
 
@@ -286,7 +287,8 @@ impl Auditor {
             | Change::Pruned { .. }
             | Change::Handled { .. }
             | Change::Updated { .. }
-            | Change::Applied { .. } => {}
+            | Change::Applied { .. }
+            | Change::Workflow(_) => {}
         }
     }
 

@@ -5,6 +5,7 @@ use awa::tokio_postgres::types::{FromSql, Type};
 
 use crate::soak::clock::At;
 use crate::soak::pgoutput::{Raw, Row, Table};
+use crate::soak::workflows::audit::Event;
 
 /// How a job ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,11 +81,16 @@ pub(crate) enum Change {
     Updated { key: i64, version: i64 },
     /// A handler inserted its row, in its attempt's transaction.
     Applied { job: i64 },
+    /// A promise or one of its links changed, or was observed.
+    Workflow(Event),
 }
 
 /// Translates a row that was inserted or updated.
 pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
     let (name, _) = parent_and_slot(&row.table.name);
+    if let Some(event) = Event::written(name, row)? {
+        return Ok(vec![Change::Workflow(event)]);
+    }
     Ok(match name {
         "queue_lanes" => vec![Change::Lane { lane: row.get("lane_id")?, queue: row.get("queue")? }],
         "ready_entries" => {
@@ -162,7 +168,9 @@ pub(crate) fn deleted(row: &Row) -> Result<Change> {
         "done_entries" => {
             Ok(Change::Removed { slot: row.get("ready_slot")?, seq: row.get("lane_seq")? })
         }
-        name => anyhow::bail!("a row of {name} was deleted"),
+        name => Event::deleted(name, row)?
+            .map(Change::Workflow)
+            .with_context(|| format!("a row of {name} was deleted")),
     }
 }
 

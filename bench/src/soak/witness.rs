@@ -104,7 +104,8 @@ impl Witness {
                 | Change::Emptied { .. }
                 | Change::Pruned { .. }
                 | Change::Handled { .. }
-                | Change::Ordered { .. } => {}
+                | Change::Ordered { .. }
+                | Change::Workflow(_) => {}
             }
         }
         let torn = |job| {

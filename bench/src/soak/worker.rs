@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::soak::features::{self, Task};
-use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA};
+use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA, workflows};
 
 /// Jobs of a queue that a worker runs at a time.
 const PLACES: u32 = 24;
@@ -74,6 +74,10 @@ async fn start(url: &str) -> Result<awa::RunningWorker> {
             async move { features::handlers::handle(&attempt, task, &notes).await }
         });
     }
+    worker = worker.handler_of(workflows::KIND, move |attempt, task: workflows::Task| {
+        let notes = Arc::clone(&notes);
+        async move { workflows::handle(&attempt, task, &notes).await }
+    });
     Ok(worker.start().await?)
 }
 

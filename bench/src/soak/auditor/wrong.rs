@@ -57,6 +57,8 @@ pub(crate) enum Wrong {
     FailedForAnother { killer: i64 },
     /// The job failed for killing its worker, with an error that does not say so.
     Unexplained { error: String },
+    /// A result, signal, step, dependency, hook or batch broke its guarantee.
+    Workflow(String),
     /// A restored dump is incomplete or inconsistent.
     Restored(String),
     /// Routine maintenance more than doubled the rows read per job.
@@ -123,7 +125,7 @@ impl Display for Wrong {
             Self::Unexplained { error } => {
                 write!(f, "killed its worker, but failed with {error:?}")
             }
-            Self::Restored(what) => write!(f, "{what}"),
+            Self::Workflow(what) | Self::Restored(what) => write!(f, "{what}"),
             Self::ReadsMore => write!(f, "maintenance more than doubled the rows read per job"),
             Self::Untested => write!(f, "the load did not exercise every feature"),
         }
