@@ -2,6 +2,7 @@
 
 mod batches;
 mod dependencies;
+mod killed;
 mod running;
 mod signals;
 mod sql;
