@@ -275,8 +275,7 @@ impl Auditor {
             Change::Ordered { job } => {
                 audited.told.push((*job, place));
                 if !self.jobs.contains_key(job) {
-                    let wrong = Wrong::NotEnqueued;
-                    audited.violations.push(Violation { job: Some(*job), wrong });
+                    self.report(*job, Wrong::NotEnqueued, audited);
                 }
             }
             Change::Lane { .. }

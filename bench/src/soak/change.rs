@@ -88,9 +88,6 @@ pub(crate) enum Change {
 /// Translates a row that was inserted or updated.
 pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
     let (name, _) = parent_and_slot(&row.table.name);
-    if let Some(event) = Event::written(name, row)? {
-        return Ok(vec![Change::Workflow(event)]);
-    }
     Ok(match name {
         "queue_lanes" => vec![Change::Lane { lane: row.get("lane_id")?, queue: row.get("queue")? }],
         "ready_entries" => {
@@ -156,7 +153,7 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
         "ordered" => vec![Change::Ordered { job: row.get("job")? }],
         "versions" => vec![Change::Updated { key: row.get("key")?, version: row.get("version")? }],
         "applied" => vec![Change::Applied { job: row.get("job")? }],
-        name => anyhow::bail!("table {name} is published, and nothing is known of it"),
+        name => vec![Change::Workflow(Event::written(name, row)?)],
     })
 }
 

@@ -50,10 +50,10 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// Translates a row that was inserted or updated; `None` if its table is not one of these.
-    pub(crate) fn written(table: &str, row: &Row) -> Result<Option<Self>> {
+    /// Translates a row that was inserted or updated. Fails for any other table.
+    pub(crate) fn written(table: &str, row: &Row) -> Result<Self> {
         let job = || row.get("job_id");
-        Ok(Some(match table {
+        Ok(match table {
             "promises" => {
                 // jsonb's binary format: a byte for the version, then text.
                 let parse = |Raw(raw)| serde_json::from_slice(raw.get(1..).unwrap_or_default());
@@ -74,8 +74,8 @@ impl Event {
                 job: row.get("job")?,
                 observation: serde_json::from_str(row.get("observation")?)?,
             },
-            _ => return Ok(None),
-        }))
+            _ => anyhow::bail!("table {table} is published, and nothing is known of it"),
+        })
     }
 
     /// Translates a deleted row. Promises and needs outlast any soak.
