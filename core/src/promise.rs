@@ -54,7 +54,7 @@ words! {
     #[must_use = "the signal may have been rejected"]
     #[non_exhaustive]
     pub enum SignalOutcome {
-        /// The job will receive the value, whether or not it is waiting yet.
+        /// The value is stored. The job receives it whether or not it is waiting yet, unless it has already ended.
         Accepted = "accepted",
         /// An earlier signal used this token.
         Duplicate = "duplicate",

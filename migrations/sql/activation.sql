@@ -80,7 +80,7 @@ begin
   select b.feature, b.uses
     from (values
       ('extended attempts', (select count(*) from {schema}.leases)),
-      ('jobs with promises', (select count(*) from {schema}.live_jobs j
+      ('tracked jobs or jobs with steps', (select count(*) from {schema}.live_jobs j
                                where (select exists (select from {schema}.promises))
                                  and exists (select from {schema}.promises p where p.job_id = j.job_id and p.name = '')))
     ) as b (feature, uses)

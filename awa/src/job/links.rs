@@ -18,7 +18,7 @@ impl Job {
     /// succeeded, and is cancelled otherwise. Enqueue it with [`Client::track`](crate::Client::track).
     ///
     /// A job can have 1,000 parents, and then cannot have a run time. It waits without a timeout,
-    /// in the state `waiting_external`.
+    /// in the state `waiting_external`. With no parents, it runs at once.
     pub fn after<P: Into<Handle>>(self, parents: impl IntoIterator<Item = P>) -> Self {
         self.set(|job| {
             let all = &mut job.links.get_or_insert_default().parents;

@@ -117,7 +117,8 @@ impl Batch {
         self.tracked.handle
     }
 
-    /// The follow-up, if [`NewBatch::then`](crate::NewBatch::then) created this value.
+    /// The follow-up, if [`NewBatch::then`](crate::NewBatch::then) created this value. It is always
+    /// `None` for a batch from [`Client::tracked_batch`], so keep the follow-up's own handle.
     #[must_use]
     pub fn follow_up(&self) -> Option<Tracked> {
         self.follow_up.map(|handle| self.tracked.client.tracked(handle))

@@ -253,5 +253,8 @@ impl Drop for InPlace {
 
 fn received<T: DeserializeOwned>(signal: &Promise) -> Result<Option<T>, StepError> {
     let has_arrived = signal.outcome == Some(PromiseOutcome::Completed);
-    Ok(has_arrived.then(|| decode(Field::Value, signal.value.as_deref())).transpose()?)
+    let value = has_arrived.then(|| decode(Field::Value, signal.value.as_deref())).transpose();
+    value.map_err(|error| {
+        Failure::permanent(format!("signal {:?}: {error}", signal.name)).into_step()
+    })
 }

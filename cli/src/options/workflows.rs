@@ -25,7 +25,7 @@ const SIGNAL_HELP: &str = "\
 A token accepts one value, so it is safe to repeat this command.
 
 Exit codes:
-  0  accepted: the job will receive the value
+  0  accepted: the value is stored for the job
   3  duplicate: an earlier signal used this token
   4  unknown token; it may have expired
   5  the job's wait has already timed out";

@@ -66,7 +66,7 @@ impl World {
         let mut all = [
             ("extended attempts", t.leases.seen(&view).count()),
             (
-                "jobs with promises",
+                "tracked jobs or jobs with steps",
                 registered.iter().filter(|job| !job.state.is_terminal()).count(),
             ),
         ];

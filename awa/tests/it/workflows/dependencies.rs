@@ -41,7 +41,8 @@ async fn setting_a_result_does_not_activate() {
         assert!(!client.is_activated().await.unwrap());
 
         client.track(job("tracked")).await.unwrap();
-        let in_use = awa::DeactivateOutcome::InUse(vec![("jobs with promises".to_owned(), 1)]);
+        let in_use =
+            awa::DeactivateOutcome::InUse(vec![("tracked jobs or jobs with steps".to_owned(), 1)]);
         assert_eq!(client.deactivate().await.unwrap(), in_use);
         drain(client, by_kind).await;
         assert_eq!(client.deactivate().await.unwrap(), awa::DeactivateOutcome::Deactivated);

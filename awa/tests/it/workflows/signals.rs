@@ -107,7 +107,9 @@ async fn a_value_of_the_wrong_type_fails_the_job() {
         assert_eq!(client.signal(&token(client, id).await, "seven").await.unwrap(), Accepted);
         let ran = drain(client, wait_for_payment).await;
         assert_eq!(states(&ran), [("order", Failed)]);
-        assert!(ran[0].last_error.as_ref().unwrap().contains("value doesn't fit its type"));
+        assert!(
+            ran[0].last_error.as_ref().unwrap().contains(r#"signal "paid": value doesn't fit"#)
+        );
     })
     .await;
 }

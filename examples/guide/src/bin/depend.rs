@@ -57,7 +57,8 @@ async fn main() -> anyhow::Result<()> {
     let files = ["party.mov", "beach.jpg", "hills.jpg"];
     let members = files.map(|file| Job::from(Resize(file.into())).on_failure(Alert {}));
     let batch = jobs.batch(members).then(Album {}).await?;
-    let published = jobs.track(Job::from(Publish {}).after(&batch.follow_up())).await?;
+    let album_job = batch.follow_up().expect("`then` adds a follow-up");
+    let published = jobs.track(Job::from(Publish {}).after([&album_job])).await?;
 
     let worker = Worker::new(jobs.clone()).queue("photos", 1).handler(resize).handler(alert);
     let worker = worker.handler(album).handler(publish).start().await?;
