@@ -35,7 +35,7 @@ async fn handle(attempt: Attempt, url: String) -> Result<(), Failure> {
             log("end", number, "");
         }
         "member" => {
-            if number % 100 == 0 {
+            if number.is_multiple_of(100) {
                 attempt.add_members("part", [numbered("part", number)]).await?;
             }
             log("member", number, "");
