@@ -19,7 +19,8 @@ create table {schema}.promises (
   outcome    text collate "C",
   value      jsonb,
   primary key (job_id, name)
-) with (fillfactor = 70);
+-- A settled row is larger. With room for it in the same page, settling writes no index entry.
+) with (fillfactor = 40);
 create index promises_to_check on {schema}.promises (check_at) where check_at is not null;
 
 -- job_id needs the outcome of on_job, which is retained meanwhile. If the row `gates`, job_id cannot start without it.
