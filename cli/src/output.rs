@@ -206,7 +206,10 @@ impl<'a> JobView<'a> {
 
 /// A dependent job is stored with the latest possible time, which it keeps if it is cancelled.
 fn run_at(row: &JobRow) -> Option<Instant> {
-    (row.run_at < limits::RUN_AT_MAX || row.state == JobState::Scheduled).then_some(row.run_at)
+    let is_marked =
+        row.payload.as_deref().is_some_and(|payload| payload.contains(r#""tracked": "after""#));
+    let is_dependent = is_marked || row.state == JobState::WaitingExternal;
+    (row.run_at < limits::RUN_AT_MAX || !is_dependent).then_some(row.run_at)
 }
 
 /// A job as text for a person, with one field a line.

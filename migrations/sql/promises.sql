@@ -561,6 +561,9 @@ begin
     raise exception 'cancelling a batch needs a read committed transaction' using errcode = '25001';
   end if;
   perform {schema}.settle_jobs(array[owner], '{0}', '{cancelled}', array[null::jsonb]);
+  if (select p.outcome from {schema}.promises p where p.job_id = owner and p.name = '') = 'completed' then
+    return 0;
+  end if;
   with members as materialized (
     select n.on_job, (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '') as outcome
       from {schema}.needs n

@@ -37,10 +37,11 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     let style = Style::of_stdout();
     let mut text = match (&row, &workflow.own) {
         (Some(row), _) => job_text(row, style),
-        (None, Some(own)) if own.kind == PromiseKind::Batch => {
+        // A batch, or a job whose outcome has outlasted its history.
+        (None, Some(own)) => {
             format!("{:<13} {}", "state", state_of(own.outcome))
         }
-        (None, _) => return not_found(place, job),
+        (None, None) => return not_found(place, job),
     };
     for (label, lines) in sections(&workflow, style) {
         for (index, line) in lines.iter().enumerate() {

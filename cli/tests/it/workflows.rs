@@ -88,6 +88,18 @@ fn a_worker_without_a_temporary_directory_still_runs_jobs() {
 }
 
 #[test]
+fn jobs_still_run_after_the_temporary_directory_is_removed() {
+    let (bench, directory) = (Bench::new(), Marks::new());
+    std::fs::create_dir(&directory.path).unwrap();
+    bench.enqueue(&line(&format!("rm -r {}", directory.quoted())));
+    bench.enqueue(&line("true"));
+    let mut work =
+        bench.command(&["work", "q", "--drain", "--json", "--concurrency", "1", "--exec", EVAL]);
+    let done = Ended::from(work.env("TMPDIR", &directory.path).output().unwrap()).done();
+    assert!(done.json()["completed"] == 2 && done.err.contains("TMPDIR"), "{done:?}");
+}
+
+#[test]
 fn a_drain_runs_dependants_and_hooks_and_leaves_suspended_jobs() {
     let (bench, marks) = (Bench::new(), Marks::new());
     bench.run(&["declare-queue", "idle"]).done();

@@ -361,6 +361,11 @@ impl World {
         let mut settlement = Settlement::completed(batch.id(), RunLease(0), None);
         settlement.outcome = PromiseOutcome::Cancelled;
         self.settle_jobs(s, &[settlement])?;
+        let outcome =
+            self.promise(&self.view(s), batch.id(), "").and_then(|row| row.promise.outcome);
+        if outcome == Some(PromiseOutcome::Completed) {
+            return Ok(Reply::BatchCancelled { members: 0 });
+        }
         let members = self.parents(&self.view(s), batch.id());
         let open = members.iter().filter(|p| p.outcome != Some(PromiseOutcome::Completed));
         self.append_requests(

@@ -45,7 +45,6 @@ __all__ = [
     "request_outcome",
     "result",
     "retry",
-    "signal",
     "track",
     "work",
 ]
@@ -64,5 +63,6 @@ batch = _awa.batch
 batch_progress = _awa.batch_progress
 cancel_batch = _awa.cancel_batch
 result = _awa.result
+# Not in __all__, where it would shadow the standard module after `from awa import *`.
 signal = _awa.signal
 track = _awa.track

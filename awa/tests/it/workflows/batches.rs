@@ -58,6 +58,7 @@ async fn the_follow_up_runs_once_after_all_members_whatever_their_outcomes() {
         assert_eq!(batch.members(Some(first[1].id()), 100).await.unwrap().len(), 3);
 
         client.retry(find("bad").await).await.unwrap();
+        assert_eq!(batch.cancel(HOUR).await.unwrap(), 0, "a finished batch stays as it is");
         assert_eq!(states(&drain(client, async |_| Ok(())).await), [("bad", Completed)]);
         assert_eq!(batch.wait(HOUR).await.unwrap().completed, 4);
     })

@@ -8,8 +8,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 
 use awa::Attempt;
 use awa::engine::limits::PROMISE_BYTES_MAX;
@@ -17,6 +17,7 @@ use tokio::process::Command;
 
 use super::exec::Verdict;
 
+const UNWRITABLE: &str = "commands cannot return results: set TMPDIR to a writable directory";
 const VARIABLE: &str = "AWA_RESULT_FILE";
 /// The largest result, and a line ending.
 const FILE_BYTES_MAX: u64 = PROMISE_BYTES_MAX as u64 + 2;
@@ -26,6 +27,7 @@ pub(super) struct Results {
     /// `None` if it could not be created. Commands then run without the variable.
     directory: Option<Arc<Directory>>,
     next: AtomicU64,
+    warned: Once,
 }
 
 struct Directory(PathBuf);
@@ -40,9 +42,9 @@ impl Results {
         let created = std::path::absolute(std::env::temp_dir().join(name))
             .and_then(|path| create(&path).map(|()| Arc::new(Directory(path))));
         if let Err(error) = &created {
-            tracing::warn!(%error, "commands cannot return results: set TMPDIR to a writable directory");
+            tracing::warn!(%error, "{UNWRITABLE}");
         }
-        Self { directory: created.ok(), next: AtomicU64::new(0) }
+        Self { directory: created.ok(), next: AtomicU64::new(0), warned: Once::new() }
     }
 
     pub(super) fn file(&self) -> ResultFile {
@@ -55,7 +57,7 @@ impl Results {
     /// Recreates the directory if it was removed, as cleaners of temporary files do.
     ///
     /// # Errors
-    /// It is missing and cannot be created, or another user has taken its name.
+    /// Another user has taken its name.
     pub(super) fn check(&self) -> io::Result<()> {
         let Some(Directory(path)) = self.directory.as_deref() else { return Ok(()) };
         let found = match fs::symlink_metadata(path) {
@@ -63,7 +65,12 @@ impl Results {
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                     fs::symlink_metadata(path)
                 }
-                created => return created,
+                // Commands that return no result must still run.
+                Err(error) => {
+                    self.warned.call_once(|| tracing::warn!(%error, "{UNWRITABLE}"));
+                    return Ok(());
+                }
+                Ok(()) => return Ok(()),
             },
             found => found,
         }?;

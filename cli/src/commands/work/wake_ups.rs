@@ -45,7 +45,7 @@ impl WakeUps {
     }
 }
 
-/// Serves the wake-ups that no other session holds, and returns whether there were any.
+/// Serves the wake-ups that no other session holds, and returns whether that made progress.
 async fn serve(client: &Client, queues: &BTreeSet<String>) -> Result<bool, Error> {
     let served = client.run(ServeWakeUps::default()).await?;
     let served = served.map_err(|why| Error::refused("resume suspended jobs", why))?;
@@ -54,7 +54,7 @@ async fn serve(client: &Client, queues: &BTreeSet<String>) -> Result<bool, Error
             client.notify_workers(queue).await?;
         }
     }
-    Ok(served.found)
+    Ok(served.found && !served.is_held_back)
 }
 
 /// The numbers of suspended and of finished jobs, one of which changes when a job is resumed and runs.
