@@ -182,7 +182,7 @@ impl Stage {
         // This waits for the pool's only permit, and fails in a leaked read-only or aborted transaction.
         self.client.keep_dead_letters("idle", false).await.unwrap();
         self.client.flush_notifications().await;
-        let sessions = "select array(select application_name || ' ' || state from pg_stat_activity
+        let sessions = "select array(select concat(application_name, ' ', state) from pg_stat_activity
                                       where datname = current_database() and application_name in ('own', 'tested'))";
         loop {
             let sessions: Vec<String> =
