@@ -31,8 +31,11 @@ impl Shared {
     async fn tend_promises(&self) -> (u64, bool) {
         let tended = async {
             let (resumed, left) = wake_ups::serve(&self.client).await?;
-            // A refusal leaves the page for the next round.
-            let has_reviews = self.client.run(SweepPromises::default()).await?.unwrap_or(false);
+            let swept = self.client.run(SweepPromises::default()).await?;
+            let has_reviews = swept.unwrap_or_else(|refusal| {
+                tracing::debug!(%refusal, "the sweep of promises is postponed");
+                false
+            });
             Ok::<_, Error>((resumed, left == Left::More || has_reviews))
         };
         tended.await.unwrap_or_else(|error| {

@@ -133,15 +133,7 @@ pub struct Served {
 
 impl Default for ServeWakeUps {
     fn default() -> Self {
-        Self::paged(256, 1_000)
-    }
-}
-
-impl ServeWakeUps {
-    /// Serves at most so many wake-ups and watches.
-    #[must_use]
-    pub fn paged(wake_ups: u16, watches: u16) -> Self {
-        Self { wake_ups: wake_ups.into(), watches: watches.into() }
+        Self { wake_ups: 256, watches: 1_000 }
     }
 }
 
@@ -163,21 +155,20 @@ impl Operation for ServeWakeUps {
         let open = tx.ask((!after.is_empty()).then_some(FindOpenNeeds { after })).await?;
         let open: BTreeMap<_, _> = open.into_iter().flatten().collect();
 
-        let (mut moved, mut ready, mut finished, mut done) = Default::default();
+        let (mut moved, mut ready) = (Vec::new(), Vec::new());
+        let (mut finished, mut done) = (Vec::new(), Vec::new());
         for (watch, _) in free {
             if let Some(need) = open.get(&watch.job) {
-                Vec::push(&mut moved, Watch { on_job: *need, on_name: String::new(), ..watch });
+                moved.push(Watch { on_job: *need, on_name: String::new(), ..watch });
                 continue;
             }
-            Vec::push(&mut done, watch.job);
+            done.push(watch.job);
             match watch.run_lease {
-                Some(lease) => Vec::push(&mut ready, (watch.job, lease)),
-                None => {
-                    Vec::push(&mut finished, Settlement::completed(watch.job, RunLease(0), None))
-                }
+                Some(lease) => ready.push((watch.job, lease)),
+                None => finished.push(Settlement::completed(watch.job, RunLease(0), None)),
             }
         }
-        let has_advanced = !(Vec::is_empty(&moved) && Vec::is_empty(&finished));
+        let has_advanced = !moved.is_empty() || !finished.is_empty();
         let resume = (!ready.is_empty()).then_some(ResumeJobs { jobs: ready });
         let drop = (!done.is_empty()).then_some(DropWatches { jobs: done });
         let (_, _, resumed, missed) =

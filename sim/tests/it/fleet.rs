@@ -22,14 +22,6 @@ fn a_seed_replays_exactly() {
 mod slow {
     use super::*;
 
-    /// Found a rescue under the lease of a heartbeat that a failover had lost. It did so only with `-p awa-sim`, because
-    /// the workspace's `metrics` feature changes the schedule; `lost_heartbeats.rs` doesn't depend on a seed.
-    #[test]
-    #[ignore = "slow tier"]
-    fn seed_15549() {
-        passes(&Fleet::new(15549).duration(3 * MINUTE));
-    }
-
     #[test]
     #[ignore = "slow tier"]
     fn guarantees_hold_under_every_kind_of_fault() {
