@@ -19,6 +19,7 @@ mod moves;
 mod operate;
 mod pause;
 mod queues;
+mod removal;
 mod requests;
 mod retention;
 mod schedules;
@@ -34,7 +35,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ask::{DeclareQueue, FindLanes};
+use awa_driver::core::ask::{DeclareQueue, FindLanes, FindOpenLanes, MarkRemoved};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
@@ -122,6 +123,7 @@ struct Shared {
     is_exhausted: AtomicBool,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
+    schedule_changes: tokio::sync::watch::Sender<()>,
 }
 
 impl fmt::Debug for Shared {
@@ -155,6 +157,7 @@ impl Client {
             large_counts: queues::LargeCounts::default(),
             is_exhausted: AtomicBool::new(false),
             schedule_offset: Mutex::default(),
+            schedule_changes: tokio::sync::watch::Sender::new(()),
         };
         Self {
             shared: Arc::new(shared),
@@ -302,7 +305,8 @@ impl Client {
     }
 
     /// Creates a queue with `shards` lanes per priority, or adds shards to an existing queue.
-    /// Idempotent; shards are never removed. Returns the queue's shard count.
+    /// Idempotent; shards are never removed. Returns the queue's shard count. It also restores a
+    /// [removed](Client::remove_queue) queue.
     ///
     /// Jobs of one priority are claimed in order within a shard, but not across shards. Claim order
     /// is not completion order: concurrency and retries reorder jobs. Running workers discover a
@@ -319,7 +323,13 @@ impl Client {
                 return Err(refused.into());
             }
         }
-        let lanes = self.run_settled(DeclareQueue::new(queue.clone(), shards)?).await?;
+        let find = FindOpenLanes { queue: queue.clone() };
+        let (lanes, open) =
+            self.run_settled((DeclareQueue::new(queue.clone(), shards)?, find)).await?;
+        // Only then, because a role that an older program granted may lack the privilege.
+        if open.is_empty() {
+            self.run_settled(MarkRemoved { queue: queue.clone(), finished: None }).await?;
+        }
         let lanes = self.remember(queue, lanes);
         Ok(lanes.iter().map(|lane| i64::from(lane.shard.0) + 1).max().unwrap_or(0))
     }

@@ -5,6 +5,8 @@
 //! due the first time. If it starts with `*`, skipped times are not due and repeated times are due
 //! twice. That keeps `*` evenly spaced, but not a step such as `*/2`.
 
+pub(crate) mod definition;
+
 use std::iter::successors;
 
 use awa_driver::core::Instant;
@@ -37,6 +39,11 @@ impl Times {
     /// The first time after `at`; `None`: there is none, as for 30 February.
     pub(crate) fn after(&self, at: Instant) -> Option<Instant> {
         self.cron.find_next_occurrence(&self.local(at)?, false).ok().map(|at| instant(&at))
+    }
+
+    /// The first time after `at`, or an error that quotes `expression`.
+    pub(crate) fn first(&self, expression: &str, at: Instant) -> Result<Instant, String> {
+        self.after(at).ok_or_else(|| format!("expression {expression:?} is never due"))
     }
 
     /// The times until `at`, the newest first.
@@ -183,6 +190,51 @@ mod tests {
         }
         for plain in ["@daily", "*/5 */2 * */3 1", "0 0 */2 * *", "0 0 */2 * ?", "0 0 1 * 1"] {
             assert_eq!(ambiguity(plain), None, "{plain}");
+        }
+    }
+
+    /// Workers evaluate whatever SQL has stored, and a panic would stop all their schedules.
+    #[test]
+    fn no_expression_causes_a_panic() {
+        let parts = [
+            "0",
+            "99",
+            "999999999999",
+            "-1",
+            "*/0",
+            "*/255",
+            "*/300",
+            "5-",
+            "-",
+            "/",
+            ",",
+            "1,,2",
+            "5-1",
+            "L",
+            "LW",
+            "W",
+            "0W",
+            "32W",
+            "#",
+            "1#0",
+            "1#6",
+            "7L",
+            "+",
+            "?",
+            "é",
+            "éW",
+            "é#é",
+            "MONé",
+            "ß",
+            "@",
+        ];
+        for (part, place) in parts.iter().flat_map(|part| (0..5).map(move |place| (part, place))) {
+            let mut fields = ["0", "0", "*", "*", "*"];
+            fields[place] = part;
+            if let Ok(times) = Times::new(&fields.join(" "), "Europe/London") {
+                let next = times.after(at("2026-01-01T00:00:00Z"));
+                assert_eq!(next.and_then(|next| times.until(next).next()), next, "{fields:?}");
+            }
         }
     }
 

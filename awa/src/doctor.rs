@@ -12,6 +12,7 @@ mod pins;
 mod retention;
 mod ring;
 mod scene;
+mod schedules;
 mod server;
 mod words;
 mod workers;

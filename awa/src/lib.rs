@@ -140,7 +140,7 @@
 //!
 //! | Feature | Enables |
 //! |---|---|
-//! | `cron` | `Worker::cron` schedules |
+//! | `cron` | `Worker::cron` and `Client::set_schedule`; workers fire all stored schedules |
 //! | `metrics` | reporting through the `metrics` crate |
 //! | `testing` | the `testing` module: an in-memory queue and per-test databases |
 //! | `tls` | TLS connections from a connection string |
@@ -189,8 +189,9 @@ pub use awa_driver::core::promise::{
 };
 pub use awa_driver::core::{
     DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind,
-    ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule, SchemaName,
-    StoredRetention, TerminalFilter, UnreadableJob, Until, UserError, WorkerId,
+    ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule, ScheduleState,
+    ScheduleStatus, SchemaName, StoredRetention, TerminalFilter, UnreadableJob, Until, UserError,
+    WorkerId,
 };
 pub use awa_driver::{
     Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,
@@ -202,6 +203,8 @@ pub use client::{
     Search, WorkerStatus, connect, drop_installation, migrate, migrate_on,
 };
 pub use compat::*;
+#[cfg(feature = "cron")]
+pub use cron::definition::NewSchedule;
 pub use doctor::{DiagnoseOptions, Finding, Problem, Severity, UnsupportedKind, diagnose};
 pub use failure::{Failure, IntoFailure, Reason};
 pub use handler::Attempt;

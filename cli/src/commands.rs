@@ -10,6 +10,7 @@ pub(crate) mod hold;
 mod moves;
 mod pause;
 mod queues;
+mod removal;
 mod repair;
 pub(crate) mod retention;
 mod schedules;
@@ -104,6 +105,7 @@ pub(crate) async fn run(options: Options) -> Done {
             )?;
             Ok(ExitCode::SUCCESS)
         }
+        Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
         Command::Enqueue { file, queue } => enqueue::enqueue(&place, &file, &queue).await,
         Command::Workflows(command) => workflows::run(&place, command).await,
         Command::Work(options) => work::work(&place, options).await,

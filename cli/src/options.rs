@@ -5,6 +5,7 @@ mod documented;
 mod jobs;
 #[cfg(test)]
 mod reference;
+pub(crate) mod schedules;
 pub(crate) mod serve;
 pub(crate) mod workflows;
 
@@ -82,6 +83,15 @@ pub(crate) enum Command {
         /// Lanes per priority, 1 to 64. Jobs are claimed in order only within a shard.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i64).range(1..=SHARDS_MAX))]
         shards: i64,
+    },
+    /// Remove a queue from the lists, and reject new producers.
+    ///
+    /// While the queue has live jobs, retained failures or a schedule, this command changes nothing
+    /// and exits with 3. The queue keeps its counts and settings. It reappears when it is declared
+    /// again, or when a producer that was already using it enqueues a job.
+    RemoveQueue {
+        /// Queue name.
+        queue: String,
     },
     /// Enqueue jobs from NDJSON, atomically.
     #[command(after_help = crate::ndjson::HELP)]
@@ -184,10 +194,11 @@ pub(crate) enum Command {
     /// The first use of a feature that they would mishandle excludes them. While such a feature is
     /// still in use, this command lists it, changes nothing and exits with 3.
     Deactivate,
-    /// List the cron schedules that workers have declared.
+    /// List the cron schedules with their states.
     Schedules,
-    /// Pause, resume, run or remove a schedule.
-    Schedule(ChangeSchedule),
+    /// Create, change, pause, resume, run or remove a schedule.
+    #[command(after_help = schedules::HELP)]
+    Schedule(schedules::ChangeSchedule),
     /// Seal a ring's open slot and open the next free slot.
     Rotate {
         /// Ring to rotate.
@@ -208,30 +219,6 @@ pub(crate) enum Command {
         #[command(subcommand)]
         what: Explain,
     },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ChangeSchedule {
-    /// Action to take.
-    #[arg(value_enum)]
-    pub(crate) action: ScheduleAction,
-    /// Schedule name.
-    pub(crate) name: String,
-    /// Who is pausing the schedule. Default: `$USER`.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) by: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum ScheduleAction {
-    /// Skip occurrences until resumed.
-    Pause,
-    /// Continue from the next occurrence.
-    Resume,
-    /// Enqueue the job now, without changing the next occurrence.
-    Run,
-    /// Remove it. A worker that still declares it recreates it on startup.
-    Remove,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -83,6 +83,10 @@ pub enum UserError {
     AttemptEnded,
     /// Two features cannot be combined; `why` names them.
     Unsupported { why: &'static str },
+    /// The queue cannot be removed, because it has these numbers of live jobs, retained failures and schedules.
+    QueueInUse { queue: String, live: i64, failed: i64, schedules: i64 },
+    /// The schedule skips overlapping runs, and its previous job has not finished.
+    ScheduleBusy { name: String, job: JobId },
 }
 
 texts! {
@@ -171,6 +175,8 @@ texts! {
         Parents = "the number of parents",
         /// How long a wait may take.
         Timeout = "timeout",
+        /// The cron expression of a schedule.
+        Expression = "expression",
     }
 }
 
@@ -272,6 +278,10 @@ impl fmt::Display for UserError {
             Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
             Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
             Self::Unsupported { why } => f.write_str(why),
+            Self::QueueInUse { queue, live, failed, schedules } => in_use(f, queue, [*live, *failed, *schedules]),
+            Self::ScheduleBusy { name, job } => {
+                write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
+            }
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
             Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),
@@ -294,6 +304,22 @@ fn undeclared(f: &mut fmt::Formatter<'_>, queue: &str, shard: Option<i16>) -> fm
             i32::from(shard) + 1
         ),
     }
+}
+
+/// Lists what prevents the removal of a queue. The SQL function uses the same words.
+fn in_use(f: &mut fmt::Formatter<'_>, queue: &str, uses: [i64; 3]) -> fmt::Result {
+    let things = [
+        ("live job", "finish, move or cancel"),
+        ("retained failure", "retry or discard"),
+        ("schedule", "remove or change"),
+    ];
+    write!(f, "queue {queue:?} cannot be removed while it has")?;
+    let mut separator = " ";
+    for (n, (thing, remedy)) in uses.into_iter().zip(things).filter(|(n, _)| *n != 0) {
+        write!(f, "{separator}{n} {thing}{} ({remedy})", if n == 1 { "" } else { "s" })?;
+        separator = ", ";
+    }
+    Ok(())
 }
 
 impl core::error::Error for UserError {}

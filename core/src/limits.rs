@@ -119,6 +119,8 @@ pub const MARK_AGE_MAX: Span = Span::from_secs(45);
 pub const ROLLUP_SLOTS_MAX: usize = 4;
 /// Missed due times of a schedule that can get a job each.
 pub const CATCH_UP_MAX: i16 = 1_000;
+/// Bytes of a cron expression that is stored from outside a worker.
+pub const EXPRESSION_BYTES_MAX: usize = 1_000;
 
 /// The protocol that this build records in its claims, heartbeats and leadership. Programs that record none are
 /// excluded from an activated installation.

@@ -283,6 +283,10 @@ replies! {
     MembersCounted(progress: BatchProgress);
     /// Registrations by job, and the clock if there are any.
     DuePromisesLocked { now: Option<Instant>, due: Vec<DuePromise> };
+    /// The clock, and the schedules by name.
+    ScheduleStatusesRead { now: Instant, schedules: Vec<crate::ScheduleStatus> };
+    /// Queues that are marked as removed, by name, each with its number of finished and pruned jobs at that time.
+    RemovalsRead(removals: Vec<(QueueName, i64)>);
 }
 
 /// The result of a poll.

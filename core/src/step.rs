@@ -41,6 +41,7 @@ mod rows {
     pub(super) mod leases;
     pub(super) mod promises;
     pub(super) mod recovery;
+    pub(super) mod schedules;
     pub(super) mod storage;
 }
 mod table;
@@ -56,4 +57,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules] }

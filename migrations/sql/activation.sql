@@ -80,6 +80,7 @@ begin
   select b.feature, b.uses
     from (values
       ('extended attempts', (select count(*) from {schema}.leases)),
+      ('schedules that skip overlapping runs', (select count(*) from {schema}.schedules s where s.skip_overlap)),
       ('tracked jobs or jobs with steps', (select count(*) from {schema}.live_jobs j
                                where (select exists (select from {schema}.promises))
                                  and exists (select from {schema}.promises p where p.job_id = j.job_id and p.name = '')))

@@ -958,6 +958,7 @@ declare
   long  int;
   body  jsonb;
   lane  bigint;
+  is_marked boolean;
   job   bigint;
 begin
   -- The same bounds as the library's, in the same words. Each level of nesting takes two bytes, so short
@@ -1035,12 +1036,20 @@ begin
     end if;
   end if;
   if wrong is null then
-    select l.lane_id into lane from {schema}.queue_lanes l
+    select l.lane_id, exists (select from {schema}.removed_queues r where r.queue = insert_job.queue) into lane, is_marked
+      from {schema}.queue_lanes l
      where l.queue = insert_job.queue and l.priority = insert_job.priority and l.enqueue_shard = insert_job.shard;
+  end if;
+  -- Nested, because PostgreSQL checks the privilege to execute a function even in a branch that it doesn't evaluate.
+  if is_marked then
+    if not {schema}.reopen_queue(insert_job.queue) then
+      lane := null;
+    end if;
+  end if;
+  if wrong is null and lane is null then
     wrong := case
-      when lane is not null then null
       when not exists (select from {schema}.queue_ring_state) then damaged
-      when exists (select from {schema}.queues q where q.queue = insert_job.queue) then
+      when is_marked is null and exists (select from {schema}.queues q where q.queue = insert_job.queue) then
         format('shard %s of queue "%s" is not declared: run `awa declare-queue %L --shards %s`, or call Client::declare_queue',
                insert_job.shard, insert_job.queue, insert_job.queue, insert_job.shard + 1)
       else format('queue "%s" is not declared in this schema: run `awa declare-queue %L`, or call Client::declare_queue',
@@ -1337,6 +1346,9 @@ begin
                       where o.queue = declare_queue.queue and o.priority = p.priority and o.enqueue_shard = s.shard)
    order by p.priority, s.shard
       on conflict (queue, priority, enqueue_shard) do nothing;
+  if exists (select from {schema}.removed_queues r where r.queue = declare_queue.queue) then
+    delete from {schema}.removed_queues r where r.queue = declare_queue.queue;
+  end if;
   return (select max(l.enqueue_shard) + 1 from {schema}.queue_lanes l where l.queue = declare_queue.queue);
 end
 {quote};
@@ -1443,6 +1455,10 @@ comment on function {schema}.request_outcome(bigint) is
 
 {promise_functions}
 
+{schedule_functions}
+
+{removal_functions}
+
 {cached_functions}
 
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
@@ -1480,6 +1496,8 @@ declare
     'track_documents(jsonb[], text[], text[], text)',
     'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
     'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
+    'list_schedules()', 'remove_schedule(text)', 'set_schedule(text, text, jsonb, text, int, boolean)',
+    'remove_queue(text)', 'reopen_queue(text)',
     'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
     'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
@@ -1502,6 +1520,7 @@ declare
   asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state', 'cancel_batch'];
   tracks constant text[] := array['track', 'batch', 'track_jobs', 'signal', 'send_signal'];
   results constant text[] := array['result', 'batch_progress', 'read_promises', 'read_members'];
+  scheduling constant text[] := array['set_schedule', 'remove_schedule', 'list_schedules'];
   entry record;
 begin
   -- They belong to the installation's owner, also if a superuser migrates: some run with the privileges of their owner, and only
@@ -1519,7 +1538,8 @@ begin
     select p.oid::pg_catalog.regprocedure as function
       from pg_catalog.pg_proc p
      where p.oid = any (own) and p.oid <> all (existing)
-       and p.proname = any (keyed || asked || tracks || results || array['activate', 'deactivate', 'settle_ended_job'])
+       and p.proname = any (keyed || asked || tracks || results || array['activate', 'deactivate', 'settle_ended_job']
+                            || scheduling || array['remove_queue'])
   loop
     execute pg_catalog.format('revoke execute on function %s from public', entry.function);
   end loop;
@@ -1555,7 +1575,10 @@ begin
         -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
         ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique', 'cached_enqueue']),
         ('ready_entries', 'SELECT', array['key_holders']),
-        ('queues', 'INSERT', array['declare_queue']),
+        ('queues', 'INSERT', array['declare_queue', 'remove_queue']),
+        ('ready_entries', 'INSERT', array['reopen_queue']),
+        ('schedules', 'INSERT', scheduling),
+        ('schedules', 'SELECT', array['list_schedules']),
         ('ready_entries', 'INSERT', array['activate']),
         ('lease_claim_batches', 'INSERT', array['deactivate', 'activation_blockers']),
         ('done_entries', 'DELETE', array['delete_finished']),

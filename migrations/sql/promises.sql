@@ -253,7 +253,7 @@ as {quote}
 declare
   allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline']
     || case when role in ('job', 'member') then array['run_at'] end
-    || case when role = 'hook' then array['on_cancel'] else array['on_failure'] end;
+    || case when role = 'hook' then array['on_cancel'] when role <> 'scheduled job' then array['on_failure'] end;
   wrong text;
   id    bigint;
 begin

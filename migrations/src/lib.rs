@@ -152,6 +152,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v050.sql"),
     },
+    Migration {
+        version: 51,
+        name: "schedule options and removed queues",
+        oldest: 35,
+        template: include_str!("../sql/v051.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -380,7 +386,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 50);
+        assert_eq!(LATEST, 51);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

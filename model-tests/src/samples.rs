@@ -33,6 +33,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(leases()?);
     steps.extend(dead_letters());
     steps.extend(promises::all()?);
+    steps.extend(schedules_and_removals()?);
     Ok(steps)
 }
 
@@ -415,6 +416,19 @@ fn operators() -> Result<Vec<Step>, UserError> {
         }));
     }
     Ok(steps)
+}
+
+fn schedules_and_removals() -> Result<[Step; 7], UserError> {
+    let queue = QueueName::new("mail")?;
+    Ok([
+        Step::ReadScheduleStatuses,
+        Step::StoreScheduleStatus { status: awa_core::ScheduleStatus::new(schedule()?, None) },
+        Step::MarkFiring { worker: WorkerId(7) },
+        Step::FindOpenLanes { queue: queue.clone() },
+        Step::ReopenQueue { queue: queue.clone() },
+        Step::MarkRemoved { queue, finished: Some(12) },
+        Step::ReadRemovals,
+    ])
 }
 
 fn schedule() -> Result<Schedule, UserError> {

@@ -34,6 +34,7 @@ mod progress;
 mod promise;
 mod property;
 mod prune;
+mod removal;
 mod request;
 mod retention;
 mod ring;
@@ -90,6 +91,8 @@ pub enum Raised {
     OutOfRange(JobId),
     /// These programs of an older release prevent activation.
     OlderPrograms(String),
+    /// A row violates this check constraint.
+    Check(&'static str),
 }
 
 /// Whether a bounded lock request waits while another session holds the lock.
@@ -348,6 +351,13 @@ impl World {
             Step::ForgetRequests { after, limit } => Ok(self.forget_requests(s, *after, *limit)),
             Step::ReadSchedules => Ok(self.read_schedules(s)),
             Step::StoreSchedule { schedule } => self.store_schedule(s, schedule),
+            Step::ReadScheduleStatuses => Ok(self.read_schedule_statuses(s)),
+            Step::StoreScheduleStatus { status } => self.store_schedule_status(s, status),
+            Step::MarkFiring { worker } => self.mark_firing(s, *worker),
+            Step::FindOpenLanes { queue } => Ok(self.find_open_lanes(s, queue)),
+            Step::ReopenQueue { queue } => self.reopen_queue(s, queue),
+            Step::MarkRemoved { queue, finished } => self.mark_removed(s, queue, *finished),
+            Step::ReadRemovals => Ok(self.read_removals(s)),
             Step::RemoveSchedule { name } => self.remove_schedule(s, name),
             Step::PauseQueue { queue, until, by, reason } => {
                 self.pause(s, (queue, *until), (by, reason))

@@ -65,6 +65,8 @@ pub enum Inspection {
     Yields,
     /// Whether the installation is an unaccepted copy from a dump that a truncation damaged.
     IncompleteCopy,
+    /// Schedules that may not fire. The time after which a worker is unresponsive, in microseconds.
+    Schedules(i64),
 }
 
 impl From<Look> for Inspection {
@@ -81,6 +83,7 @@ impl Display for Inspection {
             Self::OlderLeader => f.write_str("the leader's version"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
+            Self::Schedules(_) => f.write_str("schedules"),
             Self::IncompleteCopy => f.write_str("the completeness of a copy"),
         }
     }
@@ -164,6 +167,13 @@ impl Sql {
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
             Inspection::Publications => template!("doctor/Publications"),
             Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
+            Inspection::Schedules(silent_us) => {
+                let never = quoted_literal(&awa_core::limits::RUN_AT_MAX.rfc3339());
+                let words: &Words<'_> = &[("silent_us", &silent_us), ("never", &never)];
+                return Self::wrap_look(
+                    &template!("doctor/Schedules").spell_with(self.schema(), words),
+                );
+            }
             Inspection::Yields => {
                 let readers = template!("FindReaders").spell_with(self.schema(), &[]);
                 let words: &Words<'_> = &[("readers", &readers)];

@@ -42,6 +42,7 @@ pub const TABLES: &[Table] = &[
     plain("terminal_count_trust"),
     plain("queues"),
     plain("queue_lanes"),
+    plain("removed_queues"),
     plain("queue_ring_state"),
     plain("queue_ring_slots"),
     plain("lease_ring_state"),

@@ -331,6 +331,13 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ReadSchedules => sql.bind(sql!("ReadSchedules"), values![]),
         Step::StoreSchedule { schedule } => schedules::store(sql, schedule),
+        Step::ReadScheduleStatuses => sql.bind(sql!("ReadScheduleStatuses"), values![]),
+        Step::StoreScheduleStatus { status } => schedules::store_status(sql, status),
+        Step::MarkFiring { worker } => sql.bind(sql!("MarkFiring"), values![worker.0]),
+        Step::FindOpenLanes { queue } => sql.bind(sql!("FindOpenLanes"), values![queue.as_str()]),
+        Step::ReopenQueue { queue } => sql.bind(sql!("ReopenQueue"), values![queue.as_str()]),
+        Step::MarkRemoved { queue, finished } => schedules::mark_removed(sql, queue, *finished),
+        Step::ReadRemovals => sql.bind(sql!("ReadRemovals"), values![]),
         Step::RemoveSchedule { name } => sql.bind(sql!("RemoveSchedule"), values![name.as_str()]),
         Step::PauseQueue { queue, until, by, reason } => {
             let values = values![paused(queue.as_ref()), *until, by.as_str(), reason.as_str()];

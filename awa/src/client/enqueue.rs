@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa_driver::core::ask::FindLanes;
+use awa_driver::core::ask::FindOpenLanes;
 use awa_driver::core::ops::{EnqueueAll, EnqueueCopy, EnqueueOutcome, Enqueued, lane_of};
 use awa_driver::core::{
     Field, Instant, JobId, Lane, LaneId, NewJob, Operation, QueueName, Shard, UserError,
@@ -144,7 +144,7 @@ impl Client {
         }
         // COPY can't detect that a lane in this client's cache no longer exists.
         for queue in jobs.iter().map(|job| &job.queue).collect::<BTreeSet<_>>() {
-            self.find_lanes(queue).await?;
+            self.find_open_lanes(queue).await?;
         }
         let Split { now, later, order: _ } = self.split::<OwnTransaction>(jobs, None).await?;
         if !later.is_empty() {
@@ -220,14 +220,14 @@ impl Client {
             return Ok(lane);
         }
         if let Some(transaction) = within {
-            let find = FindLanes { queue: job.queue.clone() };
+            let find = FindOpenLanes { queue: job.queue.clone() };
             let found = self.embedded().drive(transaction, find).await?;
             if let Ok(lane) = lane(&self.remember(job.queue.clone(), found)) {
                 return Ok(lane);
             }
         }
         // The lane may be newer than the cached lanes, or than the transaction's snapshot.
-        Ok(lane(&self.find_lanes(&job.queue).await?)?)
+        Ok(lane(&self.find_open_lanes(&job.queue).await?)?)
     }
 
     /// Notifies workers that a queue has new jobs. Call it after committing a transaction that

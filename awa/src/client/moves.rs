@@ -30,7 +30,7 @@ impl Client {
         let Some(row) = self.load(job).await? else { return Ok(MoveOutcome::NotFound) };
         let queue = QueueName::existing(queue.unwrap_or(&row.queue))?;
         let from = (row.priority, row.shard);
-        let to = destination(&queue, &self.find_lanes(&queue).await?, from, priority)?;
+        let to = destination(&queue, &self.find_open_lanes(&queue).await?, from, priority)?;
         let outcome = self.run_settled(MoveJob::new(job, to)).await?;
         self.wake(vec![to]);
         Ok(outcome)
@@ -52,7 +52,7 @@ impl Client {
     ) -> Result<u64, Error> {
         let from = QueueName::existing(from)?;
         let queue = queue.map_or_else(|| Ok(from.clone()), QueueName::existing)?;
-        let lanes = self.find_lanes(&queue).await?;
+        let lanes = self.find_open_lanes(&queue).await?;
         let mut pairs = Vec::new();
         for lane in self.find_lanes(&from).await?.iter() {
             let to = destination(&queue, &lanes, (lane.priority, lane.shard), priority)?;

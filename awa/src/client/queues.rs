@@ -5,8 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::ReadManyCounts;
-use awa_driver::core::ops::SurveyQueues;
+use awa_driver::core::ask::{ReadManyCounts, ReadRemovals};
+use awa_driver::core::ops::{RemoveQueue, SurveyQueues};
 use awa_driver::core::{JobId, JobTimes, Pause, QueueCounts, QueueName, UserError, WrongCounts};
 use tokio::time::Instant;
 
@@ -84,7 +84,7 @@ fn keep_for(counts: &QueueCounts) -> Duration {
 
 impl Client {
     /// Lists all queues by name, with their counts, oldest available job, pauses, workers, and
-    /// recent run and wait times.
+    /// recent run and wait times. [Removed](Client::remove_queue) queues are omitted.
     ///
     /// It counts up to 1,024 short queues per query, and with hundreds of queues
     /// it is cheap enough to call every second. Counts are exact, but for a queue with a million
@@ -97,6 +97,7 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn queues(&self) -> Result<Vec<QueueStatus>, Error> {
+        let removed: BTreeMap<_, _> = self.run_settled(ReadRemovals).await?.into_iter().collect();
         let large = &self.shared.large_counts;
         let mut counted = large.known();
         let known = counted.keys().cloned().collect();
@@ -128,8 +129,11 @@ impl Client {
             pauses_of.entry(pause.queue.as_ref()).or_default().push(pause);
         }
         let status = listed.into_iter().filter_map(|listed| {
-            // A queue that was removed meanwhile has no counts.
+            // A queue that was deleted meanwhile has no counts.
             let (counts_age, counts) = counted.remove(&listed.queue)?;
+            if removed.get(&listed.queue).is_some_and(|mark| RemoveQueue::holds(*mark, &counts)) {
+                return None;
+            }
             let pauses = [None, Some(&listed.queue)].map(|queue| pauses_of.get(&queue));
             Some(QueueStatus {
                 counts: WrongCounts::find(counts).map_or(Ok(counts), Err),

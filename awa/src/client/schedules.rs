@@ -1,15 +1,16 @@
 //! Reads and changes schedules.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ReadSchedules, RemoveSchedule, StoreSchedule};
-use awa_driver::core::ops::FireSchedule;
+use awa_driver::core::ask::{ReadScheduleStatuses, ReadSchedules, RemoveSchedule, StoreSchedule};
+use awa_driver::core::ops::{FireAlone, FireSchedule, Fired};
 use awa_driver::core::{
-    Field, Instant, JobId, Schedule, UserError, check_name, limits::NAME_BYTES_MAX,
+    Field, Instant, JobId, Schedule, ScheduleStatus, UserError, check_name, limits::NAME_BYTES_MAX,
 };
+use tokio::sync::watch;
 
 use crate::client::Client;
 
-/// Operate: schedules. Workers declare them, with the feature `cron`.
+/// Operate: schedules. Defining and firing them needs the feature `cron`.
 impl Client {
     /// Lists all schedules, ordered by name.
     ///
@@ -17,6 +18,14 @@ impl Client {
     /// Fails on a database error.
     pub async fn schedules(&self) -> Result<Vec<Schedule>, Error> {
         Ok(self.run_settled(ReadSchedules).await?.1)
+    }
+
+    /// Lists all schedules with their options and states, ordered by name.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn schedule_statuses(&self) -> Result<Vec<ScheduleStatus>, Error> {
+        Ok(self.run_settled(ReadScheduleStatuses).await?.1)
     }
 
     /// Pauses a schedule, so that it enqueues no jobs until it is resumed. `by` records who paused
@@ -47,12 +56,22 @@ impl Client {
     /// unchanged.
     ///
     /// # Errors
-    /// Fails if the schedule does not exist or its queue is no longer declared.
+    /// Fails if the schedule does not exist or its queue is no longer declared, and with
+    /// [`UserError::ScheduleBusy`] if it skips overlapping runs and its previous job is live.
     pub async fn run_schedule(&self, name: &str) -> Result<JobId, Error> {
         loop {
             let (now, seen) = self.schedule(name).await?;
-            let fire = FireSchedule { next_at: seen.next_at, due: vec![now], seen };
-            if let Some(enqueued) = self.run_settled(fire).await?? {
+            let fired = if seen.skip_overlap {
+                self.run_settled(FireAlone::manual(seen, now)).await??
+            } else {
+                let seen = seen.schedule;
+                let fire = FireSchedule { next_at: seen.next_at, due: vec![now], seen };
+                self.run_settled(fire).await??.map_or(Fired::Stale, Fired::Enqueued)
+            };
+            if let Fired::Skipped(job) = fired {
+                return Err(UserError::ScheduleBusy { name: name.to_owned(), job }.into());
+            }
+            if let Fired::Enqueued(enqueued) = fired {
                 self.wake(enqueued.lanes);
                 let missing = UserError::Empty { field: Field::Jobs };
                 return enqueued.jobs.first().copied().ok_or_else(|| missing.into());
@@ -70,10 +89,15 @@ impl Client {
         if was_there { Ok(()) } else { Err(unknown(name)) }
     }
 
+    /// Signals this client's workers that a schedule was stored.
+    pub(crate) fn schedule_changes(&self) -> &watch::Sender<()> {
+        &self.shared.schedule_changes
+    }
+
     /// The clock, and the schedule.
-    async fn schedule(&self, name: &str) -> Result<(Instant, Schedule), Error> {
-        let (now, stored) = self.run_settled(ReadSchedules).await?;
-        let found = stored.into_iter().find(|schedule| schedule.name == name);
+    async fn schedule(&self, name: &str) -> Result<(Instant, ScheduleStatus), Error> {
+        let (now, stored) = self.run_settled(ReadScheduleStatuses).await?;
+        let found = stored.into_iter().find(|status| status.schedule.name == name);
         Ok((now, found.ok_or_else(|| unknown(name))?))
     }
 
@@ -84,7 +108,7 @@ impl Client {
         change: impl Fn(&mut Schedule, Instant),
     ) -> Result<(), Error> {
         loop {
-            let (now, mut schedule) = self.schedule(name).await?;
+            let (now, ScheduleStatus { mut schedule, .. }) = self.schedule(name).await?;
             change(&mut schedule, now);
             if self.run_settled(StoreSchedule { schedule }).await? {
                 return Ok(());

@@ -97,6 +97,10 @@ problems! {
     PruningYields = "pruning_yields",
     /// The database was restored from a dump that a prune may have damaged. Subject: the database.
     IncompleteCopy = "incomplete_copy",
+    /// A worker rejected a schedule's expression or time zone. Subject: the schedule.
+    ScheduleInvalid = "schedule_invalid",
+    /// No live worker can fire a schedule, or the schedule is overdue. Subject: the schedule.
+    ScheduleNotFired = "schedule_not_fired",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -12,7 +12,9 @@ use serde::de::DeserializeOwned;
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
-use super::{DiagnoseOptions, backups, failures, jobs, pins, retention, ring, server, workers};
+use super::{
+    DiagnoseOptions, backups, failures, jobs, pins, retention, ring, schedules, server, workers,
+};
 
 /// The clock and the role.
 #[derive(Debug, Deserialize)]
@@ -113,6 +115,7 @@ impl Examination<'_> {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;
             self.judge(Look::Maintenance, workers::leaderless).await?;
+            self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;
             self.judge(Inspection::OlderLeader, retention::older_leader).await?;
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;

@@ -86,9 +86,12 @@ impl Worker {
     #[cfg(feature = "cron")]
     async fn fire_due_schedules(&mut self, worker: WorkerId) -> Result<(), Error> {
         let mut own = std::mem::take(&mut self.schedules).declare(&self.client, worker).await?;
-        let (now, stored) = crate::worker::schedules::read(&self.client).await?;
-        for schedule in stored.into_iter().filter(|schedule| schedule.next_at <= now) {
-            own.fire(&self.client, schedule, now).await?;
+        // Validation comes first, because it may make a schedule due.
+        for is_validated in [false, true] {
+            let (now, stored) = crate::cron::definition::read(&self.client).await?;
+            for status in stored.into_iter().filter(|of| of.next_at().is_some() == is_validated) {
+                own.advance(&self.client, status, now).await?;
+            }
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use awa_driver::core::ops::WAKE_UP_LANE;
+use awa_driver::core::ops::{SCHEDULES_LANE, WAKE_UP_LANE};
 use awa_driver::core::runtime::listening::{self, ListeningAction};
 use awa_driver::core::{LaneId, QueueName, Span};
 use awa_driver::listen::{Notification, Notified};
@@ -61,7 +61,7 @@ pub(crate) async fn listen(
             Ok(Some(listener)) => tokio::select! {
                 biased;
                 () = room_requested() => None,
-                ended = forward(listener, is_own, &wakes, (&cancels, &store.promises.wake_ups)) => match ended {
+                ended = forward(&client, listener, is_own, &wakes, (&cancels, &store.promises.wake_ups)) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),
                 },
@@ -93,6 +93,7 @@ pub(crate) async fn listen(
 
 /// Forwards notifications until the worker is gone.
 async fn forward(
+    client: &Client,
     mut listener: Box<dyn Subscription>,
     is_own: impl Fn(&[LaneId]) -> bool,
     wakes: &Sender<Woken>,
@@ -130,6 +131,9 @@ async fn forward(
                     Notification { notified: Notified::Lanes(lanes), is_throttled, .. } => {
                         if lanes.contains(&WAKE_UP_LANE) {
                             wake_ups.handle_notified(is_throttled);
+                        }
+                        if lanes.contains(&SCHEDULES_LANE) {
+                            client.schedule_changes().send_replace(());
                         }
                         if is_own(&lanes) {
                             listening.handle_notified(&lanes, clock.now());

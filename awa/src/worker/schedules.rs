@@ -1,26 +1,30 @@
-//! Declares a worker's schedules, and enqueues the jobs of all schedules that are due.
+//! Declares a worker's schedules, validates pending ones, and enqueues the jobs of all that are due.
 //!
-//! Each process that has schedules does so, whichever does the maintenance: that one may be of an earlier release, or have no schedules.
-//! [`FireSchedule`] lets one of them enqueue the job of a due time.
+//! Every worker does so, because the leader may be of an earlier release or lack the `cron` feature. A schedule's revision
+//! lets only one of them enqueue the job of an occurrence.
+
+use std::collections::BTreeSet;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ReadSchedules, StoreSchedule};
-use awa_driver::core::ops::FireSchedule;
+use awa_driver::core::ask::{MarkFiring, StoreScheduleStatus};
+use awa_driver::core::ops::{Briefly, FireAlone, FireSchedule, Fired};
 use awa_driver::core::{
-    Field, Instant, Schedule, ScheduledJob, Shard, Span, UserError, WorkerId, check_name, in_range,
-    limits,
+    Field, Instant, Operation, Schedule, ScheduleStatus, Span, UserError, WorkerId,
 };
 
 use super::Worker;
 use crate::client::Client;
-use crate::cron::{Ambiguity, Times, ambiguity};
-use crate::job::{Due, Job};
+use crate::cron::Times;
+use crate::cron::definition::{Definition, NewSchedule, checked_catch_up, read, warn_if_ambiguous};
+use crate::job::Job;
 use crate::worker::copies::Copies;
 
 /// Time until the next look after an error.
 const RETRY: Span = Span::from_secs(5);
 /// How much later a process looks than another one that was faster, so that mostly one of them tries.
 const BEHIND: Span = Span::from_secs(1);
+/// The delay after a notification, so that a burst of changes causes one read.
+const DEBOUNCE: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// Enqueue jobs at fixed times, with the feature `cron`.
 impl Worker {
@@ -30,13 +34,14 @@ impl Worker {
     ///
     /// [`Worker::start`] stores the schedule under `name`. Each occurrence enqueues one job,
     /// however many workers declare the schedule, and the handler can read it with
-    /// [`Attempt::due_at`](crate::Attempt::due_at). If no worker with schedules is running,
+    /// [`Attempt::due_at`](crate::Attempt::due_at). If no worker with this feature is running,
     /// occurrences are missed; the next one to start enqueues a job for the latest missed
     /// occurrence ([`Worker::catch_up`]). Occurrences while a schedule is paused are skipped.
     ///
     /// A new schedule starts at its next occurrence. If workers declare different definitions, the
-    /// most recently started worker wins. A schedule that is no longer declared keeps running as
-    /// long as any worker has schedules; remove it with [`Client::remove_schedule`].
+    /// most recently started worker wins. A schedule that is no longer declared keeps running,
+    /// because every worker with this feature fires all stored schedules; remove it with
+    /// [`Client::remove_schedule`].
     ///
     /// If neither the day nor the weekday is `*`, the schedule is due when either matches; prefix
     /// the weekday with `+` to require both. Vixie cron also requires both if one is a step, as in
@@ -61,7 +66,7 @@ impl Worker {
     /// an unknown zone, an undeclared queue, and a job with a unique key or its own run time.
     #[must_use]
     pub fn cron(mut self, name: &str, expression: &str, zone: &str, job: impl Into<Job>) -> Self {
-        let added = self.schedules.add(name, (expression, zone), job.into());
+        let added = self.schedules.add(name, NewSchedule::new(expression, zone, job));
         self.noting(added)
     }
 
@@ -72,112 +77,71 @@ impl Worker {
     /// declare.
     #[must_use]
     pub fn catch_up(mut self, name: &str, times: i64) -> Self {
-        let set = self.schedules.catch_up(name, times);
+        let set = checked_catch_up(times).and_then(|times| {
+            self.schedules.declared(name).map(|own| own.schedule.catch_up = times)
+        });
+        self.noting(set)
+    }
+
+    /// Skips a schedule's occurrences while its previous job is live, which includes waiting to
+    /// start or to be retried. Of several missed occurrences, only the latest is enqueued.
+    /// [`Client::schedule_statuses`] counts the skips.
+    ///
+    /// This [activates](Client::is_activated) the installation. [`Worker::start`] therefore fails
+    /// while workers of an older release run, and for a name that this worker does not declare.
+    #[must_use]
+    pub fn skip_overlap(mut self, name: &str) -> Self {
+        let set = self.schedules.declared(name).map(|own| own.skip_overlap = true);
         self.noting(set)
     }
 }
 
-fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
-    if let Some(Ambiguity { either, both }) = ambiguity(expression) {
-        tracing::warn!(
-            schedule = name.as_str(),
-            expression = expression.as_str(),
-            "this schedule is due when either day field matches, but Vixie cron requires both: write {either:?} to keep this meaning, or {both:?} to require both"
-        );
-    }
-}
-
-/// The schedules that a worker declares.
+/// The schedules that a worker declares, and its state of firing all stored ones.
 #[derive(Default)]
 pub(crate) struct Schedules {
-    own: Vec<(Schedule, Times)>,
+    own: Vec<Definition>,
+    worker: WorkerId,
     /// Another process was faster than this one.
     is_behind: bool,
+    /// Whether the database knows that this worker fires schedules.
+    is_marked: bool,
+    /// Names and revisions of the invalid schedules that this worker has rejected too.
+    rejected: BTreeSet<(String, i64)>,
 }
 
 impl Schedules {
-    fn add(
-        &mut self,
-        name: &str,
-        (expression, zone): (&str, &str),
-        job: Job,
-    ) -> Result<(), UserError> {
-        check_name(name, Field::Schedule, limits::NAME_BYTES_MAX)?;
-        if self.own.iter().any(|(own, _)| own.name == name) {
+    fn add(&mut self, name: &str, schedule: NewSchedule) -> Result<(), UserError> {
+        if self.own.iter().any(|own| own.name() == name) {
             return Err(UserError::Twice { field: Field::Schedule, name: Some(name.to_owned()) });
         }
-        let wrong = |why: String| UserError::Schedule { name: name.to_owned(), why };
-        let times = Times::new(expression, zone).map_err(wrong)?;
-        if times.after(Instant::from_unix_us(0)).is_none() {
-            return Err(wrong(format!("expression {expression:?} is never due")));
-        }
-        let job = job.parts()?;
-        if job.is_keyed() || job.due != Due::Now {
-            let why =
-                "its job has a unique key or a time of its own, which no schedule can give it";
-            return Err(wrong(why.to_owned()));
-        }
-        let job = ScheduledJob {
-            priority: awa_driver::core::Priority(job.priority),
-            shard: Shard(job.shard),
-            max_attempts: job.max_attempts,
-            payload: job.payload(),
-            queue: job.queue,
-            kind: job.kind,
-            args: job.args,
-        };
-        let schedule = Schedule {
-            name: name.to_owned(),
-            expression: expression.to_owned(),
-            zone: zone.to_owned(),
-            job,
-            catch_up: 1,
-            next_at: Instant::LAST,
-            paused_by: None,
-            resumed_at: None,
-            last_at: None,
-            last_job: None,
-            declared_by: String::new(),
-            declared_at: Instant::FIRST,
-            worker: WorkerId(0),
-            is_worker_known: false,
-            revision: 0,
-        };
-        self.own.push((schedule, times));
+        self.own.push(Definition::new(name, schedule)?);
         Ok(())
     }
 
-    fn catch_up(&mut self, name: &str, times: i64) -> Result<(), UserError> {
-        let times = in_range(Field::CatchUp, times, 0, limits::CATCH_UP_MAX.into())?;
-        let unknown = || UserError::UnknownSchedule { name: name.to_owned() };
-        let (own, _) = self.own.iter_mut().find(|(own, _)| own.name == name).ok_or_else(unknown)?;
-        own.catch_up = times as i16;
-        Ok(())
+    fn declared(&mut self, name: &str) -> Result<&mut ScheduleStatus, UserError> {
+        let own = self.own.iter_mut().find(|own| own.name() == name).map(|own| &mut own.status);
+        own.ok_or_else(|| UserError::UnknownSchedule { name: name.to_owned() })
     }
 
     /// Stores all schedules for `worker`.
     ///
     /// # Errors
     /// A queue is not declared, or PostgreSQL's.
-    pub(crate) async fn declare(
-        mut self,
-        client: &Client,
-        worker: WorkerId,
-    ) -> Result<Self, Error> {
-        let (host, process) = client.process().identity();
-        for own in &mut self.own {
-            (own.0.worker, own.0.declared_by) = (worker, format!("{host}, process {process}"));
-            warn_if_ambiguous(&own.0);
-            client.lanes(&own.0.job.queue).await?;
-            store(client, own).await?;
+    pub(crate) async fn declare(self, client: &Client, worker: WorkerId) -> Result<Self, Error> {
+        for own in &self.own {
+            own.warn_if_ambiguous();
+            client.lanes(&own.status.schedule.job.queue).await?;
+            own.store(client, Some(worker)).await?;
         }
-        Ok(self)
+        Ok(Self { worker, ..self })
     }
 
-    /// Looks for due schedules again and again, if this worker has any, but not in a copy.
+    /// Looks for due schedules again and again, but not in a copy.
     pub(super) async fn run(mut self, client: Client, copies: Copies) {
-        while !self.own.is_empty() {
+        let mut changes = client.schedule_changes().subscribe();
+        loop {
             copies.accepted().await;
+            changes.mark_unchanged();
             let next_look = match self.look(&client).await {
                 Ok(next_look) => next_look,
                 Err(error) => {
@@ -185,7 +149,10 @@ impl Schedules {
                     tokio::time::Instant::now() + RETRY.into()
                 }
             };
-            tokio::time::sleep_until(next_look).await;
+            // The sender lives as long as the client.
+            if tokio::time::timeout_at(next_look, changes.changed()).await.is_ok() {
+                tokio::time::sleep(DEBOUNCE).await;
+            }
         }
     }
 
@@ -195,80 +162,113 @@ impl Schedules {
         let read_at = tokio::time::Instant::now();
         // Others may change schedules meanwhile.
         let mut next_look = now.after(client.heartbeats().silent_after);
-        for schedule in stored {
-            let own = self.own.iter().find(|(own, _)| own.name == schedule.name);
-            let has_ended = !schedule.is_worker_known;
-            let own = own.filter(|(own, _)| has_ended && own.worker != schedule.worker);
-            let looked = if let Some(own) = own {
+        // A heartbeat may have inserted the worker's row again, without the mark.
+        self.is_marked &= stored.is_empty();
+        let revisions: BTreeSet<_> = stored.iter().map(|of| of.schedule.revision).collect();
+        self.rejected.retain(|(_, revision)| revisions.contains(revision));
+        for status in stored {
+            let Schedule { name, is_worker_known, worker, .. } = &status.schedule;
+            let (name, has_ended) = (name.clone(), !is_worker_known && *worker != self.worker);
+            let looked = match self.own.iter().find(|own| has_ended && own.name() == name) {
                 // An earlier release may have declared it last: now this worker's holds again.
-                store(client, own).await.map(|()| now.after(BEHIND))
-            } else if schedule.next_at > now {
-                Ok(schedule.next_at)
-            } else {
-                self.fire(client, schedule.clone(), now).await
+                Some(own) => own.store(client, Some(self.worker)).await.map(|_| now.after(BEHIND)),
+                None => self.advance(client, status, now).await,
             };
             match looked {
                 Ok(at) => next_look = next_look.min(at),
                 Err(error) => {
-                    client.log_failed(&format!("schedule {:?}", schedule.name), &error);
+                    client.log_failed(&format!("schedule {name:?}"), &error);
                     if error.as_user_error().is_none() {
                         next_look = next_look.min(now.after(RETRY));
                     }
                 }
             }
         }
+        if !self.is_marked {
+            match client.run_settled(MarkFiring { worker: self.worker }).await {
+                Ok(()) => self.is_marked = true,
+                Err(error) => client.log_failed("registering for schedules", &error),
+            }
+        }
         let behind = if self.is_behind { BEHIND } else { Span::ZERO };
         Ok(read_at + next_look.after(behind).since(now).into())
     }
 
-    /// Enqueues the jobs of a schedule that is due, unless another process does. Returns when to look at it again.
-    pub(crate) async fn fire(
+    /// Validates or fires a schedule, if it needs that. Returns when to look at it again.
+    pub(crate) async fn advance(
         &mut self,
         client: &Client,
-        seen: Schedule,
+        seen: ScheduleStatus,
         now: Instant,
     ) -> Result<Instant, Error> {
-        let wrong = |why| UserError::Schedule { name: seen.name.clone(), why };
-        let times = Times::new(&seen.expression, &seen.zone).map_err(wrong)?;
+        match seen.next_at() {
+            None => self.validate(client, seen, now).await,
+            Some(at) if at > now => Ok(at),
+            Some(_) => self.fire(client, seen, now).await,
+        }
+    }
+
+    /// Each worker also checks an invalid schedule once: the host that rejected it may lack its zone.
+    async fn validate(
+        &mut self,
+        client: &Client,
+        seen: ScheduleStatus,
+        now: Instant,
+    ) -> Result<Instant, Error> {
+        let Schedule { name, expression, zone, revision, .. } = &seen.schedule;
+        let version = (name.clone(), *revision);
+        if self.rejected.contains(&version) {
+            return Ok(Instant::LAST);
+        }
+        let times = Times::new(expression, zone);
+        let first = times.and_then(|times| times.first(expression, seen.starts_after()));
+        if first.is_err() && seen.error().is_some() {
+            self.rejected.insert(version);
+            return Ok(Instant::LAST);
+        }
+        let status = seen.validated(first);
+        if !briefly(client, StoreScheduleStatus { status: status.clone() }).await? {
+            return Ok(now);
+        }
+        match status.error() {
+            Some(error) => tracing::warn!(schedule = version.0, error, "a schedule is invalid"),
+            None => warn_if_ambiguous(&status.schedule),
+        }
+        Ok(status.schedule.next_at)
+    }
+
+    /// Enqueues the jobs of a schedule that is due, unless another process does.
+    async fn fire(
+        &mut self,
+        client: &Client,
+        seen: ScheduleStatus,
+        now: Instant,
+    ) -> Result<Instant, Error> {
+        let name = seen.schedule.name.clone();
+        let wrong = |why| UserError::Schedule { name: name.clone(), why };
+        let times = Times::new(&seen.schedule.expression, &seen.schedule.zone).map_err(wrong)?;
         let next_at = times.after(now).unwrap_or(Instant::LAST);
-        let due = seen.due(now, times.until(now));
-        let name = seen.name.clone();
-        match client.run_settled(FireSchedule { seen, due, next_at }).await?? {
-            Some(enqueued) => {
-                tracing::debug!(schedule = name, jobs = ?enqueued.jobs, "a schedule was due");
-                client.wake(enqueued.lanes);
-                self.is_behind = false;
-                Ok(next_at)
-            }
-            None => {
-                self.is_behind = true;
-                Ok(now)
-            }
+        let due = seen.schedule.due(now, times.until(now));
+        let fired = if seen.skip_overlap {
+            briefly(client, FireAlone::new(seen, due, next_at)).await??
+        } else {
+            let fire = FireSchedule { seen: seen.schedule, due, next_at };
+            briefly(client, fire).await??.map_or(Fired::Stale, Fired::Enqueued)
+        };
+        self.is_behind = fired == Fired::Stale;
+        if let Fired::Skipped(job) = fired {
+            tracing::info!(schedule = name, %job, "skipped a run: the previous job is still live");
         }
+        if let Fired::Enqueued(enqueued) = fired {
+            tracing::debug!(schedule = name, jobs = ?enqueued.jobs, "a schedule was due");
+            client.wake(enqueued.lanes);
+        }
+        Ok(if self.is_behind { now } else { next_at })
     }
 }
 
-/// Reads the clock, which a test may have moved, and all schedules.
-pub(crate) async fn read(client: &Client) -> Result<(Instant, Vec<Schedule>), Error> {
-    let (now, stored) = client.run_settled(ReadSchedules).await?;
-    Ok((now.after((*client.schedule_offset()).into()), stored))
-}
-
-/// Stores a schedule in the place of one with its name, and tries again if others change that meanwhile.
-async fn store(client: &Client, (own, times): &(Schedule, Times)) -> Result<(), Error> {
-    loop {
-        let (now, stored) = read(client).await?;
-        let new = Schedule {
-            next_at: times.after(now).unwrap_or(Instant::LAST),
-            declared_at: now,
-            ..own.clone()
-        };
-        let schedule = match stored.into_iter().find(|stored| stored.name == own.name) {
-            Some(stored) => new.in_place_of(stored),
-            None => new,
-        };
-        if client.run_settled(StoreSchedule { schedule }).await? {
-            return Ok(());
-        }
-    }
+/// An application's open transaction may have locked a schedule, which must not stall the others.
+async fn briefly<O: Operation>(client: &Client, operation: O) -> Result<O::Outcome, Error> {
+    let outcome = client.run(Briefly::new(operation)).await?;
+    outcome.map_err(|refusal| Error::refused("change a schedule", refusal))
 }

@@ -7,6 +7,7 @@ mod declare;
 mod functions;
 mod migrate;
 mod publications;
+mod removal;
 mod scripts;
 mod sequences;
 mod versions;

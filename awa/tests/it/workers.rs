@@ -17,6 +17,7 @@ mod schedules;
 mod several;
 mod sql_notifications;
 mod stopping;
+mod stored_schedules;
 mod suspects;
 mod warnings;
 mod watching;

@@ -2,16 +2,17 @@
 
 use std::process::ExitCode;
 
-use awa::Schedule;
+use awa::{NewSchedule, Schedule, ScheduleState, ScheduleStatus, UserError};
 use serde_json::{Value, json};
 
 use super::pause::user;
+use super::workflows::track::job_of;
 use super::{Done, Place, shown};
-use crate::options::{ChangeSchedule, ScheduleAction};
-use crate::output::instant;
+use crate::options::schedules::{ChangeSchedule, Definition, ScheduleAction};
+use crate::output::{Failed, NOT_ALLOWED, instant};
 
 pub(super) async fn list(place: &Place) -> Done {
-    let schedules = place.client().await?.schedules().await?;
+    let schedules = place.client().await?.schedule_statuses().await?;
     let lines: Vec<_> = schedules.iter().map(line).collect();
     let text = if lines.is_empty() { "No schedules.".to_owned() } else { lines.join("\n") };
     place.say(&text, &schedules.iter().map(as_json).collect::<Value>())?;
@@ -19,9 +20,19 @@ pub(super) async fn list(place: &Place) -> Done {
 }
 
 pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
-    let ChangeSchedule { action, name, by } = options;
+    let ChangeSchedule { action, name, by, definition } = options;
+    if definition.cron.is_some() && !matches!(action, ScheduleAction::Set) {
+        let misplaced =
+            Failed::input("--cron and --job apply only to `awa schedule set`".to_owned());
+        return Err(misplaced.with_code(2));
+    }
     let client = place.client().await?;
     let (text, mut value) = match action {
+        ScheduleAction::Set => {
+            let next_at = instant(client.set_schedule(&name, schedule_of(definition)?).await?);
+            client.flush_notifications().await;
+            (format!("is stored; its next occurrence is {next_at}"), json!({ "next_at": next_at }))
+        }
         ScheduleAction::Pause => {
             client.pause_schedule(&name, &user(by)?).await?;
             ("is paused".to_owned(), json!({ "paused": true }))
@@ -31,7 +42,10 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
             ("is not paused".to_owned(), json!({ "paused": false }))
         }
         ScheduleAction::Run => {
-            let job = client.run_schedule(&name).await?;
+            let job = client.run_schedule(&name).await.map_err(|error| {
+                let is_busy = matches!(error.as_user_error(), Some(UserError::ScheduleBusy { .. }));
+                if is_busy { Failed::from(error).with_code(NOT_ALLOWED) } else { error.into() }
+            })?;
             client.flush_notifications().await;
             (format!("enqueued job {job}"), json!({ "job": job.0 }))
         }
@@ -45,12 +59,28 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-fn line(schedule: &Schedule) -> String {
+fn schedule_of(definition: Definition) -> Result<NewSchedule, Failed> {
+    let Definition { cron, job, queue, zone, catch_up, skip_overlap } = definition;
+    // The parser requires both options.
+    let job = job_of("--job", &job.unwrap_or_default(), &queue)?;
+    let schedule = NewSchedule::new(&cron.unwrap_or_default(), &zone, job).catch_up(catch_up);
+    Ok(if skip_overlap { schedule.skip_overlap() } else { schedule })
+}
+
+fn line(status: &ScheduleStatus) -> String {
+    let schedule = &status.schedule;
     let Schedule { name, expression, zone, next_at, .. } = schedule;
-    let next = match &schedule.paused_by {
-        Some(by) => format!("paused by {}", shown(by)),
-        None => format!("next {}", instant(*next_at)),
+    let mut next = match (status.error(), &schedule.paused_by) {
+        (Some(error), _) => format!("invalid: {}", shown(error)),
+        _ if status.state() == ScheduleState::Pending => {
+            "pending until a worker validates it".to_owned()
+        }
+        (None, Some(by)) => format!("paused by {}", shown(by)),
+        (None, None) => format!("next {}", instant(*next_at)),
     };
+    if status.skip_overlap {
+        next += &format!("; skips overlapping runs ({} so far)", status.skipped);
+    }
     let last = match (schedule.last_job, schedule.last_at) {
         (Some(job), Some(at)) => format!("; last job {job}, for {}", instant(at)),
         _ => String::new(),
@@ -60,7 +90,8 @@ fn line(schedule: &Schedule) -> String {
     format!("{name}: {expression} in {zone}; {next}{last}; declared by {by} at {at}")
 }
 
-fn as_json(schedule: &Schedule) -> Value {
+fn as_json(status: &ScheduleStatus) -> Value {
+    let schedule = &status.schedule;
     json!({
         "name": schedule.name,
         "expression": schedule.expression,
@@ -74,5 +105,10 @@ fn as_json(schedule: &Schedule) -> Value {
         "last_job": schedule.last_job.map(|job| job.0),
         "declared_by": schedule.declared_by,
         "declared_at": instant(schedule.declared_at),
+        "state": status.state().as_str(),
+        "error": status.error(),
+        "skip_overlap": status.skip_overlap,
+        "skipped": status.skipped,
+        "last_skipped_at": status.last_skipped_at.map(instant),
     })
 }

@@ -1,6 +1,6 @@
 //! `awa result`, `awa signal` and `awa batch`.
 
-mod track;
+pub(super) mod track;
 
 use std::io::Read as _;
 use std::process::ExitCode;

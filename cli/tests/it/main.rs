@@ -22,6 +22,7 @@ mod retention;
 mod reuse;
 mod reuse_protocol;
 mod roles;
+mod schedules;
 mod scripts;
 mod secrets;
 mod serve;

@@ -8,8 +8,9 @@ use super::books::{balance, len};
 use super::enqueue::Enqueued;
 use super::{End, Ended, Operation, Transaction, lane_of};
 use crate::fault::UserError;
+use crate::ids::LaneId;
 use crate::job::NewJob;
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, ScheduledJob};
 use crate::step::ask::{EnqueueReady, FindLanes, StoreSchedule};
 use crate::time::Instant;
 
@@ -46,13 +47,7 @@ impl Operation for FireSchedule {
             Ok(lane) => lane,
             Err(error) => return Err(End::With(Err(error))),
         };
-        let of = |at: &Instant| NewJob {
-            lane,
-            kind: job.kind.clone(),
-            args: job.args.clone(),
-            max_attempts: job.max_attempts,
-            payload: Some(with_due(job.payload.as_deref(), *at)),
-        };
+        let of = |at: &Instant| job_for(&job, lane, *at);
         let (jobs, _) = tx.ask(EnqueueReady { jobs: due.iter().map(of).collect() }).await?;
         balance("ids of scheduled jobs", len(&due), len(&jobs))?;
         schedule.revision += 1;
@@ -61,6 +56,17 @@ impl Operation for FireSchedule {
         let stored = tx.last(StoreSchedule { schedule }).await?;
         balance("schedules that got their job", 1, i64::from(stored))?;
         Ok(Ok(Some(Enqueued { jobs, lanes: [lane].into() })))
+    }
+}
+
+/// The job of the occurrence `at`.
+pub(super) fn job_for(job: &ScheduledJob, lane: LaneId, at: Instant) -> NewJob {
+    NewJob {
+        lane,
+        kind: job.kind.clone(),
+        args: job.args.clone(),
+        max_attempts: job.max_attempts,
+        payload: Some(with_due(job.payload.as_deref(), at)),
     }
 }
 

@@ -71,7 +71,8 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "TrackJobs",
             "TrackJobs",
             "TrackJobs",
-            "SendSignal"
+            "SendSignal",
+            "FindOpenLanes"
         ]
     );
     for (level, words) in [

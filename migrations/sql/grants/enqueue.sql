@@ -7,4 +7,4 @@ grant execute on function {schema}.enqueue(text, text, jsonb, int, timestamptz, 
   {schema}.insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text),
   {schema}.can_be_read(jsonb, timestamptz), {schema}.digest_text(jsonb), {schema}.end_of_period(bigint),
   {schema}.announce_job(bigint), {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb),
-  {schema}.functions_version(), {schema}.notify_workers(text) to {role};
+  {schema}.functions_version(), {schema}.notify_workers(text), {schema}.reopen_queue(text) to {role};

@@ -1,6 +1,7 @@
 -- {role_comment} may enqueue, by the library and by the function enqueue, and can read no job.
 grant usage on schema {schema} to {role};
 grant select on {schema}.schema_migrations, {schema}.schema_home, {schema}.queues, {schema}.queue_lanes, {schema}.queue_ring_state, {schema}.queue_ring_slots to {role};
+grant select on {schema}.removed_queues to {role};
 -- Not the columns that say where a job has been: its number, position, attempts, leases, times and state. A right to whole
 -- tables, which this script gave before, is taken back, except from a role that works jobs, too.
 do {quote}

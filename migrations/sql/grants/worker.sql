@@ -1,13 +1,14 @@
 -- {role_comment} may declare queues, enqueue, claim jobs and end their attempts, and cancel, retry and discard jobs.
 grant insert, update on {schema}.queues, {schema}.queue_lanes to {role};
-grant execute on function {schema}.declare_queue(text, int) to {role};
+grant execute on function {schema}.declare_queue(text, int), {schema}.remove_queue(text) to {role};
+grant execute on function {schema}.set_schedule(text, text, jsonb, text, int, boolean), {schema}.remove_schedule(text) to {role};
 grant insert on {schema}.deferred_jobs to {role};
 grant delete on {schema}.deferred_jobs to {role};
 grant insert, update, delete on {schema}.attempt_state to {role};
 grant insert, update, delete
   on {schema}.workers, {schema}.pauses, {schema}.cancel_requests, {schema}.attempt_progress, {schema}.job_keys,
      {schema}.dead_letter_queues, {schema}.schedules, {schema}.requests, {schema}.request_outcomes,
-     {schema}.time_reports, {schema}.retentions to {role};
+     {schema}.time_reports, {schema}.retentions, {schema}.removed_queues to {role};
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
 grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.activation_blockers(),

@@ -66,6 +66,10 @@ impl World {
         let mut all = [
             ("extended attempts", t.leases.seen(&view).count()),
             (
+                "schedules that skip overlapping runs",
+                t.schedules.seen(&view).filter(|of| of.skip_overlap).count(),
+            ),
+            (
                 "tracked jobs or jobs with steps",
                 registered.iter().filter(|job| !job.state.is_terminal()).count(),
             ),

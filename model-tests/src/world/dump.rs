@@ -123,6 +123,9 @@ impl World {
         let (t, view) = (&self.tables, self.committed());
         for q in t.queues.seen(&view) {
             row! { out, "queues"; queue = q.queue, shards = q.shards, declared_at = "set" }
+            if let Some(finished) = q.removed_with {
+                row! { out, "removed_queues"; queue = q.queue, finished = finished }
+            }
         }
         for q in t.dead_queues.seen(&view) {
             row! { out, "dead_letter_queues"; queue = q.queue, completed = q.completed }
@@ -217,7 +220,7 @@ impl World {
             let p = &w.process;
             row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",
             process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL,
-            queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds) }
+            queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds), fires_schedules = w.fires_schedules }
         }
         for c in t.cancels.seen(&view) {
             let r = c.receipt;
@@ -234,14 +237,16 @@ impl World {
             row! { out, "pauses"; queue = queue, paused_at = "set", until = "set",
             paused_by = p.by, reason = p.reason }
         }
-        for of in t.schedules.seen(&view) {
-            let job = &of.job;
+        for status in t.schedules.seen(&view) {
+            let (of, job) = (&status.schedule, &status.schedule.job);
+            let awaited = of.last_job.filter(|_| status.skip_overlap).map(|job| job.0);
             row! { out, "schedules"; name = of.name, revision = "set", expression = of.expression, zone = of.zone,
             queue = job.queue, priority = job.priority.0, enqueue_shard = job.shard.0, kind = job.kind, args = job.args,
             max_attempts = job.max_attempts, payload = or_null(job.payload.as_ref()), catch_up = of.catch_up,
             next_at = "set", paused_by = or_null(of.paused_by.as_ref()), resumed_at = set(of.resumed_at),
             last_at = set(of.last_at), last_job_id = or_null(of.last_job.map(|job| job.0)), declared_by = of.declared_by,
-            declared_at = "set", worker_id = of.worker.0 }
+            declared_at = "set", worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
+            skipped = status.skipped, last_skipped_at = set(status.last_skipped_at), error = or_null(status.error()) }
         }
         for p in t.progress.seen(&view) {
             row! { out, "attempt_state"; job_id = p.job.0, run_lease = p.run_lease.0,

@@ -56,7 +56,8 @@ impl World {
             let by = self.xid(s);
             let view = self.view(s);
             self.tables.queues.take(&view, by, |q| q.queue == *queue);
-            self.tables.queues.insert(by, QueueRow { queue: queue.clone(), shards });
+            let removed_with = row.and_then(|q| q.removed_with);
+            self.tables.queues.insert(by, QueueRow { queue: queue.clone(), shards, removed_with });
         }
         for (priority, shard) in (1..=PRIORITY_MAX)
             .flat_map(|p| (0..shards).map(move |shard| (Priority(p), Shard(shard))))

@@ -6,8 +6,8 @@ use awa_core::promise::{Promise, Watch};
 use awa_core::{
     Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
     LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, Request, RequestId,
-    RequestOutcome, Ring, RunLease, Schedule, Segment, Shard, Slot, SlotState, Snapshot, Span,
-    WorkerId, WorkerProcess, Xid, YieldState,
+    RequestOutcome, Ring, RunLease, ScheduleStatus, Segment, Shard, Slot, SlotState, Snapshot,
+    Span, WorkerId, WorkerProcess, Xid, YieldState,
 };
 
 use super::lock::SessionId;
@@ -25,7 +25,7 @@ row! {
     /// The part of a job that stays through all its moves, except its errors. JSON as `jsonb` prints it.
     Body { kind: String, args: String, max_attempts: i16, run_at: Instant, created_at: Instant,
         payload: Option<String>, key: Option<HeldKey> }
-    QueueRow { queue: QueueName, shards: i16 }
+    QueueRow { queue: QueueName, shards: i16, removed_with: Option<i64> }
     /// A queue that keeps dead letters, and perhaps its completed jobs.
     DeadQueue { queue: QueueName, completed: bool }
     LaneRow { lane: LaneId, queue: QueueName, priority: Priority, shard: Shard }
@@ -48,7 +48,7 @@ row! {
     Taken { seq: LaneSeq, job: JobId, run_lease: RunLease, attempt: Attempt }
     Claim { slot: Slot, batch: BatchId, ready: Segment, lane: LaneId, claimed_at: Instant,
         deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId> }
-    WorkerRow { beat_at: Instant, process: WorkerProcess }
+    WorkerRow { beat_at: Instant, process: WorkerProcess, fires_schedules: bool }
     /// A request to cancel an attempt.
     CancelRow { force_at: Instant, receipt: Receipt, worker: Option<WorkerId>, grace: Span }
     TimeReport { worker: WorkerId, report: i64, at: Instant, of: Vec<KindTimes> }
@@ -128,7 +128,7 @@ tables! {
     deltas: Delta, claims: Claim, closure_batches: ClosureBatch, closures: Closure,
     leases: Lease, progress: Progress, deferred: Deferred, folded: Folded, rollups: Rollup,
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
-    dead_queues: DeadQueue, schedules: Schedule, requests: Request, settled: Settled,
+    dead_queues: DeadQueue, schedules: ScheduleStatus, requests: Request, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
     installation: Installation, promises: PromiseRow, links: Link,
 }

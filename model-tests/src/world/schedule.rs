@@ -1,51 +1,94 @@
 //! Schedules.
 
-use awa_core::{Reply, Schedule};
+use awa_core::{Reply, Schedule, ScheduleStatus, WorkerId};
 
 use super::lane::stored;
 use super::lock::{Key, SessionId};
-use super::{Done, Mutation, World};
+use super::rows::WorkerRow;
+use super::{Done, Mutation, Raised, Stop, World};
 
 impl World {
     pub(crate) fn read_schedules(&self, s: SessionId) -> Reply {
-        let view = self.view(s);
-        let is_known = |of: &Schedule| {
-            self.tables.workers.one(&view, |w| w.process.worker == of.worker).is_some()
-        };
-        let schedules = self.tables.schedules.seen(&view);
-        let schedules =
-            schedules.map(|of| Schedule { is_worker_known: is_known(of), ..of.clone() });
-        // Rows are in the order of their first column, the name.
-        Reply::SchedulesRead { now: self.now, schedules: schedules.collect() }
+        let schedules = self.statuses(s).into_iter().map(|status| status.schedule).collect();
+        Reply::SchedulesRead { now: self.now, schedules }
     }
 
+    pub(crate) fn read_schedule_statuses(&self, s: SessionId) -> Reply {
+        Reply::ScheduleStatusesRead { now: self.now, schedules: self.statuses(s) }
+    }
+
+    fn statuses(&self, s: SessionId) -> Vec<ScheduleStatus> {
+        let view = self.view(s);
+        // Rows are in the order of their first column, the name.
+        let mut all: Vec<_> = self.tables.schedules.seen(&view).cloned().collect();
+        for of in all.iter_mut().map(|status| &mut status.schedule) {
+            of.is_worker_known =
+                self.tables.workers.one(&view, |w| w.process.worker == of.worker).is_some();
+        }
+        all
+    }
+
+    /// Keeps the stored options.
     pub(crate) fn store_schedule(&mut self, s: SessionId, schedule: &Schedule) -> Done<Reply> {
         self.lock(s, Key::Schedule(schedule.name.clone()))?;
+        let known =
+            self.tables.schedules.one(&self.view(s), |of| of.schedule.name == schedule.name);
+        let mut status = known.unwrap_or_else(|| ScheduleStatus::new(schedule.clone(), None));
+        let before = std::mem::replace(&mut status.schedule, schedule.clone());
+        let has_fired =
+            before.revision == schedule.revision && before.last_job != schedule.last_job;
+        if status.skip_overlap && has_fired {
+            return Err(Stop::Raised(Raised::Check("skip_overlap_needs_a_newer_release")));
+        }
+        self.store_schedule_status(s, &status)
+    }
+
+    pub(crate) fn store_schedule_status(
+        &mut self,
+        s: SessionId,
+        status: &ScheduleStatus,
+    ) -> Done<Reply> {
+        let schedule = &status.schedule;
+        self.lock(s, Key::Schedule(schedule.name.clone()))?;
         let view = self.view(s);
-        let known = self.tables.schedules.one(&view, |of| of.name == schedule.name);
-        let revision = known.as_ref().map_or(0, |of| of.revision);
+        let known = self.tables.schedules.one(&view, |of| of.schedule.name == schedule.name);
+        let revision = known.as_ref().map_or(0, |of| of.schedule.revision);
         if revision != schedule.revision && self.mutation != Mutation::ScheduleNotCompared {
             return Ok(Reply::Tried { locked: false });
         }
         let by = self.xid(s);
-        self.tables.schedules.take(&view, by, |of| of.name == schedule.name);
-        let mut row = Schedule { is_worker_known: false, ..schedule.clone() };
+        self.tables.schedules.take(&view, by, |of| of.schedule.name == schedule.name);
+        let mut status = status.clone();
+        let row = &mut status.schedule;
+        row.is_worker_known = false;
         row.job.args = stored(&row.job.args)?;
         row.job.payload = row.job.payload.as_deref().map(stored).transpose()?;
         // One that is removed and made again has a revision that no other had before.
         row.revision = if revision == 0 { self.now.unix_us() } else { revision + 1 };
-        self.tables.schedules.insert(by, row);
+        self.tables.schedules.insert(by, status);
         Ok(Reply::Tried { locked: true })
     }
 
     pub(crate) fn remove_schedule(&mut self, s: SessionId, name: &str) -> Done<Reply> {
         self.lock(s, Key::Schedule(name.to_owned()))?;
         let view = self.view(s);
-        let is_there = self.tables.schedules.one(&view, |of| of.name == name).is_some();
+        let is_there = self.tables.schedules.one(&view, |of| of.schedule.name == name).is_some();
         if is_there {
             let by = self.xid(s);
-            self.tables.schedules.take(&view, by, |of| of.name == name);
+            self.tables.schedules.take(&view, by, |of| of.schedule.name == name);
         }
         Ok(Reply::Tried { locked: is_there })
+    }
+
+    pub(crate) fn mark_firing(&mut self, s: SessionId, worker: WorkerId) -> Done<Reply> {
+        let is_unmarked = |w: &WorkerRow| w.process.worker == worker && !w.fires_schedules;
+        if self.tables.workers.seen(&self.view(s)).any(is_unmarked) {
+            self.lock(s, Key::Worker(worker))?;
+            let (view, by) = (self.view(s), self.xid(s));
+            for row in self.tables.workers.take(&view, by, is_unmarked) {
+                self.tables.workers.insert(by, WorkerRow { fires_schedules: true, ..row });
+            }
+        }
+        Ok(Reply::Executed)
     }
 }

@@ -20,7 +20,8 @@ impl World {
         let (view, by) = (self.view(s), self.xid(s));
         let before = self.tables.workers.take(&view, by, |w| w.process.worker == worker);
         let silent_for = before.first().map(|w| self.now.since(w.beat_at));
-        let row = WorkerRow { beat_at: self.now, process: process.clone() };
+        let fires_schedules = before.iter().any(|w| w.fires_schedules);
+        let row = WorkerRow { beat_at: self.now, process: process.clone(), fires_schedules };
         self.tables.workers.insert(by, row);
         Ok(Reply::Beaten { silent_for, cancels: self.cancels_of(&view, worker) })
     }
@@ -28,7 +29,7 @@ impl World {
     pub(crate) fn find_silent(&self, s: SessionId, after: Span) -> Reply {
         let (view, oldest) = (self.view(s), self.now.before(after));
         let is_silent = |w: &&WorkerRow| !(oldest..=self.now).contains(&w.beat_at);
-        let silent = |WorkerRow { beat_at, process }: &WorkerRow| SilentWorker {
+        let silent = |WorkerRow { beat_at, process, .. }: &WorkerRow| SilentWorker {
             worker: process.worker,
             beat_at: *beat_at,
             silent_for: self.now.since(*beat_at),
@@ -42,7 +43,7 @@ impl World {
     }
 
     pub(crate) fn list_workers(&self, s: SessionId) -> Reply {
-        let listed = |WorkerRow { beat_at, process }: &WorkerRow| ListedWorker {
+        let listed = |WorkerRow { beat_at, process, .. }: &WorkerRow| ListedWorker {
             process: process.clone(),
             silent_for: self.now.since(*beat_at),
         };

@@ -12,6 +12,7 @@ They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL an
 """
 
 from ._run import Busy, Error, NotReady, Refused
+from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
 from ._work import Attempt, FailedJob, GiveUp, work
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
@@ -30,6 +31,8 @@ __all__ = [
     "NotReady",
     "Refused",
     "Result",
+    "Schedule",
+    "ScheduleState",
     "Schema",
     "SignalOutcome",
     "batch",
@@ -42,9 +45,12 @@ __all__ = [
     "enqueue_once",
     "job_state",
     "notify_workers",
+    "remove_schedule",
     "request_outcome",
     "result",
     "retry",
+    "schedules",
+    "set_schedule",
     "track",
     "work",
 ]
@@ -66,3 +72,6 @@ result = _awa.result
 # Not in __all__, where it would shadow the standard module after `from awa import *`.
 signal = _awa.signal
 track = _awa.track
+set_schedule = _awa.set_schedule
+remove_schedule = _awa.remove_schedule
+schedules = _awa.schedules

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import KW_ONLY, dataclass, field, fields
+from dataclasses import KW_ONLY, dataclass, field, fields, replace
 from datetime import datetime, timedelta
 from functools import wraps
 from inspect import signature
+from itertools import starmap
 from typing import Any, Concatenate, Literal, ParamSpec, cast
 from uuid import UUID
 
 from ._drivers import Json, Rows, Statement
 from ._run import Query, Refused, call
+from ._schedules import Schedule, ScheduleState
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 OfJob = ParamSpec("OfJob")
@@ -374,3 +376,40 @@ class Schema:
         """
         query = "select {schema}.cancel_batch({handle}::text, {grace}::interval)"
         return Query(self._statement(query, handle=handle, grace=grace), _number)
+
+    @call
+    def set_schedule(
+        self, name: str, expression: str, job: Job, *, zone: str = "UTC", catch_up: int = 1, skip_overlap: bool = False
+    ) -> Query[ScheduleState]:
+        """Create or replace a cron schedule in the connection's transaction, and return its state.
+
+        A new expression or zone is ``pending`` until a worker validates it: :func:`awa.schedules` shows
+        the outcome. ``catch_up`` is how many missed occurrences are enqueued after downtime. With
+        ``skip_overlap``, an occurrence is skipped while the previous job is live. The job cannot have
+        a key, a ``run_at`` or an ``on_failure`` job. Requires ``worker`` privileges.
+        """
+        query = """
+            select {schema}.set_schedule({name}::text, {expression}::text, {job}::text::jsonb, {zone}::text,
+                                         {catch_up}::int, {skip}::boolean)"""
+        statement = self._statement(
+            query, name=name, expression=expression, job=Json(_document(job)), zone=zone, catch_up=catch_up, skip=skip_overlap
+        )
+        return Query(statement, lambda rows: cast("ScheduleState", rows[0][0]))
+
+    @call
+    def remove_schedule(self, name: str) -> Query[bool]:
+        """Remove a schedule, but not its jobs; return whether it existed. Requires ``worker`` privileges."""
+        return Query(self._statement("select {schema}.remove_schedule({name}::text)", name=name), lambda rows: bool(rows[0][0]))
+
+    @call
+    def schedules(self) -> Query[list[Schedule]]:
+        """List all schedules by name. Requires ``reader`` privileges."""
+        query = """
+            select name, state, error, expression, zone, queue, kind, args::text, catch_up, skip_overlap, next_at, last_at,
+                   last_job, skipped, last_skipped_at
+              from {schema}.list_schedules()"""
+
+        def read(rows: Rows) -> list[Schedule]:
+            return [replace(stored, args=json.loads(stored.args)) for stored in starmap(Schedule, rows)]
+
+        return Query(self._statement(query), read)

@@ -6,5 +6,6 @@ mod conformance;
 mod fleet;
 mod installation;
 mod lost_heartbeats;
+mod schedules;
 mod sequences;
 mod timing;

@@ -1,21 +1,45 @@
-//! Reads schedules.
+//! Reads schedules and removed queues.
 
-use awa_core::{JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduledJob, Shard, WorkerId};
+use awa_core::{
+    Instant, JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduleStatus, ScheduledJob,
+    Shard, WorkerId,
+};
 
 use super::{each, instant};
 use crate::row::{JsonText, Misshapen, Row, Timestamptz};
 
-/// Reads the clock and all schedules. If there are none, one row has only the clock.
 pub(super) fn read<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let (now, schedules) = with_clock(rows, schedule)?;
+    Ok(Reply::SchedulesRead { now, schedules })
+}
+
+pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let (now, schedules) = with_clock(rows, |row, name| {
+        let mut status = ScheduleStatus::new(schedule(row, name)?, row.get("error")?);
+        status.skip_overlap = row.get("skip_overlap")?;
+        status.skipped = row.get("skipped")?;
+        status.last_skipped_at = instant(row, "last_skipped_at")?;
+        Ok(status)
+    })?;
+    Ok(Reply::ScheduleStatusesRead { now, schedules })
+}
+
+pub(super) fn removal<R: Row>(row: &R) -> Result<(QueueName, i64), Misshapen> {
+    let queue = QueueName::existing(row.get("queue")?);
+    Ok((queue.map_err(|error| Misshapen::new(error.to_string()))?, row.get("finished")?))
+}
+
+/// Reads the clock and all schedules. If there are none, one row has only the clock.
+fn with_clock<R: Row, T>(
+    rows: &[R],
+    read: impl Fn(&R, String) -> Result<T, Misshapen>,
+) -> Result<(Instant, Vec<T>), Misshapen> {
     let first = rows.first().ok_or_else(|| Misshapen::new("schedules without the clock"))?;
     let schedules = each(rows, |row| {
         let name: Option<String> = row.get("name")?;
-        name.map(|name| schedule(row, name)).transpose()
+        name.map(|name| read(row, name)).transpose()
     });
-    Ok(Reply::SchedulesRead {
-        now: first.get::<Timestamptz>("now")?.0,
-        schedules: schedules?.into_iter().flatten().collect(),
-    })
+    Ok((first.get::<Timestamptz>("now")?.0, schedules?.into_iter().flatten().collect()))
 }
 
 fn schedule<R: Row>(row: &R, name: String) -> Result<Schedule, Misshapen> {

@@ -1,14 +1,27 @@
 //! Renders the steps that are about schedules.
 
-use awa_core::{Schedule, ScheduledJob};
+use awa_core::{QueueName, Schedule, ScheduleStatus, ScheduledJob};
 
 use super::{Texts, sql, values};
 use crate::Statement;
-use crate::encode::Json;
+use crate::encode::{Json, Values};
 
 pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
+    sql.bind(sql!("StoreSchedule"), columns(schedule))
+}
+
+pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
+    let values = columns(&status.schedule).one(status.skip_overlap).one(status.skipped);
+    sql.bind(sql!("StoreScheduleStatus"), values.one(status.last_skipped_at).one(status.error()))
+}
+
+pub(super) fn mark_removed(sql: &Texts, queue: &QueueName, finished: Option<i64>) -> Statement {
+    sql.bind(sql!("MarkRemoved"), values![queue.as_str(), finished])
+}
+
+fn columns(schedule: &Schedule) -> Values {
     let ScheduledJob { queue, priority, shard, kind, args, max_attempts, payload } = &schedule.job;
-    let values = values![
+    values![
         schedule.name.as_str(),
         schedule.revision,
         schedule.expression.as_str(),
@@ -29,6 +42,5 @@ pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
         schedule.declared_by.as_str(),
         schedule.declared_at,
         schedule.worker.0
-    ];
-    sql.bind(sql!("StoreSchedule"), values)
+    ]
 }

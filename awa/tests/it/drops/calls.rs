@@ -79,6 +79,7 @@ const READS: &[Case] = cases! { |s|
     "Client::queues", Any, Nothing => s.client.queues();
     "Client::workers", Any, Nothing => s.client.workers();
     "Client::schedules", Any, Nothing => s.client.schedules();
+    "Client::schedule_statuses", Any, Nothing => s.client.schedule_statuses();
     "Client::database_time Client::ring", Any, Nothing => s.client.database_time();
     "Client::measure_ring", Any, Nothing => s.client.measure_ring(Ring::Queue, HOUR);
     "Client::unsupported_kinds", Any, Nothing => s.client.unsupported_kinds();
@@ -120,6 +121,9 @@ const SETTINGS: &[Case] = cases! { |s|
     "Client::accept_copy", Any, Nothing => s.client.accept_copy();
     "Client::is_activated", Any, Nothing => s.client.is_activated();
     "Client::deactivate", Sql("select S.activate()"), Atomic => s.client.deactivate();
+    "Client::remove_queue", Sql("select S.declare_queue('idle')"), Atomic => s.client.remove_queue("idle");
+    "Client::set_schedule", Sql("delete from S.schedules; truncate S.activations"), Atomic
+        => s.client.set_schedule("yearly", awa::NewSchedule::new("@yearly", "UTC", job(1)).skip_overlap());
     "Client::pause_schedule", Schedule { is_paused: false }, Atomic => s.client.pause_schedule("yearly", "ops");
     "Client::resume_schedule", Schedule { is_paused: true }, Atomic => s.client.resume_schedule("yearly");
     "Client::run_schedule", Schedule { is_paused: false }, Atomic => s.client.run_schedule("yearly");

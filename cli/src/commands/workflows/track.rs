@@ -91,7 +91,7 @@ fn read(place: &Place, options: &Jobs) -> Result<(Source, Piece, usize), Failed>
 }
 
 /// The job that a flag describes.
-fn job_of(flag: &str, text: &str, queue: &str) -> Result<Job, Failed> {
+pub(crate) fn job_of(flag: &str, text: &str, queue: &str) -> Result<Job, Failed> {
     let lines =
         read_jobs(text.as_bytes()).map_err(|why| Failed::input(format!("{flag}: {why}")))?;
     match <[JobLine; 1]>::try_from(lines) {

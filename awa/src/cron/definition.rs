@@ -1,0 +1,176 @@
+//! Defines schedules, from a worker's code or at run time.
+
+use awa_driver::Error;
+use awa_driver::core::ask::{Activate, ReadScheduleStatuses, StoreScheduleStatus};
+use awa_driver::core::ops::{SCHEDULES_LANE, lane_of};
+use awa_driver::core::{
+    Field, Instant, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, UserError, WorkerId,
+    check_name, in_range, limits,
+};
+
+use super::{Ambiguity, Times, ambiguity};
+use crate::client::Client;
+use crate::job::{Due, Job};
+
+/// A schedule to store with [`Client::set_schedule`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct NewSchedule {
+    expression: String,
+    zone: String,
+    job: Job,
+    catch_up: i64,
+    skip_overlap: bool,
+}
+
+impl NewSchedule {
+    /// Enqueues `job` at the times of a cron expression in the time zone `zone`, as
+    /// [`Worker::cron`](crate::Worker::cron) does.
+    pub fn new(expression: &str, zone: &str, job: impl Into<Job>) -> Self {
+        let (expression, zone) = (expression.to_owned(), zone.to_owned());
+        Self { expression, zone, job: job.into(), catch_up: 1, skip_overlap: false }
+    }
+
+    /// See [`Worker::catch_up`](crate::Worker::catch_up).
+    pub fn catch_up(self, times: i64) -> Self {
+        Self { catch_up: times, ..self }
+    }
+
+    /// See [`Worker::skip_overlap`](crate::Worker::skip_overlap).
+    pub fn skip_overlap(self) -> Self {
+        Self { skip_overlap: true, ..self }
+    }
+}
+
+/// Define schedules at run time, with the feature `cron`.
+impl Client {
+    /// Creates a schedule, or replaces its definition, and returns its next occurrence. Every
+    /// worker with the `cron` feature fires it. An existing schedule keeps its pause and its
+    /// previous job, and also its next occurrence unless the expression or the zone changes.
+    ///
+    /// # Errors
+    /// Rejects what [`Worker::cron`](crate::Worker::cron) rejects, and the name of a schedule that
+    /// a running worker has declared. Nothing changes then.
+    pub async fn set_schedule(&self, name: &str, schedule: NewSchedule) -> Result<Instant, Error> {
+        check_name(&schedule.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
+        let definition = Definition::new(name, schedule)?;
+        let job = &definition.status.schedule.job;
+        let lanes = self.find_open_lanes(&job.queue).await?;
+        lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)?;
+        definition.warn_if_ambiguous();
+        let next_at = definition.store(self, None).await?;
+        self.schedule_changes().send_replace(());
+        self.wake(vec![SCHEDULES_LANE]);
+        Ok(next_at)
+    }
+}
+
+/// A valid schedule that is not stored yet.
+pub(crate) struct Definition {
+    pub(crate) status: ScheduleStatus,
+    times: Times,
+}
+
+impl Definition {
+    pub(crate) fn new(name: &str, new: NewSchedule) -> Result<Self, UserError> {
+        let NewSchedule { expression, zone, job, catch_up, skip_overlap } = new;
+        check_name(name, Field::Schedule, limits::NAME_BYTES_MAX)?;
+        let wrong = |why: String| UserError::Schedule { name: name.to_owned(), why };
+        let times = Times::new(&expression, &zone).map_err(wrong)?;
+        times.first(&expression, Instant::from_unix_us(0)).map_err(wrong)?;
+        let job = job.parts()?;
+        if job.is_keyed() || job.due != Due::Now {
+            let why =
+                "its job has a unique key or a time of its own, which no schedule can give it";
+            return Err(wrong(why.to_owned()));
+        }
+        let job = ScheduledJob {
+            priority: Priority(job.priority),
+            shard: Shard(job.shard),
+            max_attempts: job.max_attempts,
+            payload: job.payload(),
+            queue: job.queue,
+            kind: job.kind,
+            args: job.args,
+        };
+        let schedule = Schedule {
+            name: name.to_owned(),
+            expression,
+            zone,
+            job,
+            catch_up: checked_catch_up(catch_up)?,
+            next_at: Instant::LAST,
+            paused_by: None,
+            resumed_at: None,
+            last_at: None,
+            last_job: None,
+            declared_by: String::new(),
+            declared_at: Instant::FIRST,
+            worker: WorkerId(0),
+            is_worker_known: false,
+            revision: 0,
+        };
+        let mut status = ScheduleStatus::new(schedule, None);
+        status.skip_overlap = skip_overlap;
+        Ok(Self { status, times })
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.status.schedule.name
+    }
+
+    pub(crate) fn warn_if_ambiguous(&self) {
+        warn_if_ambiguous(&self.status.schedule);
+    }
+
+    /// Stores it in place of the schedule with its name, and returns the next occurrence. `worker`
+    /// is the worker that declares it, if any.
+    pub(crate) async fn store(
+        &self,
+        client: &Client,
+        worker: Option<WorkerId>,
+    ) -> Result<Instant, Error> {
+        let (host, process) = client.process().identity();
+        loop {
+            let (now, stored) = read(client).await?;
+            let mut status = self.status.clone();
+            let new = &mut status.schedule;
+            new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
+            (new.declared_by, new.declared_at) = (format!("{host}, process {process}"), now);
+            new.worker = worker.unwrap_or(WorkerId(0));
+            if let Some(stored) = stored.into_iter().find(|of| of.schedule.name == self.name()) {
+                if worker.is_none() && stored.schedule.is_worker_known {
+                    let why = "a running worker declares it, so change it in that worker's code";
+                    let name = self.name().to_owned();
+                    return Err(UserError::Schedule { name, why: why.to_owned() }.into());
+                }
+                status = status.in_place_of(stored);
+            }
+            let (next_at, activate) = (status.schedule.next_at, status.skip_overlap);
+            let store = (activate.then_some(Activate), StoreScheduleStatus { status });
+            if client.run_settled(store).await?.1 {
+                return Ok(next_at);
+            }
+        }
+    }
+}
+
+pub(crate) fn checked_catch_up(times: i64) -> Result<i16, UserError> {
+    Ok(in_range(Field::CatchUp, times, 0, limits::CATCH_UP_MAX.into())? as i16)
+}
+
+pub(crate) fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
+    if let Some(Ambiguity { either, both }) = ambiguity(expression) {
+        tracing::warn!(
+            schedule = name.as_str(),
+            expression = expression.as_str(),
+            "this schedule is due when either day field matches, but Vixie cron requires both: write {either:?} to keep this meaning, or {both:?} to require both"
+        );
+    }
+}
+
+/// Reads the clock, which a test may have moved, and all schedules.
+pub(crate) async fn read(client: &Client) -> Result<(Instant, Vec<ScheduleStatus>), Error> {
+    let (now, stored) = client.run_settled(ReadScheduleStatuses).await?;
+    Ok((now.after((*client.schedule_offset()).into()), stored))
+}

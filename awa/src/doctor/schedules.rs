@@ -1,0 +1,47 @@
+//! Schedules that are invalid, or that no worker fires.
+
+use serde::Deserialize;
+
+use super::finding::{Finding, Problem, Severity};
+use super::scene::Scene;
+use super::words::{Command, one_line};
+
+/// A schedule that may need attention.
+#[derive(Debug, Deserialize)]
+pub(super) struct Suspect {
+    name: String,
+    error: Option<String>,
+    is_pending: bool,
+    has_worker: bool,
+    /// The next occurrence or, without one, when the schedule was stored.
+    due_us: i64,
+}
+
+pub(super) fn stuck(scene: &Scene<'_>, schedules: Vec<Suspect>) -> Vec<Finding> {
+    let found = schedules.iter().filter_map(|schedule| judge(scene, schedule));
+    found.map(|found| found.mended_by(Command::new(scene.schema, "schedules"))).collect()
+}
+
+fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
+    let Suspect { name, error, is_pending, has_worker, due_us } = schedule;
+    if let Some(error) = error {
+        let sentence =
+            format!("Schedule {name:?} is invalid and never fires: {}.", one_line(error));
+        let found = Finding::new(Problem::ScheduleInvalid, Severity::Warning, name, sentence);
+        return Some(found.begun(*due_us));
+    }
+    let why = if *has_worker {
+        "workers that fire schedules are running, so check their logs, and look for an open transaction that changes it"
+    } else {
+        "no live worker can fire it. Start a worker with the `cron` feature, or `awa work`"
+    };
+    let found =
+        |severity, sentence| Finding::new(Problem::ScheduleNotFired, severity, name, sentence);
+    if scene.age(*due_us) > scene.options.waiting {
+        let (state, since) = (if *is_pending { "pending" } else { "due" }, scene.since(*due_us));
+        let sentence = format!("Schedule {name:?} has been {state} {since}: {why}.");
+        return Some(found(Severity::Urgent, sentence).begun(*due_us));
+    }
+    (!has_worker)
+        .then(|| found(Severity::Warning, format!("Schedule {name:?} will not run: {why}.")))
+}

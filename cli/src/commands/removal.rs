@@ -1,0 +1,19 @@
+//! `awa remove-queue`.
+
+use std::process::ExitCode;
+
+use awa::UserError;
+use serde_json::json;
+
+use super::{Done, Place, shown};
+use crate::output::{Failed, NOT_ALLOWED};
+
+pub(super) async fn remove_queue(place: &Place, queue: &str) -> Done {
+    place.client().await?.remove_queue(queue).await.map_err(|error| {
+        let is_used = matches!(error.as_user_error(), Some(UserError::QueueInUse { .. }));
+        if is_used { Failed::from(error).with_code(NOT_ALLOWED) } else { error.into() }
+    })?;
+    let text = format!("Queue {} is removed.", shown(queue));
+    place.say(&text, &json!({ "queue": queue, "removed": true }))?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,59 @@
+//! `awa schedule set`, stored schedules under `awa work`, and `awa remove-queue`.
+
+use serde_json::json;
+
+use crate::common::{Bench, signal, until};
+
+const SET: [&str; 7] = ["schedule", "set", "nightly", "--queue", "q", "--job", r#"{"kind":"k"}"#];
+
+#[test]
+fn a_schedule_is_set_and_skips_overlapping_runs() {
+    let bench = Bench::new();
+    let set = |more: &[&str]| bench.run(&[&SET, more].concat());
+    set(&[]).fails(2, &["--cron"]);
+    set(&["--cron", "61 * * * *"]).fails(65, &["expression"]);
+    set(&["--cron", "@daily", "--zone", "Mars"]).fails(65, &["Mars"]);
+    bench.run(&["schedule", "run", "s", "--cron", "@daily", "--job", "{}"]).fails(2, &["set"]);
+    let stored = set(&["--cron", "0 3 1 1 *", "--skip-overlap", "--json"]).done().json();
+    let listed = bench.run(&["schedules", "--json"]).done().json();
+    assert_eq!(listed[0]["next_at"], stored["next_at"]);
+    assert_eq!((&listed[0]["state"], &listed[0]["skip_overlap"]), (&json!("active"), &json!(true)));
+
+    bench.run(&["schedule", "run", "nightly"]).done();
+    bench.run(&["schedule", "run", "nightly"]).fails(3, &["has not finished"]);
+    assert_eq!(bench.run(&["deactivate"]).code, Some(3));
+    assert!(bench.run(&["doctor"]).out.contains("no live worker can fire it"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn awa_work_validates_and_fires_schedules_from_sql() {
+    let bench = Bench::new();
+    let script = r#"select S.set_schedule('good', '0 3 1 1 *', '{"queue": "q", "kind": "k"}'),
+                           S.set_schedule('bad', 'daily', '{"queue": "q", "kind": "k"}');
+                    update S.schedules set declared_at = now() - interval '1 year'"#;
+    let sql = awa::connect(bench.url.as_str()).await.unwrap();
+    sql.batch_execute(&script.replace("S.", &format!("{}.", bench.schema))).await.unwrap();
+    assert!(bench.run(&["schedules"]).done().out.contains("pending until a worker validates it"));
+    let mut worker = bench.start(&["work", "q", "--exec", "true"]);
+    until("the schedule's job completes", || bench.count("completed") == 1);
+    signal(&worker, "TERM");
+    assert!(worker.wait().unwrap().success());
+    let listed = bench.run(&["schedules"]).done().out;
+    assert!(listed.starts_with("bad: daily in UTC; invalid: expression"), "{listed}");
+}
+
+#[test]
+fn an_unused_queue_is_removed() {
+    let bench = Bench::new();
+    let is_listed = || bench.run(&["queues", "--json"]).done().json().get("q").is_some();
+    let job = bench.enqueue(r#"{"kind":"k"}"#)[0].to_string();
+    bench.run(&["remove-queue", "q"]).fails(3, &["1 live job"]);
+    bench.run(&["remove-queue", "none"]).fails(65, &["not declared"]);
+    bench.run(&["cancel", &job]).done();
+    assert_eq!(bench.run(&["remove-queue", "q"]).done().out, "Queue q is removed.\n");
+    assert!(!is_listed());
+    assert_eq!(bench.count("cancelled"), 1);
+    bench.feed(&["enqueue", "--queue", "q"], r#"{"kind":"k"}"#).fails(65, &["not declared"]);
+    bench.run(&["declare-queue", "q"]).done();
+    assert!(is_listed());
+}

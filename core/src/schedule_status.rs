@@ -1,0 +1,100 @@
+//! A schedule's options and state, which `Schedule` has no fields for.
+
+use alloc::string::String;
+
+use crate::limits::RUN_AT_MAX;
+use crate::schedule::Schedule;
+use crate::time::Instant;
+use crate::words::texts;
+
+texts! {
+    /// Whether a schedule enqueues jobs.
+    #[non_exhaustive]
+    pub enum ScheduleState {
+        /// It enqueues a job at each occurrence.
+        Active = "active",
+        /// Its occurrences are skipped until it is resumed.
+        Paused = "paused",
+        /// It was stored from SQL, and no worker has validated its expression and zone yet.
+        Pending = "pending",
+        /// A worker rejected its expression or zone.
+        Invalid = "invalid",
+    }
+}
+
+/// A stored schedule with its options and state.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ScheduleStatus {
+    /// The schedule. If it is pending or invalid, its `next_at` is the end of the year 9999.
+    pub schedule: Schedule,
+    /// Whether an occurrence is skipped while the previous job is live.
+    pub skip_overlap: bool,
+    /// How many occurrences were skipped for that reason.
+    pub skipped: i64,
+    /// The last occurrence that was skipped for that reason.
+    pub last_skipped_at: Option<Instant>,
+    error: Option<String>,
+}
+
+impl ScheduleStatus {
+    /// A schedule with the default options. `error` applies only while it has no next occurrence.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(schedule: Schedule, error: Option<String>) -> Self {
+        Self { schedule, skip_overlap: false, skipped: 0, last_skipped_at: None, error }
+    }
+
+    /// The schedule's state. A paused schedule that is also pending or invalid reports the latter.
+    #[must_use]
+    pub fn state(&self) -> ScheduleState {
+        match (self.next_at(), &self.error, &self.schedule.paused_by) {
+            (None, None, _) => ScheduleState::Pending,
+            (None, Some(_), _) => ScheduleState::Invalid,
+            (Some(_), _, Some(_)) => ScheduleState::Paused,
+            (Some(_), _, None) => ScheduleState::Active,
+        }
+    }
+
+    /// The next occurrence, unless the schedule is pending or invalid.
+    #[must_use]
+    pub fn next_at(&self) -> Option<Instant> {
+        Some(self.schedule.next_at).filter(|at| *at != RUN_AT_MAX)
+    }
+
+    /// Why the schedule is invalid.
+    #[must_use]
+    pub fn error(&self) -> Option<&str> {
+        // An older worker that redeclares the schedule leaves the error in place.
+        self.error.as_deref().filter(|_| self.next_at().is_none())
+    }
+
+    /// The time after which a pending schedule has its first occurrence. An occurrence that the
+    /// previous expression enqueued is not repeated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn starts_after(&self) -> Instant {
+        self.schedule.declared_at.max(self.schedule.last_at.unwrap_or(Instant::FIRST))
+    }
+
+    /// The schedule after validation, which yielded its first occurrence or an error.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn validated(mut self, first: Result<Instant, String>) -> Self {
+        (self.schedule.next_at, self.error) = match first {
+            Ok(at) => (at, None),
+            Err(why) => (RUN_AT_MAX, Some(why)),
+        };
+        self
+    }
+
+    /// Merges this validated definition with the stored schedule, as [`Schedule::in_place_of`] does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_place_of(self, mut stored: Self) -> Self {
+        if stored.next_at().is_none() {
+            stored.schedule.next_at = self.schedule.next_at;
+        }
+        let schedule = self.schedule.in_place_of(stored.schedule);
+        Self { schedule, skip_overlap: self.skip_overlap, error: None, ..stored }
+    }
+}
