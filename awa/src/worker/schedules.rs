@@ -161,7 +161,12 @@ impl Schedules {
         let (now, stored) = read(client).await?;
         let read_at = tokio::time::Instant::now();
         // Others may change schedules meanwhile.
-        let mut next_look = now.after(client.heartbeats().silent_after);
+        let poll = client.heartbeats().silent_after;
+        let mut next_look = now.after(poll);
+        if stored.is_empty() {
+            // Most installations have no schedules, and a new one is usually announced.
+            next_look = next_look.after(poll);
+        }
         // A heartbeat may have inserted the worker's row again, without the mark.
         self.is_marked &= stored.is_empty();
         let revisions: BTreeSet<_> = stored.iter().map(|of| of.schedule.revision).collect();
