@@ -86,6 +86,8 @@ pub const RESCUE_ROWS_MAX: i64 = 1_000;
 pub const WAITING_CARRIED_MAX: i64 = 1_000;
 /// Bytes of the args and payloads of these jobs, as stored.
 pub const WAITING_CARRIED_BYTES_MAX: i64 = 1 << 20;
+/// Open receipts that a prune of the claim ring carries to the open slot. A slot with more stays.
+pub const RECEIPTS_CARRIED_MAX: i64 = 1_000;
 /// Slots of the queue ring (`R026-31`).
 pub const QUEUE_SLOTS: i32 = 16;
 /// Slots of the lease ring (`R026-31`).

@@ -21,6 +21,7 @@ use crate::step::Step;
 mod books;
 mod cancel;
 mod cancel_running;
+mod carry;
 mod claim;
 mod close;
 mod commit;

@@ -263,6 +263,8 @@ replies! {
     Deactivated(outcome: DeactivateOutcome);
     /// Whether the attempt is open, and so has the new lease.
     LeaseMaterialized { is_open: bool };
+    /// Receipts, ascending.
+    ReceiptsFound(receipts: Vec<ReceiptId>);
     /// The handles of tracked jobs, or why nothing was stored.
     JobsTracked(tracked: Result<Tracked, UserError>);
     /// The response to a signal, and its transaction if it was accepted.

@@ -79,6 +79,7 @@ begin
   return query
   select b.feature, b.uses
     from (values
+      ('carried attempts', (select count(*) from ({open_carried}) as c)),
       ('extended attempts', (select count(*) from {schema}.leases)),
       ('schedules that skip overlapping runs', (select count(*) from {schema}.schedules s where s.skip_overlap)),
       ('tracked jobs or jobs with steps', (select count(*) from {schema}.live_jobs j

@@ -424,7 +424,7 @@ with named_claims as materialized (
          b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
          a.first, a.last, ($4::int[])[a.first:a.last] as places,
          ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
-         t.receipts as closed_together, o.receipts as closed_singly
+         t.receipts as closed_together, o.receipts as closed_singly, b.deadline_at, b.worker_id, null::int as carried_to
     from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
    cross join lateral (
      select *
@@ -596,13 +596,13 @@ with clock as materialized (
   select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
     from (select statement_timestamp() as instant) as r
 ),
-named_claims as materialized (
+named_batches as materialized (
   select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
          b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
          b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
          a.first, a.last, ($4::int[])[a.first:a.last] as places,
          ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
-         t.receipts as closed_together, o.receipts as closed_singly
+         t.receipts as closed_together, o.receipts as closed_singly, b.deadline_at, b.worker_id, null::int as carried_to
     from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
    cross join lateral (
      select *
@@ -620,6 +620,23 @@ named_claims as materialized (
       where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
      offset 0) as o
    where coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
+                  = extract(epoch from b.claimed_at) * 1000000, true)
+),
+named_claims as not materialized (
+  select * from named_batches
+   union all
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.place,
+         array_fill(b.lane_seq, '{1}', array[b.place]), array_fill(b.job_id, '{1}', array[b.place]),
+         array_fill(b.run_lease, '{1}', array[b.place]), array_fill(b.attempt, '{1}', array[b.place]),
+         e.entry, e.entry, array[b.place], ($5::bigint[])[e.entry:e.entry], ($6::bigint[])[e.entry:e.entry],
+         null, null, b.deadline_at, b.worker_id, b.carried_to
+    from (select a.*
+            from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
+           where a.batch_id not in (select n.batch_id from named_batches n)
+          offset 0) as a
+   cross join lateral %2$s.carried_receipts(a.batch_id, a.batch_id + 4095) as b
+   cross join lateral (select a.first - 1 + array_position(($4::int[])[a.first:a.last], b.place) as entry) as e
+   where e.entry is not null and coalesce(((select nullif(current_setting('awa.claims', true), '')::jsonb) -> b.batch_id::text)::numeric
                   = extract(epoch from b.claimed_at) * 1000000, true)
 ),
 held as materialized (
@@ -656,7 +673,7 @@ left_progress as materialized (
   select nullif(current_setting('awa.progress', true), '')::jsonb as progress
 ),
 proved as materialized (
-  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
+  select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
          coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
     from named_claims b
@@ -762,9 +779,16 @@ deferred as (
 closures as (
   insert into %2$s.lease_claim_closures%7$s
          (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
-  select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, clock.instant
+  select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, statement_timestamp()
     from closing c
-   cross join clock
+   where c.carried_to is null
+),
+carried_closures as (
+  insert into %2$s.lease_claim_closures
+         (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
+  select c.carried_to, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, statement_timestamp()
+    from closing c
+   where c.carried_to is not null
 ),
 released as (
   delete from %2$s.leases l

@@ -424,7 +424,23 @@ begin
 end
 {quote};
 
--- Whether an attempt has not ended. Without its claim it has: a claim is removed once all its attempts have.
+-- The open receipts from `first` to `last` that a prune has carried. Statements that name one claim slot call it if they miss a
+-- batch, so they lock the other slots only then. It is volatile because it must take its snapshot after those locks.
+create or replace function {schema}.carried_receipts(first bigint, last bigint)
+returns table (claim_slot int, carried_to int, batch_id bigint, place int, receipt_id bigint, job_id bigint, run_lease bigint,
+               attempt smallint, ready_slot int, ready_generation bigint, lane_id bigint, lane_seq bigint,
+               claimed_at timestamptz, deadline_at timestamptz, worker_id bigint)
+language plpgsql volatile rows 1
+set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+as {quote}
+begin
+  return query
+  {open_carried}
+     and c.receipt_id between carried_receipts.first and carried_receipts.last;
+end
+{quote};
+
+-- Whether an attempt has not ended. A claim is removed once each of its attempts has ended or was carried.
 create or replace function {schema}.is_open(slot int, receipt bigint) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set plan_cache_mode = force_generic_plan
@@ -432,11 +448,12 @@ as {quote}
 declare
   batch constant bigint := receipt - receipt % {CLAIM_ROWS_MAX};
 begin
-  return exists (select from {schema}.lease_claim_batches b where b.claim_slot = slot and b.batch_id = batch)
-         and not exists (select from {schema}.lease_claim_closure_batches x
-                          where x.claim_slot = slot and x.batch_id = batch and x.receipts @> receipt)
-         and not exists (select from {schema}.lease_claim_closures x
-                          where x.claim_slot = slot and x.batch_id = batch and x.receipt_id = receipt);
+  return case when exists (select from {schema}.lease_claim_batches b where b.claim_slot = slot and b.batch_id = batch)
+              then not exists (select from {schema}.lease_claim_closure_batches x
+                                where x.claim_slot = slot and x.batch_id = batch and x.receipts @> receipt)
+               and not exists (select from {schema}.lease_claim_closures x
+                                where x.claim_slot = slot and x.batch_id = batch and x.receipt_id = receipt)
+              else exists (select from {schema}.carried_receipts(receipt, receipt)) end;
 end
 {quote};
 
@@ -690,30 +707,35 @@ select r.job_id,
        case when (r.job_id, a.run_lease) in (select w.job_id, w.run_lease from {schema}.leases w where w.state = 'waiting_external')
             then 'waiting_external' else 'running' end,
        l.queue, l.priority, l.enqueue_shard, r.kind, a.attempt, a.run_lease,
-       r.args, r.max_attempts, r.run_at, r.created_at, b.claimed_at, r.payload
-  from (select b.claim_slot, b.batch_id, b.ready_slot, b.lane_id, b.lane_seqs, b.attempts, b.run_leases, b.claimed_at
-          from {schema}.lease_claim_batches b
-         where b.batch_id >= 0 and b.batch_id < 9223372036854775807
-           and not exists (select from {schema}.lease_claim_closure_batches x
-                            where x.batch_id = b.batch_id and x.receipts @> int8range(b.batch_id, b.batch_id + b.n))
-        offset 0) as b
-  join {schema}.queue_lanes l on l.lane_id = b.lane_id
- cross join lateral (select coalesce(range_agg(x.range), '{}') as receipts
-                       from (select unnest(x.receipts) as range
-                               from {schema}.lease_claim_closure_batches x
-                              where x.batch_id = b.batch_id
-                              union all
-                             select int8range(x.receipt_id, x.receipt_id, '[]')
-                               from {schema}.lease_claim_closures x
-                              where x.claim_slot = b.claim_slot and x.batch_id = b.batch_id) as x) as c
- cross join lateral (select u.lane_seq, coalesce(b.attempts[u.place], b.attempts[1]) as attempt,
-                            coalesce(b.run_leases[u.place], b.run_leases[1]) as run_lease
-                       from unnest(b.lane_seqs) with ordinality as u (lane_seq, place)
-                      where not c.receipts @> (b.batch_id + u.place - 1) and u.lane_seq >= 0 and u.lane_seq < 9223372036854775807
-                     offset 0) as a
+       r.args, r.max_attempts, r.run_at, r.created_at, a.claimed_at, r.payload
+  from (select b.ready_slot, b.lane_id, a.lane_seq, a.attempt, a.run_lease, b.claimed_at
+          from (select b.claim_slot, b.batch_id, b.ready_slot, b.lane_id, b.lane_seqs, b.attempts, b.run_leases, b.claimed_at
+                  from {schema}.lease_claim_batches b
+                 where b.batch_id >= 0 and b.batch_id < 9223372036854775807
+                   and not exists (select from {schema}.lease_claim_closure_batches x
+                                    where x.batch_id = b.batch_id and x.receipts @> int8range(b.batch_id, b.batch_id + b.n))
+                offset 0) as b
+         cross join lateral (select coalesce(range_agg(x.range), '{}') as receipts
+                               from (select unnest(x.receipts) as range
+                                       from {schema}.lease_claim_closure_batches x
+                                      where x.batch_id = b.batch_id
+                                      union all
+                                     select int8range(x.receipt_id, x.receipt_id, '[]')
+                                       from {schema}.lease_claim_closures x
+                                      where x.claim_slot = b.claim_slot and x.batch_id = b.batch_id) as x) as c
+         cross join lateral (select u.lane_seq, coalesce(b.attempts[u.place], b.attempts[1]) as attempt,
+                                    coalesce(b.run_leases[u.place], b.run_leases[1]) as run_lease
+                               from unnest(b.lane_seqs) with ordinality as u (lane_seq, place)
+                              where not c.receipts @> (b.batch_id + u.place - 1) and u.lane_seq >= 0 and u.lane_seq < 9223372036854775807
+                             offset 0) as a
+         union all
+        select c.ready_slot, c.lane_id, c.lane_seq, c.attempt, c.run_lease, c.claimed_at
+          from ({open_carried}
+                  and c.receipt_id >= 0 and c.receipt_id < 9223372036854775807) as c) as a
+  join {schema}.queue_lanes l on l.lane_id = a.lane_id
  cross join lateral (select r.job_id, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.payload
                        from {schema}.ready_entries r
-                      where r.ready_slot = b.ready_slot and r.lane_id = b.lane_id and r.lane_seq = a.lane_seq
+                      where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq
                       limit 1) as r;
 comment on view {schema}.live_jobs is
   'Every job that has not ended, with its body: available, scheduled, retryable, waiting_external or running. Read only.';
@@ -1499,7 +1521,7 @@ declare
     'list_schedules()', 'remove_schedule(text)', 'set_schedule(text, text, jsonb, text, int, boolean)',
     'remove_queue(text)', 'reopen_queue(text)',
     'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
-    'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
+    'carried_receipts(bigint, bigint)', 'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
     'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])',
     'cached_position(bigint)',
@@ -1552,6 +1574,10 @@ begin
   if pg_catalog.format('%I.cached_enqueue(bigint, text, jsonb, smallint, jsonb)', {schema_name})::pg_catalog.regprocedure
      <> all (existing) then
     grant execute on function {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb) to public;
+  end if;
+  -- Likewise. It has the caller's privileges, and every outcome on the general path names it.
+  if pg_catalog.format('%I.carried_receipts(bigint, bigint)', {schema_name})::pg_catalog.regprocedure <> all (existing) then
+    grant execute on function {schema}.carried_receipts(bigint, bigint) to public;
   end if;
 
   for entry in

@@ -426,7 +426,9 @@ begin
   if not {schema}.is_open(slot, receipt)
      or not exists (select from {schema}.lease_claim_batches b
                      where b.claim_slot = slot and b.batch_id = receipt - receipt % {CLAIM_ROWS_MAX}
-                       and b.claimed_at = write_promise.claimed_at) then
+                       and b.claimed_at = write_promise.claimed_at
+                     union all
+                    select from {schema}.carried_receipts(receipt, receipt) c where c.claimed_at = write_promise.claimed_at) then
     return 'ended';
   end if;
   perform {schema}.activate();

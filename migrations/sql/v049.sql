@@ -80,3 +80,23 @@ begin
   end loop;
 end
 {quote};
+
+-- A prune carries open receipts to lease_claims. `issued_slot` is the claim slot that a receipt's worker knows it by.
+alter table {schema}.lease_claims add column if not exists worker_id bigint, add column if not exists issued_slot int;
+
+-- Existing maintainers can carry receipts without new grants.
+do {quote}
+declare
+  grantee text;
+begin
+  for grantee in
+    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end
+      from pg_catalog.pg_class c
+     cross join pg_catalog.aclexplode(c.relacl) a
+     where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
+       and c.relname = 'claim_ring_state' and a.privilege_type = 'UPDATE' and a.grantee <> c.relowner
+  loop
+    execute pg_catalog.format('grant insert on %I.lease_claims to %s', {schema_name}, grantee);
+  end loop;
+end
+{quote};

@@ -16,6 +16,7 @@ pub(crate) fn template() -> String {
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
+        ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
         ("ARGS_DEPTH_BYTES", &(2 * limits::ARGS_DEPTH_MAX)),

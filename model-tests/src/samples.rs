@@ -73,13 +73,15 @@ fn dead_letters() -> [Step; 2] {
     ]
 }
 
-fn leases() -> Result<[Step; 2], UserError> {
+fn leases() -> Result<[Step; 4], UserError> {
     let (batch, index) = (BatchId(4096), Place::new(1)?);
     let receipt = Receipt { claim_slot: SLOT, batch, index, job: JobId(7), run_lease: RunLease(1) };
     let state = Some(awa_core::LeaseState::WaitingExternal);
     Ok([
         Step::MaterializeLease { receipt, span: Span::from_secs(60), state },
         Step::ConfirmOverdue { receipts: vec![receipt] },
+        Step::FenceOpenReceipts { slot: SLOT },
+        Step::CarryReceipts { from: SLOT, to: Slot(4), receipts: vec![receipt.id()] },
     ])
 }
 

@@ -12,6 +12,7 @@
 mod activation;
 mod attempt;
 mod cancel;
+mod carry;
 mod check;
 mod dead_letter;
 mod death;
@@ -89,7 +90,7 @@ pub enum Raised {
     BadJson(String),
     /// A claim would count an attempt that no `smallint` holds (H87).
     OutOfRange(JobId),
-    /// These programs of an older release prevent activation.
+    /// These programs of an older release prevent activation, or are excluded by it.
     OlderPrograms(String),
     /// A row violates this check constraint.
     Check(&'static str),
@@ -144,6 +145,7 @@ pub struct World {
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
     history: history::History,
+    older_worker: Option<SessionId>,
     /// History variables, if [`World::record_history`] was called.
     ghost: Option<Arc<ghost::Ghost>>,
 }
@@ -182,6 +184,7 @@ impl World {
             deleted: 0,
             readers: None,
             history: history::History::default(),
+            older_worker: None,
             ghost: None,
         };
         let (by, opened_at) = (table::SETTLED, world.now);
@@ -316,6 +319,10 @@ impl World {
                 self.materialize_lease(s, receipt, *span, *state)
             }
             Step::ConfirmOverdue { receipts } => self.confirm_overdue(s, receipts),
+            Step::FenceOpenReceipts { slot } => self.fence_open_receipts(s, *slot),
+            Step::CarryReceipts { from, to, receipts } => {
+                self.carry_receipts(s, (*from, *to), receipts)
+            }
             Step::ReadLastId => Ok(Reply::LastIdRead(awa_core::JobId(self.last_position))),
             Step::CompleteCompact { receipts } => self.complete_compact(s, receipts),
             Step::CloseAttempts { exits } => self.close_attempts(s, exits),

@@ -26,7 +26,7 @@ with {clock},
 {requested},
 {left_progress},
 proved as materialized (
-  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
+  select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
          coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
 {proved}
@@ -114,13 +114,7 @@ deferred as (
    cross join lateral (select coalesce(c.delay_us, 0) as us) as span
    where c.ending in ('retry', 'snooze')
 ),
-closures as (
-  insert into {schema}.lease_claim_closures{in_slot}
-         (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
-  select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, clock.instant
-    from closing c
-   cross join clock
-),
+{single_closures},
 {released},
 settled as (
   delete from {schema}.cancel_requests r

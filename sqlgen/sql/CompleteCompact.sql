@@ -1,8 +1,8 @@
 -- Closes attempts as successes on the compact path (R026-04, R026-05, R026-07, R026-27), under their
 -- fences: one row of history for each segment, lane and claim slot, one closure for each claim.
--- Attempts that are not proved to be open, or have a materialised lease, are left alone.
+-- Attempts that are not proved to be open, have a materialised lease or were carried are left to the general path.
 --
--- $1 to $6: see leaf/named_claims.sql; places ascend within a claim, each once.
+-- $1 to $6: see leaf/named_batches.sql; places ascend within a claim, each once.
 --
 -- Columns: first bigint[] and last bigint[]: runs of receipts that were closed, in no promised order; NULL
 -- for none.
@@ -10,7 +10,9 @@
 -- Workers mostly return a whole claim, or a run of one. Such a claim is proved as a whole, by
 -- comparing arrays, and its arrays are stored as they are; only attempts of other claims are
 -- checked one by one.
-with {named_claims},
+with named_claims as materialized (
+  {named_batches}
+),
 {progressed},
 whole as materialized (
   select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,

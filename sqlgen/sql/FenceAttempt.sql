@@ -9,6 +9,6 @@
 -- Only after session/EndOwn.sql. Outside its transaction, each of the statements that were sent together would be one by itself,
 -- and end the attempt without its fence: the session ends before that.
 --
--- Columns: locked bool: whether the claim is there and is that worker's. Claims never change, so it doesn't matter that
--- the statement's snapshot is older than the locks.
+-- Columns: locked bool: whether the claim is there and is that worker's. Claims never change, and the statement's table
+-- lock keeps a prune from carrying this one, so it doesn't matter that its snapshot is older than the fence.
 {fence_attempt}) as locked

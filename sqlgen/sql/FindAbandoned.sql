@@ -9,6 +9,10 @@ with wanted as materialized (
    where b.worker_id = $3::bigint
      and b.batch_id <> all ($2::bigint[])
 ),
+carried as materialized (
+  {open_carried}
+     and c.{heap_scan} and c.worker_id = $3::bigint and {batch_of_receipt} <> all ($2::bigint[])
+),
 -- A lease does not protect the attempts of an unresponsive worker.
 extended as not materialized (
   select null::bigint as receipt_id where false

@@ -3,13 +3,9 @@
 -- $1 bigint: the job. Columns, in one row or none: see FindDueCancels.sql; grace_us and force_in_us are NULL if there is no
 -- request.
 with {job_place}
-select b.claim_slot, b.batch_id, a.receipt_id - b.batch_id + 1 as place, $1::bigint as job_id, a.run_lease, c.grace_us,
-       greatest(extract(epoch from c.force_at - statement_timestamp()) * 1000000, 0)::bigint as force_in_us
+select a.issued_slot as claim_slot, a.batch_id, a.receipt_id - a.batch_id + 1 as place, $1::bigint as job_id, a.run_lease,
+       c.grace_us, greatest(extract(epoch from c.force_at - statement_timestamp()) * 1000000, 0)::bigint as force_in_us
   from attempts a
- cross join lateral (select b.claim_slot, b.batch_id
-                       from {schema}.lease_claim_batches b
-                      where b.batch_id = a.batch_id
-                     offset 0) as b
   left join {schema}.cancel_requests c on c.job_id = $1 and c.run_lease = a.run_lease
  where (select receipts from open_receipts) @> a.receipt_id
  limit 1

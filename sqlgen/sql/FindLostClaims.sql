@@ -1,4 +1,4 @@
--- Finds the named claims that do not exist: a failover lost them, or they were pruned.
+-- Finds the named claims that are in neither claim table: a failover lost them, or they were pruned.
 --
 -- $1 bigint[]: batch ids. $2 timestamptz[]: when each was claimed. Columns: batch_id bigint, claimed_at timestamptz.
 select distinct a.batch_id, a.claimed_at
@@ -6,4 +6,6 @@ select distinct a.batch_id, a.claimed_at
  where not exists (select from {schema}.lease_claim_batches b
                     where b.batch_id = a.batch_id and b.claimed_at = a.claimed_at
                    offset 0)
+   and (a.batch_id, a.claimed_at)
+       not in (select {batch_of_receipt}, c.claimed_at from {schema}.lease_claims c where c.{heap_scan})
  order by a.batch_id, a.claimed_at

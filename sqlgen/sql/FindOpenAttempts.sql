@@ -15,10 +15,17 @@ with own as materialized (
              select int8range(x.receipt_id, x.receipt_id, '[]')
                from {schema}.lease_claim_closures x where x.claim_slot = b.claim_slot and x.batch_id = b.batch_id) as x) as c
    where b.worker_id = $1::bigint
+),
+carried as materialized (
+  {open_carried}
+     and c.{heap_scan} and c.worker_id = $1::bigint
 )
 select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_id,
        coalesce(u.run_lease, o.run_leases[1]) as run_lease, o.claimed_at
   from own o
  cross join lateral unnest(o.lane_seqs, o.job_ids, o.run_leases) with ordinality as u (lane_seq, job_id, run_lease, place)
  where not isempty(o.open) and o.open @> (o.batch_id + u.place - 1)
- order by o.claim_slot, o.batch_id, u.place
+ union all
+select c.claim_slot, c.batch_id, c.place, c.job_id, c.run_lease, c.claimed_at
+  from carried c
+ order by claim_slot, batch_id, place

@@ -8,6 +8,10 @@ with wanted as materialized (
    where b.deadline_at between '-infinity' and statement_timestamp()
      and b.batch_id <> all ($2::bigint[])
 ),
+carried as materialized (
+  {open_carried}
+     and c.deadline_at between '-infinity' and statement_timestamp() and {batch_of_receipt} <> all ($2::bigint[])
+),
 extended as not materialized (
   select l.receipt_id from {schema}.leases l where l.{heap_scan} and l.deadline_at > statement_timestamp()
 ),

@@ -7,6 +7,8 @@ select r.claim_slot, r.batch_id, r.receipt_id - r.batch_id + 1 as place, r.job_i
  cross join lateral (select b.claimed_at
                        from {schema}.lease_claim_batches b
                       where b.claim_slot = r.claim_slot and b.batch_id = r.batch_id
-                     offset 0) as b
+                      union all
+                     select c.claimed_at from {schema}.lease_claims c where c.receipt_id = r.receipt_id
+                      limit 1) as b
  where r.worker_id = $1::bigint
  order by r.claim_slot, r.receipt_id

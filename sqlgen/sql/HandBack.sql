@@ -12,7 +12,7 @@ with {named_claims},
 {requested},
 {left_progress},
 proved as materialized (
-  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id,
+  select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id,
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease,
          coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
 {proved}
@@ -45,12 +45,7 @@ returned as (
     left join {schema}.queue_ring_state s on true
    order by c.lane_id, c.lane_seq
 ),
-closures as (
-  insert into {schema}.lease_claim_closures{in_slot}
-         (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
-  select c.claim_slot, c.batch_id, c.receipt_id, c.ready_slot, c.ready_generation, statement_timestamp()
-    from closing c
-),
+{single_closures},
 {released},
 {forgotten}
 select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing

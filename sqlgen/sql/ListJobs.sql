@@ -88,7 +88,7 @@ attempts as (
    where p.batch_id >= 0 and p.batch_id < 9223372036854775807
      and (select receipts from open_receipts) @> (b.batch_id + u.place - 1)
    union all
-  select c.receipt_id, c.ready_slot, c.lane_id, c.lane_seq, c.attempt, c.run_lease, c.claimed_at, null
+  select c.receipt_id, c.ready_slot, c.lane_id, c.lane_seq, c.attempt, c.run_lease, c.claimed_at, c.worker_id
     from {schema}.lease_claims c
    where c.lane_id in (select lane_id from lanes) and (select receipts from open_receipts) @> c.receipt_id
 ),

@@ -15,10 +15,7 @@ select $1::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
        coalesce(d.created_at, w.created_at, r.created_at) as created_at,
        p.attempted_at, p.finalized_at,
        coalesce(d.args, w.args, r.args) as args, b.payload, b.payload #>> '{errors,-1,error}' as last_error,
-       (select c.worker_id
-          from {schema}.lease_claim_batches c
-         where p.place = 'running' and c.batch_id = (select a.batch_id from attempts a limit 1)
-         limit 1) as worker_id,
+       (select a.worker_id from attempts a where p.place = 'running' limit 1) as worker_id,
        d.ready_slot as history_slot
   from place p
   join {schema}.queue_lanes l on l.lane_id = p.lane_id

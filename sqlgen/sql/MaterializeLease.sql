@@ -11,8 +11,7 @@ with {clock},
 {held},
 proved as materialized (
   select b.claim_slot, b.ready_slot, b.ready_generation, b.lane_id, b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease,
-         b.batch_id + j.place - 1 as receipt_id,
-         (select c.deadline_at from {schema}.lease_claim_batches{in_slot} c where c.batch_id = b.batch_id) as deadline_at
+         b.batch_id + j.place - 1 as receipt_id, b.deadline_at
 {proved}
 ),
 replaced as (

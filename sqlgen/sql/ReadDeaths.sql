@@ -22,7 +22,11 @@ select a.batch_id + a.place - 1 as receipt_id, b.worker_id,
    select b.worker_id, b.ready_slot, b.ready_generation, b.lane_id, b.lane_seqs[a.place] as lane_seq
      from {schema}.lease_claim_batches b
     where b.claim_slot = a.claim_slot and b.batch_id = a.batch_id and b.worker_id is not null
-   offset 0) as b
+    union all
+   select c.worker_id, c.ready_slot, c.ready_generation, c.lane_id, c.lane_seq
+     from {schema}.lease_claims c
+    where c.receipt_id = a.batch_id + a.place - 1 and c.worker_id is not null
+    limit 1) as b
   left join lateral (
     select r.payload -> 'deaths' as deaths
       from {schema}.ready_entries r

@@ -9,8 +9,7 @@
 with {clock},
 {named_claims},
 proved as materialized (
-  select b.claim_slot, b.batch_id, j.job_id, j.run_lease, b.batch_id + j.place - 1 as receipt_id,
-         (select c.worker_id from {schema}.lease_claim_batches{in_slot} c where c.batch_id = b.batch_id) as worker_id
+  select b.claim_slot, b.batch_id, j.job_id, j.run_lease, b.batch_id + j.place - 1 as receipt_id, b.worker_id
 {proved}
 ),
 appended as (

@@ -11,9 +11,11 @@ given as materialized (
    cross join unnest($2::bigint[], $3::bigint[], $4::text[], $5::bigint[], $6::timestamptz[])
       as a (job_id, run_lease, value, batch_id, claimed_at)
    where a.value is not null
-     and exists (select from {schema}.lease_claim_batches b
-                  where b.batch_id = a.batch_id and b.claimed_at = a.claimed_at
-                 offset 0)
+     and (exists (select from {schema}.lease_claim_batches b
+                   where b.batch_id = a.batch_id and b.claimed_at = a.claimed_at
+                  offset 0)
+          or (a.batch_id, a.claimed_at)
+             in (select {batch_of_receipt}, c.claimed_at from {schema}.lease_claims c where c.{heap_scan}))
 ),
 saved as (
   insert into {schema}.attempt_progress as p (job_id, run_lease, worker_id, value)

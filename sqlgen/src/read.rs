@@ -153,6 +153,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::SilentFound => Reply::SilentFound(each(rows, silent_worker)?),
         Kind::WorkersListed => Reply::WorkersListed(each(rows, listed_worker)?),
         Kind::Closed => Reply::Closed(closed(rows)?),
+        Kind::ReceiptsFound => Reply::ReceiptsFound(closed(rows)?),
         Kind::Located => Reply::Located(optional(rows, jobs::location)?),
         Kind::ReadyLocated => Reply::ReadyLocated(each(rows, jobs::ready_ref)?),
         Kind::LastIdRead => Reply::LastIdRead(JobId(only(rows)?.get("job_id")?)),

@@ -1,6 +1,7 @@
 //! Renders a step as its statement: one match arm per variant, so that a new step breaks the build here.
 
 mod attempts;
+mod carry;
 mod deaths;
 mod identity;
 mod jobs;
@@ -291,6 +292,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             leases::materialize(sql, receipt, *span, *state)
         }
         Step::ConfirmOverdue { receipts } => leases::confirm_overdue(sql, receipts),
+        Step::FenceOpenReceipts { slot } => carry::fence_open(sql, *slot),
+        Step::CarryReceipts { from, to, receipts } => carry::receipts(sql, *from, *to, receipts),
         Step::Beat { process } => workers::beat(sql, process),
         Step::SaveProgress { worker, of } => {
             sql.plan_and_bind(sql!("SaveProgress"), workers::progress(values![worker.0], of))

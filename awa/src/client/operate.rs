@@ -374,7 +374,8 @@ impl Client {
         takes_waiting: bool,
     ) -> Result<PruneReport, Error> {
         let prune = prune_of(ring, Some(slot), own).with_stored_retention();
-        self.run_prune(if takes_waiting { prune.with_waiting() } else { prune }).await
+        self.run_prune(if takes_waiting { prune.with_waiting().with_receipts() } else { prune })
+            .await
     }
 
     pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneReport, Error> {

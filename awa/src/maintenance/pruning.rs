@@ -20,7 +20,7 @@ pub(super) type Blockers = BTreeMap<Slot, LockHolder>;
 pub(super) enum Waiting {
     /// Waiting jobs keep the slot from being pruned.
     Stay,
-    /// Waiting jobs move to the open slot, if they are few.
+    /// Waiting jobs, or open receipts in the claim ring, move to the open slot if they are few.
     GoAlong,
 }
 

@@ -1,6 +1,7 @@
 //! The worker: handlers, heartbeats, schedules and shutdown.
 
 mod attempts;
+mod carried;
 mod delays;
 mod deploys;
 mod extensions;

@@ -9,6 +9,6 @@ create publication soak for table
   soak.ordered, soak.handled, soak.versions, soak.applied, soak.observed,
   awa.promises, awa.needs, awa.watches, awa.wake_ups, awa.failure_hooks,
   awa.queue_lanes, awa.ready_entries, awa.ready_tombstones, awa.deferred_jobs,
-  awa.lease_claim_batches, awa.lease_claim_closure_batches, awa.lease_claim_closures,
+  awa.lease_claim_batches, awa.lease_claims, awa.lease_claim_closure_batches, awa.lease_claim_closures,
   awa.receipt_completion_batches, awa.receipt_completion_tombstones, awa.done_entries,
   awa.queue_terminal_rollups;

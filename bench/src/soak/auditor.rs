@@ -178,6 +178,7 @@ impl Auditor {
             }
             Change::Undeferred { .. }
             | Change::Claimed { .. }
+            | Change::Carried { .. }
             | Change::Closed { .. }
             | Change::Removed { .. }
             | Change::Withdrawn { .. }
@@ -238,15 +239,11 @@ impl Auditor {
                     self.tally.repeated += u64::from(had_succeeded);
                     let (slot, claim_slot, receipt) = (*slot, *claim_slot, *receipt);
                     let (attempt, deadline) = (*attempt, *deadline);
-                    job.places.push(Place::Running {
-                        slot,
-                        claim_slot,
-                        receipt,
-                        attempt,
-                        deadline,
-                    });
+                    let running = Place::Running { slot, claim_slot, receipt, attempt, deadline };
+                    job.places.push(running);
                 }
             }
+            Change::Carried { job, claim_slot } => self.carry(*job, *claim_slot, place, audited),
             Change::Closed { receipt } => self.close(*receipt, place, audited),
             Change::Removed { slot, seq } => {
                 if let Some(job) = self.history.remove(&(*slot, *seq)) {
@@ -288,6 +285,18 @@ impl Auditor {
             | Change::Updated { .. }
             | Change::Applied { .. }
             | Change::Workflow(_) => {}
+        }
+    }
+
+    /// Moves a running job's receipt to another claim slot. For any other job, the copy reopens an attempt.
+    fn carry(&mut self, job: i64, to: i32, place: usize, audited: &mut Audited) {
+        audited.told.push((job, place));
+        let places = self.jobs.get_mut(&job).map(|known| known.places.as_mut_slice());
+        if let Some([Place::Running { claim_slot, .. }]) = places {
+            *claim_slot = to;
+        } else {
+            let was = self.whereabouts(job);
+            self.report(job, Wrong::RanAgain(was), audited);
         }
     }
 

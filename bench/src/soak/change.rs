@@ -50,6 +50,8 @@ pub(crate) enum Change {
         deadline: Option<At>,
         worker: Option<i64>,
     },
+    /// A prune carried an attempt's receipt to another slot of the claim ring.
+    Carried { job: i64, claim_slot: i32 },
     /// An attempt ended.
     Closed { receipt: i64 },
     /// A job has ended: by the end of an attempt, by an operator, or as the copy that a prune made.
@@ -109,6 +111,7 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
             error: last_error(row)?,
         }],
         "lease_claim_batches" => claimed(row)?,
+        "lease_claims" => vec![carried(row)?],
         "lease_claim_closure_batches" => {
             let runs = row.runs("receipts")?.into_iter();
             runs.flat_map(|(from, to)| from..to).map(|receipt| Change::Closed { receipt }).collect()
@@ -178,7 +181,7 @@ pub(crate) fn emptied(table: &Table) -> Result<Option<Change>> {
         "ready_entries" => Emptied::Ready,
         "receipt_completion_batches" => Emptied::Batches,
         "done_entries" => Emptied::History,
-        "lease_claim_batches" => Emptied::Claims,
+        "lease_claim_batches" | "lease_claims" => Emptied::Claims,
         "ready_tombstones"
         | "receipt_completion_tombstones"
         | "lease_claim_closure_batches"
@@ -193,6 +196,10 @@ pub(crate) fn emptied(table: &Table) -> Result<Option<Change>> {
 fn parent_and_slot(table: &str) -> (&str, Option<i32>) {
     let parted = table.rsplit_once('_').and_then(|(name, slot)| Some((name, slot.parse().ok()?)));
     parted.map_or((table, None), |(name, slot)| (name, Some(slot)))
+}
+
+fn carried(row: &Row) -> Result<Change> {
+    Ok(Change::Carried { job: row.get("job_id")?, claim_slot: row.get("claim_slot")? })
 }
 
 fn claimed(row: &Row) -> Result<Vec<Change>> {

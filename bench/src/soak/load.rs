@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Result;
-use awa::engine::ops::PruneOutcome;
+use awa::engine::ops::{Prune, PruneOutcome};
+use awa::engine::rules::Floor;
 use awa::engine::{Ring, SlotState};
 use awa::{Client, Error, Job, JobFilter, JobId, Kind, TerminalFilter};
 use tokio::sync::watch;
@@ -226,8 +227,15 @@ pub(crate) async fn turn(
         told.hear(client.rotate(ring).await);
         let Some(view) = told.hear(client.ring(ring).await) else { continue };
         let sealed = view.slots.iter().filter(|slot| slot.state == SlotState::Sealed);
+        let carries = ring == Ring::Claim && chance.once_in(2);
         for slot in sealed.map(|slot| slot.slot).filter(|_| chance.once_in(2)) {
-            let pruned = told.hear(client.prune(ring, Some(slot), FAILED_RETENTION).await);
+            let pruned = if carries {
+                // As the leader would if the ring needed the slot.
+                let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();
+                told.hear(client.run(carry).await).and_then(Result::ok)
+            } else {
+                told.hear(client.prune(ring, Some(slot), FAILED_RETENTION).await)
+            };
             // A slot that can't be pruned because its contents are wrong is a violation.
             if let Some(PruneOutcome::Faulty { slot, fault }) = pruned {
                 told.report(format!("{slot} of the {ring} ring can't be pruned: {fault}"));

@@ -97,6 +97,7 @@ impl Witness {
                 }
                 Change::Lane { .. }
                 | Change::Undeferred { .. }
+                | Change::Carried { .. }
                 | Change::Closed { .. }
                 | Change::Removed { .. }
                 | Change::Withdrawn { .. }

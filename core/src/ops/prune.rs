@@ -13,10 +13,7 @@
 //! A slot with waiting jobs stays, unless the ring needs it and they are few: then they are moved
 //! ([`Prune::with_waiting`]).
 //!
-//! The claim ring's gate costs more the more attempts were closed one by one. It is probed before
-//! the lock; under the lock it is enough that the number of claims is unchanged, since claims and
-//! closures only grow. After a late claim, by a transaction that had looked up the open slot before
-//! this one was sealed, the gate is probed again.
+//! Likewise, a claim slot with open receipts stays unless they are carried ([`Prune::with_receipts`]).
 //!
 //! Completed jobs of queues that keep them are moved to the dead letters before, by [`KeepCompleted`](super::KeepCompleted).
 //! A prune that finds any leaves its slot.
@@ -31,7 +28,7 @@ use core::num::NonZeroU32;
 
 use super::books::{balance, counted, sum};
 use super::gates::{Gates, Held, WholeRing};
-use super::{End, Ended, Operation, Transaction, retention};
+use super::{End, Ended, Operation, Transaction, carry, retention};
 use crate::damage::Miscount;
 use crate::fault::Fault;
 use crate::ids::Generation;
@@ -42,8 +39,8 @@ use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
 use crate::rules::{Cutoff, Floor};
 use crate::step::Gate;
 use crate::step::ask::{
-    CarryForward, CarryWaiting, CountClaims, Exclude, ExcludeWriters, FoldRollup, LockRing,
-    LockSlot, MarkPruned, MeasureWaiting, ReadRetention, SurveyTerminal, Truncate,
+    CarryForward, CarryWaiting, Exclude, ExcludeWriters, FoldRollup, LockRing, LockSlot,
+    MarkPruned, MeasureWaiting, ReadRetention, SurveyTerminal, Truncate,
 };
 
 /// The default wait for an exclusive lock; never zero, which PostgreSQL takes for "for ever".
@@ -57,6 +54,7 @@ pub struct Prune {
     floor: Floor,
     timeout_ms: NonZeroU32,
     takes_waiting: bool,
+    takes_receipts: bool,
     uses_stored: bool,
 }
 
@@ -189,7 +187,8 @@ impl Prune {
     #[must_use]
     pub const fn oldest(ring: Ring, floor: Floor) -> Self {
         let timeout_ms = LOCK_TIMEOUT_DEFAULT;
-        Self { ring, slot: None, floor, timeout_ms, takes_waiting: false, uses_stored: false }
+        let (takes_waiting, takes_receipts, uses_stored) = (false, false, false);
+        Self { ring, slot: None, floor, timeout_ms, takes_waiting, takes_receipts, uses_stored }
     }
 
     /// Prunes `slot`, for when the oldest one is held (law 7).
@@ -217,6 +216,14 @@ impl Prune {
     #[must_use]
     pub const fn with_waiting(mut self) -> Self {
         self.takes_waiting = true;
+        self
+    }
+
+    /// Also carries open receipts to the open slot, if the installation is activated and they are no more than
+    /// [`RECEIPTS_CARRIED_MAX`](crate::limits::RECEIPTS_CARRIED_MAX). For the claim ring, when it needs the slot.
+    #[must_use]
+    pub const fn with_receipts(mut self) -> Self {
+        self.takes_receipts = true;
         self
     }
 
@@ -285,18 +292,10 @@ impl Prune {
         let (ring, slot, timeout_ms) = (self.ring, victim.segment.slot, self.timeout_ms.get());
         let lock = LockSlot { ring, slot };
         let exclude = Exclude { ring, slot, timeout_ms };
+        let carries_to = self.takes_receipts.then_some(victim.to.slot);
         let mut books = Books::default();
         match ring {
-            Ring::Claim => {
-                let count = CountClaims { slot };
-                let (_, claims, held) = tx.ask((lock, count.clone(), self.look(slot).1)).await?;
-                counted("claims", claims)?;
-                free(slot, &held)?;
-                let (_, now) = tx.ask((exclude, count)).await?;
-                if now != claims {
-                    free(slot, &tx.ask(Gates(self.gates(slot))).await?)?;
-                }
-            }
+            Ring::Claim => carry::vacate(tx, slot, carries_to, timeout_ms).await?,
             Ring::Lease => {
                 let (_, held) = tx.ask((lock, Gates(self.gates(slot)))).await?;
                 free(slot, &held)?;
@@ -436,7 +435,7 @@ fn in_use(slot: Slot, (reason, witness): Held) -> End<PruneOutcome> {
 }
 
 /// Ends the prune if something holds the slot.
-fn free(slot: Slot, held: &[Held]) -> Result<(), End<PruneOutcome>> {
+pub(super) fn free(slot: Slot, held: &[Held]) -> Result<(), End<PruneOutcome>> {
     held.first().map_or(Ok(()), |held| Err(in_use(slot, *held)))
 }
 

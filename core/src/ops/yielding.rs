@@ -16,7 +16,7 @@ use crate::yielding::{Clearance, Primary, Yield};
 /// Runs a [`Prune`](super::Prune), a [`Rollup`](super::Rollup) or a [`Rebuild`](super::Rebuild),
 /// and rolls it back if it could harm a backup. It looks for readers:
 ///
-/// - before writers are locked out, so that no carry is wasted;
+/// - before writers are locked out or receipts are copied, so that no carry is wasted;
 /// - before it requests exclusive locks, because a waiting request fails a parallel dump, and
 ///   standbys replay a granted one even after a rollback;
 /// - after TRUNCATE, immediately before COMMIT.
@@ -79,7 +79,7 @@ impl<T: Transaction> Guard<'_, T> {
     }
 
     async fn guarded(&mut self, mut steps: Vec<Step>, commits: bool) -> Result<Vec<Reply>, Stop> {
-        if let Some(at) = steps.iter().position(locks_slots) {
+        if let Some(at) = steps.iter().position(needs_check) {
             let locking = steps.split_off(at);
             let mut replies = self.checked(steps).await?;
             replies.extend(self.tx.flush(locking, commits).await?);
@@ -108,13 +108,15 @@ impl<T: Transaction> Transaction for Guard<'_, T> {
     }
 }
 
-const fn locks_slots(step: &Step) -> bool {
+/// Whether the step locks a slot, or writes rows that a yield would leave dead.
+const fn needs_check(step: &Step) -> bool {
     matches!(
         step,
         Step::ExcludeWriters { .. }
             | Step::Exclude { .. }
             | Step::ExcludeDeltas { .. }
             | Step::ExcludeCounters { .. }
+            | Step::CarryReceipts { .. }
     )
 }
 

@@ -17,7 +17,7 @@
 //!
 //! - If the ring needs slots and none can be pruned, a slot that only a few waiting jobs hold is
 //!   pruned, and they are moved to the open slot. The rule for failures holds for them, too, so
-//!   they are rewritten as rarely.
+//!   they are rewritten as rarely. In the claim ring, a slot's open receipts are carried instead.
 //! - A slot that can't be pruned now is skipped and tried again after a back-off (law 7).
 //! - A carry that fails leaves its copies as dead rows in the open slot, and SQL can't see how full the disk is.
 //!   So ripe slots without a carry go first, and a slot whose tries fail waits for an operator once dead rows
@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 
 use crate::fault::Fault;
 use crate::job::SlotLoad;
-use crate::ring::{RingView, Segment, SlotView};
+use crate::ring::{Ring, RingView, Segment, SlotView};
 use crate::time::{Instant, Span};
 use crate::yielding::Yield;
 
@@ -76,7 +76,7 @@ pub enum RingAction {
     },
     /// Try to prune this slot and move its waiting jobs to the open one: the ring needs it, and no
     /// other slot can be pruned. Report it as the others; jobs that still wait are
-    /// [`BlockedReason::Active`] then.
+    /// [`BlockedReason::Active`] then. In the claim ring, carry the slot's open receipts.
     PruneWithWaiting {
         /// A sealed segment.
         slot: Segment,
@@ -309,7 +309,11 @@ impl RingPolicy {
                 continue;
             }
             let along_at = blocked.filter(|_| needed > 0).map_or(Instant::LAST, |blocked| {
-                self.config.waiting_go_along_at(&slot, load, &blocked.reason)
+                if view.ring == Ring::Claim && blocked.reason == BlockedReason::Active {
+                    blocked.retry_at
+                } else {
+                    self.config.waiting_go_along_at(&slot, load, &blocked.reason)
+                }
             });
             if along_at <= view.now {
                 found.with_waiting = found.with_waiting.or(Some(slot.segment()));

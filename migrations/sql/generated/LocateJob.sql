@@ -50,7 +50,8 @@
     attempts as materialized (
       select b.claim_slot, b.batch_id, b.batch_id + i.place - 1 as receipt_id,
              coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
-             coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease, b.claimed_at
+             coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease, b.claimed_at, b.worker_id,
+             b.claim_slot as issued_slot
         from newest r
        cross join spent e
        cross join lateral (select b.*
@@ -60,7 +61,8 @@
        cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
        where b.ready_slot = r.ready_slot and b.lane_id = r.lane_id and i.place is not null
        union all
-      select c.claim_slot, c.receipt_id - c.receipt_id % 4096, c.receipt_id, c.attempt, c.run_lease, c.claimed_at
+      select c.claim_slot, c.receipt_id - c.receipt_id % 4096, c.receipt_id, c.attempt, c.run_lease, c.claimed_at, c.worker_id,
+             coalesce(c.issued_slot, c.claim_slot)
         from newest r
         join {schema}.lease_claims c on c.lane_id = r.lane_id and c.lane_seq = r.lane_seq
        where c.job_id = $1 and c.ctid >= '(0,0)'

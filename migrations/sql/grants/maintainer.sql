@@ -3,6 +3,7 @@
 -- then how old their transactions are. Without it, it takes each for one that pins the horizon, and rollups wait.
 grant insert, update on {schema}.leadership to {role};
 grant update on {schema}.deferred_jobs to {role};
+grant insert on {schema}.lease_claims to {role};
 grant update on {schema}.queue_ring_state, {schema}.lease_ring_state, {schema}.claim_ring_state,
   {schema}.dead_letter_ring_state to {role};
 grant update on {schema}.queue_ring_slots, {schema}.lease_ring_slots, {schema}.claim_ring_slots,

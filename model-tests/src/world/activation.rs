@@ -1,11 +1,11 @@
-//! Activation. The World runs no older programs; a test can only declare that some are running.
+//! Activation. A test can declare that an older program leads, or that a session is an older worker.
 
 use awa_core::{DeactivateOutcome, Reply};
 
-use super::lock::{Key, Mode, Rel, SessionId};
+use super::lock::{Key, Mode, SessionId};
 use super::rows::Installation;
 use super::table::{SETTLED, View};
-use super::{Done, Raised, Stop, World};
+use super::{Done, Mutation, Raised, Stop, World};
 
 impl World {
     /// Declares whether a program of an older release leads, which prevents activation.
@@ -16,6 +16,35 @@ impl World {
         if leads {
             rows.insert(SETTLED, Installation::OlderLeader);
         }
+    }
+
+    /// Declares which session is a worker of an older release. Its claims fail once the installation is
+    /// activated, and its outcomes don't find carried receipts.
+    pub const fn set_older_worker(&mut self, session: Option<SessionId>) {
+        self.older_worker = session;
+    }
+
+    pub(crate) fn is_older(&self, s: SessionId) -> bool {
+        self.older_worker == Some(s)
+    }
+
+    /// Remembers what a check in a statement before the claim would find, for the mutant that relies on one.
+    pub(crate) fn note_activation(&mut self, s: SessionId) {
+        if self.is_older(s) {
+            self.txn(s).was_activated = self.has(&self.view(s), Installation::Activated);
+        }
+    }
+
+    /// Models the default of a claim's `protocol`. Returns whether an older worker claims.
+    pub(crate) fn admit_older(&mut self, s: SessionId) -> Done<bool> {
+        if !self.is_older(s) {
+            return Ok(false);
+        }
+        let is_early = self.mutation == Mutation::MarkerReadBeforeClaim;
+        if if is_early { self.txn(s).was_activated } else { self.is_activated(s)? } {
+            return Err(Stop::Raised(Raised::OlderPrograms("this worker".to_owned())));
+        }
+        Ok(true)
     }
 
     /// Models the SQL function `activate`. It may wait, so a step must call it before its first write.
@@ -60,10 +89,11 @@ impl World {
 
     /// The same list as in the SQL function `activation_blockers`.
     fn activation_blockers(&mut self, s: SessionId) -> Done<Vec<(String, i64)>> {
-        self.read(s, &[Rel::Leases])?;
+        self.read(s, super::attempt::CLAIMS)?;
         let (t, view) = (&self.tables, self.view(s));
         let registered = self.places_of(&view, &|job| self.promise(&view, job, "").is_some());
         let mut all = [
+            ("carried attempts", self.open_claims(&view, |c| c.carried.is_some()).len()),
             ("extended attempts", t.leases.seen(&view).count()),
             (
                 "schedules that skip overlapping runs",

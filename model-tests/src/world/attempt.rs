@@ -38,8 +38,10 @@ impl World {
             self.lock(s, Key::Attempt(receipt.id()))?;
         }
         let view = self.view(s);
+        let is_closed = |c: &Claim| c.carried.is_some_and(|r| self.closed(&view).contains(&r.id()));
         let mut claims = self.tables.claims.seen(&view);
-        let locked = claims.any(|c| c.batch == receipt.batch && c.worker == worker);
+        let locked =
+            claims.any(|c| c.batch == receipt.batch && c.worker == worker && !is_closed(c));
         Ok(Reply::Tried { locked })
     }
 
@@ -51,10 +53,11 @@ impl World {
         closed: &BTreeSet<ReceiptId>,
         r: &Receipt,
     ) -> Option<(Claim, Taken)> {
-        let at = usize::from(r.index.get()) - 1;
-        let mut claims = self.tables.claims.seen(view);
-        let claim = claims.find(|c| c.slot == r.claim_slot && c.batch == r.batch)?;
-        let taken = claim.jobs.get(at)?;
+        let (claim, taken) = self.claim_of(view, r.claim_slot, r.id())?;
+        let misses_carried = self.is_older(s) || self.mutation == Mutation::CarriedReceiptMissed;
+        if claim.carried.is_some() && misses_carried {
+            return None;
+        }
         let open = !closed.contains(&r.id()) || self.mutation == Mutation::ClosesTwice;
         let fits = taken.job == r.job && taken.run_lease == r.run_lease && open;
         let fits = fits && self.is_same_history(s, claim);
@@ -74,6 +77,9 @@ impl World {
         let named: BTreeMap<ReceiptId, &Receipt> = receipts.iter().map(|r| (r.id(), r)).collect();
         for (id, r) in named.into_iter().filter(|(id, _)| !leased.contains(id)) {
             let Some((claim, taken)) = self.proved(s, &view, &closed, r) else { continue };
+            if claim.carried.is_some() {
+                continue;
+            }
             closures.entry((claim.slot, claim.batch, claim.ready)).or_default().push(id);
             let group = groups.entry((claim.ready, claim.lane, claim.slot)).or_default();
             group.push((taken, claim.claimed_at));

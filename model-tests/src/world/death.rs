@@ -55,11 +55,8 @@ impl World {
         let view = self.view(s);
         let bodies = self.bodies(&view);
         let casualty = |receipt: &Receipt| {
-            let mut claims = self.tables.claims.seen(&view);
-            let claim =
-                claims.find(|c| c.slot == receipt.claim_slot && c.batch == receipt.batch)?;
+            let (claim, taken) = self.claim_of(&view, receipt.claim_slot, receipt.id())?;
             let worker = claim.worker?;
-            let taken = claim.jobs.get(usize::from(receipt.index.get()) - 1)?;
             let ready = ready_of(&bodies, claim.ready, claim.lane, taken.seq);
             let deaths = deaths_of(ready.and_then(|ready| ready.body.payload.as_deref()));
             let involvement = match self.tables.saved.one(&view, |row| is_marker_of(row, worker)) {

@@ -3,7 +3,7 @@
 //! A line is `table: column=value ...`, columns by name, lines sorted. Values are what
 //! `jsonb_each_text(to_jsonb(row))` gives, with `null` for NULL; columns of time say `set` or `null`, also
 //! where they are arrays, and so does `at` in each of a payload's errors. Tables and columns are
-//! those of v026 and v032; `lease_claims`, which no step writes, is left out.
+//! those of v026 and v032.
 
 use std::fmt::Display;
 
@@ -195,11 +195,18 @@ impl World {
             payload = payload(d.body.payload.as_ref()) }
         }
         for c in t.claims.seen(&view) {
+            if let Some(r) = c.carried {
+                row! { out, "lease_claims", at(c.ready, c.lane); claim_slot = c.slot.0,
+                issued_slot = r.claim_slot.0, receipt_id = r.id().0, job_id = r.job.0,
+                run_lease = r.run_lease.0, attempt = c.jobs[0].attempt.0, lane_seq = c.jobs[0].seq.0,
+                claimed_at = "set", deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)) }
+                continue;
+            }
             let jobs: Vec<&Taken> = c.jobs.iter().collect();
             row! { out, "lease_claim_batches", [at(c.ready, c.lane), arrays(&jobs)].concat();
             claim_slot = c.slot.0, n = jobs.len(), batch_id = c.batch.0, claimed_at = "set",
             deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)),
-            protocol = PROTOCOL }
+            protocol = or_null((!c.is_older).then_some(PROTOCOL)) }
         }
         for c in t.closure_batches.seen(&view) {
             let receipts = Ranges::of(c.receipts.iter().map(|r| (r.0, r.0 + 1)));

@@ -135,9 +135,8 @@ impl World {
     ) -> BTreeMap<ReceiptId, (&'a Claim, usize)> {
         let closed = self.closed(view);
         let claims = self.tables.claims.seen(view).filter(|c| claims(c));
-        let receipts = claims.flat_map(|c| {
-            (0..c.jobs.len()).map(move |place| (ReceiptId(c.batch.0 + place as i64), (c, place)))
-        });
+        let receipts = claims
+            .flat_map(|c| (0..c.jobs.len()).map(move |place| (c.receipt(place).id(), (c, place))));
         receipts.filter(|(receipt, _)| !closed.contains(receipt)).collect()
     }
 

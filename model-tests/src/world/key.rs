@@ -9,7 +9,7 @@ use awa_core::{
 use super::attempt::CLAIMS;
 use super::job::{Found, PLACES, hydrate};
 use super::lock::{Key, Mode, Rel, SessionId};
-use super::rows::{Claim, Done as Ended, HeldKey, KeyRow};
+use super::rows::{Done as Ended, HeldKey, KeyRow};
 use super::table::View;
 use super::{Done, Mutation, Stop, World};
 
@@ -290,11 +290,7 @@ impl World {
 
     /// The job of an attempt, if that is open.
     fn job_of(&self, view: &View, (slot, receipt): (Slot, ReceiptId)) -> Option<JobId> {
-        let mut claims = self.tables.claims.seen(view).filter(|claim| claim.slot == slot);
-        let place = |claim: &Claim| {
-            (0..claim.jobs.len()).find(|place| claim.receipt(*place).id() == receipt)
-        };
-        let job = claims.find_map(|claim| Some(claim.jobs[place(claim)?].job))?;
+        let job = self.claim_of(view, slot, receipt)?.1.job;
         (!self.closed(view).contains(&receipt)).then_some(job)
     }
 

@@ -41,7 +41,7 @@ impl World {
         let (job, run_lease) = (taken.job, taken.run_lease);
         let lease = Lease {
             at,
-            claim_slot: claim.slot,
+            claim_slot: receipt.claim_slot,
             job,
             run_lease,
             receipt: id,

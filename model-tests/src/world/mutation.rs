@@ -182,6 +182,18 @@ mutations! {
     CarriedFailureSettles,
     /// A hook stays registered after it was enqueued.
     HookKept,
+    /// A prune carries receipts without their fences.
+    CarryUnfenced,
+    /// A prune carries a receipt that was closed between its snapshot and its fence.
+    ClosedReceiptCarried,
+    /// A prune drops a receipt that was carried before.
+    SecondCarryForgets,
+    /// An outcome searches only the batches.
+    CarriedReceiptMissed,
+    /// A prune carries an older worker's receipt.
+    OlderClaimCarried,
+    /// An older worker's claim relies on a check of the marker that precedes its snapshot.
+    MarkerReadBeforeClaim,
 }
 
 impl Mutation {

@@ -178,6 +178,7 @@ impl World {
         self.hold(s, &[Rel::Claims], slot, Mode::AccessShare)?;
         let view = self.view(s);
         let claims = self.tables.claims.seen(&view).filter(|c| c.slot == slot).count();
+        self.txn(s).earlier_open = Some(self.open_in(&view, slot));
         Ok(Reply::ClaimsCounted { claims: claims as i64 })
     }
 
@@ -263,7 +264,8 @@ impl World {
             let (dropped, carried) = match ring {
                 Ring::Queue => (queue + done.len() - carried, carried),
                 Ring::Lease => (t.leases.seen(&view).filter(|l| l.at.slot == slot).count(), 0),
-                Ring::Claim => (claim, 0),
+                Ring::Claim if self.has_batch(&view, slot) => (claim, 0),
+                Ring::Claim => (0, 0),
                 Ring::DeadLetter => (0, done.len()),
             };
             let facts = done.iter().map(|d| d.finalized_at);

@@ -46,8 +46,10 @@ row! {
     Delta { at: Segment, lane: LaneId, bucket: Bucket, state: JobState, delta: i64 }
     /// One attempt of a batch.
     Taken { seq: LaneSeq, job: JobId, run_lease: RunLease, attempt: Attempt }
+    /// A batch, or one receipt that was `carried`. `is_older`: a worker of an older release made it.
     Claim { slot: Slot, batch: BatchId, ready: Segment, lane: LaneId, claimed_at: Instant,
-        deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId> }
+        deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId>, is_older: bool,
+        carried: Option<Receipt> }
     WorkerRow { beat_at: Instant, process: WorkerProcess, fires_schedules: bool }
     /// A request to cancel an attempt.
     CancelRow { force_at: Instant, receipt: Receipt, worker: Option<WorkerId>, grace: Span }
@@ -169,9 +171,19 @@ impl Claim {
     /// # Panics
     /// No claim has so many jobs.
     pub(crate) fn receipt(&self, place: usize) -> Receipt {
+        if let Some(receipt) = self.carried {
+            return receipt;
+        }
         let Taken { job, run_lease, .. } = self.jobs[place];
         let index = Place::new(place as i64 + 1).unwrap_or_else(|error| panic!("{error}"));
         Receipt { claim_slot: self.slot, batch: self.batch, index, job, run_lease }
+    }
+
+    /// The attempt with this receipt id, if this claim holds it and `slot` issued it.
+    pub(crate) fn attempt(&self, slot: Slot, id: ReceiptId) -> Option<&Taken> {
+        let first = self.receipt(0);
+        let place = usize::try_from(id.0 - first.id().0).ok()?;
+        self.jobs.get(place).filter(|_| first.claim_slot == slot)
     }
 }
 

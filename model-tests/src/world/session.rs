@@ -31,6 +31,10 @@ pub(crate) struct Txn {
     pub(crate) expected_claims: Vec<ClaimId>,
     /// The leases that the last `WaitBriefly` saw.
     pub(crate) earlier_leases: Option<super::lease::Deadlines>,
+    /// The open receipts of the slot when `CountClaims` last ran.
+    pub(crate) earlier_open: Option<Vec<awa_core::ReceiptId>>,
+    /// Whether the installation was activated when an older worker read the position.
+    pub(crate) was_activated: bool,
     /// Whether the lane that it was to claim from is paused.
     pub(crate) paused: bool,
     pub(crate) enqueued: i64,

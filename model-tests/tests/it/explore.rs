@@ -2,6 +2,7 @@
 //! Each test exhausts its space; for the tests that `large!` lists, the slow tier does.
 
 mod cancels;
+mod carry;
 mod commit;
 mod dead_letters;
 mod exits;

@@ -2,6 +2,7 @@
 //! are called as in the study of positions and visibility; run with `--nocapture` for the
 //! counterexamples and the table.
 
+mod carry;
 mod claims;
 mod dead_letters;
 mod history;
@@ -220,6 +221,12 @@ fn wrong_extensions_are_caught() {
     catches(leases::leases());
 }
 
+/// R026-07, R026-13: mistakes in carrying receipts.
+#[test]
+fn wrong_carries_are_caught() {
+    catches(carry::carry());
+}
+
 fn all() -> Vec<Case> {
     [
         claims(),
@@ -239,6 +246,7 @@ fn all() -> Vec<Case> {
         schedules(),
         pooled::pooled(),
         leases::leases(),
+        carry::carry(),
     ]
     .into_iter()
     .flatten()

@@ -2,6 +2,7 @@
 //! which must break the named guarantee.
 
 mod model;
+mod older;
 
 use awa_core::ops::{Close, Prune, Record, Rotate};
 use awa_core::promise::{Entry, Handle, PromiseKind, PromiseOutcome, Settlement, Tracking, Watch};
@@ -275,6 +276,8 @@ pub(crate) const CASES: &[Case] = &[
     (sweep_against_a_retry, Mutation::SweepIgnoresRetries, "NeededPromisesStay"),
     (trigger_against_prune, Mutation::CarriedFailureSettles, "WriteOnce"),
     (hook_against_a_quick_retry, Mutation::HookKept, "HookRunsOnce"),
+    (older::activation_against_a_claim, Mutation::MarkerReadBeforeClaim, "OlderWorkerExcluded"),
+    (older::carry_against_an_outcome, Mutation::OlderClaimCarried, "OlderOutcomeAccepted"),
 ];
 
 #[test]

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::Ring;
+use awa::engine::ops::{Prune, PruneOutcome};
+use awa::engine::rules::Floor;
+use awa::engine::{Ring, Slot};
 use awa::{Client, Error, JobState, ListFilter};
 use tokio::time::sleep;
 
@@ -39,13 +41,29 @@ async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
                 client.rotate(ring).await?;
                 for slot in client.ring(ring).await?.slots {
                     if slot.state == awa::engine::SlotState::Sealed {
-                        client.prune(ring, Some(slot.slot), FAILED_RETENTION).await?;
+                        prune(stage, client, ring, slot.slot).await?;
                     }
                 }
             }
             client.counts(queue).await?;
             let checked = stage.memory.with_world(|world| world.check_invariants());
             checked.unwrap_or_else(|broken| stage.oracle.lock().violate(&[], broken.to_string()));
+        }
+    }
+    Ok(())
+}
+
+/// Prunes a slot. Carries the open receipts of a claim slot, as the leader would if the ring needed it.
+async fn prune(stage: &Stage, client: &Client, ring: Ring, slot: Slot) -> Result<(), Error> {
+    let outcome = client.prune(ring, Some(slot), FAILED_RETENTION).await?;
+    let is_pinned = ring == Ring::Claim && matches!(outcome, PruneOutcome::SkippedActive { .. });
+    if is_pinned && client.is_activated().await? {
+        let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();
+        if let Ok(PruneOutcome::Pruned { .. }) = client.run(carry).await? {
+            let event = format!("the operator carries the receipts of claim {slot}");
+            let mut oracle = stage.oracle.lock();
+            oracle.trace.note(&[], event);
+            oracle.workflows.cover("carried receipts");
         }
     }
     Ok(())

@@ -98,7 +98,7 @@ impl Workflows {
         })
     }
 
-    fn cover(&mut self, what: &'static str) {
+    pub(super) fn cover(&mut self, what: &'static str) {
         *self.coverage.entry(what).or_default() += 1;
     }
 

@@ -36,9 +36,15 @@ mod slow {
     fn guarantees_hold_for_workflows() {
         let run = |seed| passes(&Fleet::new(seed).duration(2 * MINUTE));
         let reports: Vec<_> = (1_000_000..1_000_004).map(run).collect();
-        for feature in
-            ["results", "steps", "received signals", "dependencies", "hooks", "follow-ups"]
-        {
+        for feature in [
+            "results",
+            "steps",
+            "received signals",
+            "dependencies",
+            "hooks",
+            "follow-ups",
+            "carried receipts",
+        ] {
             assert!(
                 reports.iter().any(|report| report.workflows.contains_key(feature)),
                 "no {feature}"

@@ -31,6 +31,11 @@ needed as materialized (
                   or t.name ~ '^(ready_entries|ready_claim_attempt_batches|done_entries|receipt_completion_batches|lease_claim_batches|lease_claim_closure_batches|lease_claim_closures)_[0-9]+$'
    where r.access in ('worker', 'maintainer')
    union all
+  select r.role, r.name, r.access, t.name, t.oid, 'insert'
+    from roles r
+    join tables t on t.name = 'lease_claims'
+   where r.access = 'maintainer'
+   union all
   select r.role, r.name, r.access, t.name, t.oid, 'truncate'
     from roles r
     join tables t on t.is_slot

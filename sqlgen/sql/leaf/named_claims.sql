@@ -1,31 +1,23 @@
--- Reads the claims that receipts name, one row each, with their arrays unpacked once: a subscript
--- of a stored array would unpack the whole array for every job. The tables come in the order in
--- which prune locks them.
--- If all claims are in one claim slot, as they mostly are, the text names its children, {in_slot}.
--- $1 bigint[]: claims. $2 int[], $3 int[]: the first and the last of the claim's jobs in
--- $4 int[], one-based places; $5 bigint[], jobs; $6 bigint[], run leases.
-named_claims as materialized (
-  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
-         b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
-         b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
-         a.first, a.last, ($4::int[])[a.first:a.last] as places,
-         ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
-         t.receipts as closed_together, o.receipts as closed_singly
-    from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
-   cross join lateral (
-     select *
-       from {schema}.lease_claim_batches{in_slot} b
-      where b.batch_id = a.batch_id
-     offset 0) as b
-   cross join lateral (
-     select array_agg(c.receipts) as receipts
-       from {schema}.lease_claim_closure_batches{in_slot} c
-      where c.batch_id = b.batch_id
-     offset 0) as t
-   cross join lateral (
-     select array_agg(c.receipt_id) as receipts
-       from {schema}.lease_claim_closures{in_slot} c
-      where c.claim_slot = b.claim_slot and c.batch_id = b.batch_id
-     offset 0) as o
-   where {same_history}
+-- Reads the claims that receipts name, from both claim tables. $1 to $6: see leaf/named_batches.sql.
+--
+-- A carried receipt has the form of a batch whose arrays hold only its own place. The function runs only for a batch that was
+-- not found, so other attempts lock no other slot. It misses nothing, because a receipt never returns to a batch.
+named_batches as materialized (
+  {named_batches}
+),
+named_claims as not materialized (
+  select * from named_batches
+   union all
+  select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.place,
+         array_fill(b.lane_seq, '{1}', array[b.place]), array_fill(b.job_id, '{1}', array[b.place]),
+         array_fill(b.run_lease, '{1}', array[b.place]), array_fill(b.attempt, '{1}', array[b.place]),
+         e.entry, e.entry, array[b.place], ($5::bigint[])[e.entry:e.entry], ($6::bigint[])[e.entry:e.entry],
+         null, null, b.deadline_at, b.worker_id, b.carried_to
+    from (select a.*
+            from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
+           where a.batch_id not in (select n.batch_id from named_batches n)
+          offset 0) as a
+   cross join lateral {schema}.carried_receipts(a.batch_id, a.batch_id + 4095) as b
+   cross join lateral (select a.first - 1 + array_position(($4::int[])[a.first:a.last], b.place) as entry) as e
+   where e.entry is not null and {same_history}
 )

@@ -1,8 +1,9 @@
--- Finds the open attempts of the claims in `wanted`, up to $1 bigint, except the receipts in `extended`.
+-- Finds the open attempts of the batches in `wanted` and the receipts in `carried`, up to $1 bigint, except the receipts in
+-- `extended`.
 --
 -- Takes the fences of these attempts' claims for the rest of the transaction, if they are free, and never waits for
 -- one: a worker that waits has an end to store, and PostgreSQL gives the fence to the waiting session.
--- render/attempts.rs computes the same key. deferred_jobs is named because ends need that table: while it is locked,
+-- deferred_jobs is named because ends need that table: while it is locked,
 -- nothing is found.
 --
 -- Columns: claim_slot int, batch_id bigint, place bigint (one-based), job_id bigint, run_lease bigint,
@@ -25,26 +26,30 @@ closed as materialized (
        from {schema}.lease_claim_closures x where x.claim_slot = o.claim_slot and x.batch_id = o.batch_id) as c
    group by o.batch_id
 )
-select found.*,
-       pg_try_advisory_xact_lock({lock_class}, ((found.batch_id / 4096 - 1) % 4294967295 + 1)::bit(32)::int) as fenced
+select found.*, pg_try_advisory_xact_lock({lock_class}, {fence_key}) as fenced
   from (
-select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_id,
-       coalesce(u.run_lease, o.run_leases[1]) as run_lease, coalesce(u.attempt, o.attempts[1]) as attempt,
-       coalesce(r.max_attempts, 1::smallint) as max_attempts
-  from partly o
-  left join closed c on c.batch_id = o.batch_id
- cross join lateral unnest(o.lane_seqs, o.job_ids, o.run_leases, o.attempts) with ordinality
-    as u (lane_seq, job_id, run_lease, attempt, place)
+select o.claim_slot, o.batch_id, o.place, o.job_id, o.run_lease, o.attempt, coalesce(r.max_attempts, 1::smallint) as max_attempts
+  from (select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_id,
+               coalesce(u.run_lease, o.run_leases[1]) as run_lease, coalesce(u.attempt, o.attempts[1]) as attempt,
+               o.ready_slot, o.ready_generation, o.lane_id, u.lane_seq, o.deadline_at
+          from partly o
+          left join closed c on c.batch_id = o.batch_id
+         cross join lateral unnest(o.lane_seqs, o.job_ids, o.run_leases, o.attempts) with ordinality
+            as u (lane_seq, job_id, run_lease, attempt, place)
+         where (c.receipts @> int8range(o.batch_id, o.batch_id + o.n)) is not true
+           and not coalesce(c.receipts, '{}') @> (o.batch_id + u.place - 1)
+         union all
+        select c.claim_slot, c.batch_id, c.place, c.job_id, c.run_lease, c.attempt,
+               c.ready_slot, c.ready_generation, c.lane_id, c.lane_seq, c.deadline_at
+          from carried c) as o
   left join lateral (
     select r.max_attempts
       from {schema}.ready_entries r
      where r.ready_slot = o.ready_slot and r.ready_generation = o.ready_generation
-       and r.lane_id = o.lane_id and r.lane_seq = u.lane_seq
+       and r.lane_id = o.lane_id and r.lane_seq = o.lane_seq
     offset 0) as r on true
- where (c.receipts @> int8range(o.batch_id, o.batch_id + o.n)) is not true
-   and not coalesce(c.receipts, '{}') @> (o.batch_id + u.place - 1)
-   -- NOT IN is hashed. As a join, it could compare every attempt with every lease.
-   and o.batch_id + u.place - 1 not in (select l.receipt_id from extended l)
+ -- NOT IN is hashed. As a join, it could compare every attempt with every lease.
+ where o.batch_id + o.place - 1 not in (select l.receipt_id from extended l)
    and not exists (select from {schema}.deferred_jobs where false)
- order by o.deadline_at, o.batch_id, u.place
+ order by o.deadline_at, o.batch_id, o.place
  limit (select $1::bigint)) as found

@@ -31,7 +31,8 @@ measured as materialized (
                           (select max(p.job_id) from {schema}.promises p)) as needed
            union all
           select 'lease_claim_receipt_id_seq', 4096, 4194304,
-                 (select max(b.batch_id) from {schema}.lease_claim_batches b)
+                 greatest((select max(b.batch_id) from {schema}.lease_claim_batches b),
+                          (select max({batch_of_receipt}) from {schema}.lease_claims c where c.{heap_scan}))
            union all
           select 'queue_lanes_lane_id_seq', 1, 0,
                  (select max(l.lane_id) from {schema}.queue_lanes l)

@@ -125,10 +125,10 @@ fn the_cached_functions_execute_the_current_statements() {
     assert_is_current("cached.sql", &generated);
 }
 
-/// The SQL functions `counts` and `job_state` and the view `live_jobs` embed these statements.
+/// SQL functions such as `counts` and the view `live_jobs` embed these statements.
 #[test]
 fn the_embedded_statements_are_current() {
-    for file in ["ReadCounts", "LocateJob", "leaf/is_suspended"] {
+    for file in ["ReadCounts", "LocateJob", "leaf/is_suspended", "leaf/open_carried"] {
         let text = expand(file, &[("schema", &"{schema}"), ("in_slot", &"")]);
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
         let head = format!(

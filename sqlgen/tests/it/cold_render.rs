@@ -46,6 +46,8 @@ fn prune_steps() -> Vec<Step> {
     let mut steps: Vec<_> = gates.into_iter().map(|gate| Step::Probe { gate }).collect();
     steps.extend([
         Step::CountClaims { slot },
+        Step::FenceOpenReceipts { slot },
+        Step::CarryReceipts { from: slot, to: Slot(4), receipts: vec![awa_core::ReceiptId(4097)] },
         Step::MeasureWaiting { slot },
         Step::ExcludeWriters { slot, timeout_ms: 50 },
         Step::SurveyTerminal { slot, cutoff: Some(cutoff) },
@@ -182,6 +184,11 @@ fn every_table_is_named_with_its_schema() {
 fn an_odd_schema_changes_only_the_schema() {
     let (ident, literal) =
         (r#""a""b'c\d $awa$ {slot} {schema}""#, r#"E'a"b''c\\d $awa$ {slot} {schema}'"#);
+    let class = |schema: &str| {
+        let fence = sql(schema).render(&Step::Fence { batches: vec![] }).sql;
+        let call = fence.split_once("pg_advisory_xact_lock(").unwrap().1;
+        call.split_once(',').unwrap().0.to_owned()
+    };
     for step in steps() {
         let odd = sql(ODD_SCHEMA).render(&step).sql;
         let sequence = r#"E'"a""b''c\\d $awa$ {slot} {schema}".position_seq'"#;
@@ -189,6 +196,7 @@ fn an_odd_schema_changes_only_the_schema() {
             .replace(sequence, r#"'"awa".position_seq'"#)
             .replace(ident, "\"awa\"")
             .replace(literal, "'awa'")
+            .replace(&class(ODD_SCHEMA), &class("awa"))
             .replace("$qawa$", "$awa$");
         assert_eq!(plain, &*sql("awa").render(&step).sql, "{step}");
     }

@@ -24,16 +24,16 @@ const HOUR: Duration = Duration::from_secs(3600);
 const DEADLINE: Duration = Duration::from_secs(2);
 
 /// A running handler, and the channel by which a test makes it return.
-type Remote = (Attempt, oneshot::Sender<Result<(), Failure>>);
+pub(super) type Remote = (Attempt, oneshot::Sender<Result<(), Failure>>);
 
-struct Remotes {
+pub(super) struct Remotes {
     client: Client,
     started: mpsc::UnboundedReceiver<Remote>,
-    worker: RunningWorker,
+    pub(super) worker: RunningWorker,
 }
 
 impl Remotes {
-    async fn start(client: &Client, concurrency: u32, deadline: Duration) -> Self {
+    pub(super) async fn start(client: &Client, concurrency: u32, deadline: Duration) -> Self {
         let (start, started) = mpsc::unbounded_channel();
         let worker = Worker::new(client.clone()).queue("q", concurrency).maintenance(None);
         let worker = worker.deadline(Some(deadline)).handler_of("k", move |attempt, _: i64| {
@@ -44,17 +44,17 @@ impl Remotes {
         Self { client: client.clone(), started, worker: worker.start().await.unwrap() }
     }
 
-    async fn next(&mut self) -> Remote {
+    pub(super) async fn next(&mut self) -> Remote {
         soon("a handler starts", self.started.recv()).await.unwrap()
     }
 
-    async fn run(&mut self) -> Remote {
+    pub(super) async fn run(&mut self) -> Remote {
         self.client.enqueue(job(0)).await.unwrap();
         self.next().await
     }
 }
 
-async fn reaches(client: &Client, job: JobId, state: JobState) -> JobRow {
+pub(super) async fn reaches(client: &Client, job: JobId, state: JobState) -> JobRow {
     soon(state.as_str(), async {
         loop {
             match client.load(job).await.unwrap() {
@@ -72,7 +72,7 @@ async fn leases(bench: &Bench) -> [i64; 2] {
 }
 
 /// Claims one job that is overdue at once.
-async fn overdue(bench: &Bench) -> AttemptId {
+pub(super) async fn overdue(bench: &Bench) -> AttemptId {
     bench.enqueue(1).await;
     let (lane, deadline) = (bench.lane().await, Some(Span::from_us(1)));
     let claim = Claim::new(lane, Window::default(), 1, limits::CLAIM_BYTES_MAX, deadline).unwrap();
@@ -84,7 +84,7 @@ async fn overdue(bench: &Bench) -> AttemptId {
     }
 }
 
-async fn extend(bench: &Bench, attempt: AttemptId) -> bool {
+pub(super) async fn extend(bench: &Bench, attempt: AttemptId) -> bool {
     bench.client.run(ExtendAttempt::new(attempt, HOUR).unwrap()).await.unwrap().unwrap()
 }
 

@@ -65,7 +65,7 @@ impl RingPolicyConfig {
         }
     }
 
-    /// For the lease and the claim ring: nothing is kept once it is closed, nothing is carried.
+    /// For the lease and the claim ring: nothing is kept once it is closed.
     #[must_use]
     pub const fn transient() -> Self {
         Self {

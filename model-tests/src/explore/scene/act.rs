@@ -88,6 +88,7 @@ impl Scene {
     ) -> Option<(RunningOperation, Option<Box<Storing>>)> {
         let s = SessionId(a);
         let actor = &mut state.actors[usize::from(a)];
+        let oldest = |ring| Prune::oldest(ring, self.floor);
         let running = match task {
             Task::Claim { lane, limit, deadline, lock } => {
                 let claim = self.claim(actor, a, (lane, limit), deadline);
@@ -105,10 +106,9 @@ impl Scene {
             }
             Task::Extend(span) => RunningOperation::Extend(Driving::new(s, state.extension(span)?)),
             Task::Rotate(ring) => RunningOperation::Rotate(Driving::new(s, Rotate::ring(ring))),
-            Task::Prune(ring) => self.prune(s, Prune::oldest(ring, self.floor)),
-            Task::PruneWithWaiting => {
-                self.prune(s, Prune::oldest(Ring::Queue, self.floor).with_waiting())
-            }
+            Task::Prune(ring) => self.prune(s, oldest(ring)),
+            Task::PruneWithWaiting => self.prune(s, oldest(Ring::Queue).with_waiting()),
+            Task::PruneWithReceipts => self.prune(s, oldest(Ring::Claim).with_receipts()),
             Task::KeepCompleted(slot) => {
                 RunningOperation::KeepCompleted(Driving::new(s, KeepCompleted { slot }))
             }

@@ -135,6 +135,8 @@ pub enum Task {
     Extend(Span),
     /// Moves a failed job to the dead letters.
     DeadLetter(JobId),
+    /// Prunes the claim ring's oldest sealed slot, carrying its open receipts. A scene with this task is activated.
+    PruneWithReceipts,
 }
 
 impl Task {

@@ -41,6 +41,7 @@ fn who(scene: &Scene, a: u8) -> String {
             Task::Rotate(_)
             | Task::Prune(_)
             | Task::PruneWithWaiting
+            | Task::PruneWithReceipts
             | Task::KeepCompleted(_)
             | Task::Rollup(_)
             | Task::ForgetKeys

@@ -383,3 +383,23 @@ pub const DEAD_LETTERED: Witness<State> =
             && !apart(before)
             && apart(after)
     });
+
+fn carried(state: &State) -> Vec<Slot> {
+    state.world.carried_slots()
+}
+
+/// A prune carries an open receipt out of its batch.
+pub const RECEIPT_CARRIED: Witness<State> = ("a receipt is carried", |before, after| {
+    carried(before).is_empty() && !carried(after).is_empty()
+});
+
+/// A prune carries a receipt that was carried before.
+pub const RECEIPT_CARRIED_AGAIN: Witness<State> =
+    ("a receipt is carried again", |before, after| {
+        let (was, is) = (carried(before), carried(after));
+        !was.is_empty() && was.len() == is.len() && was != is
+    });
+
+/// The attempt of a carried receipt ends.
+pub const CARRIED_RECEIPT_CLOSED: Witness<State> =
+    ("a carried receipt is closed", |before, after| carried(after).len() < carried(before).len());

@@ -8,15 +8,21 @@ use awa_core::{
     AttemptId, JobId, JobState, Kind, LaneId, NewJob, Operation, QueueName, Span, Step,
     Transaction, Window, ask,
 };
-use awa_model_tests::drive::{Driving, Progress, run};
+use awa_model_tests::drive::{Driving, Failure, Progress, run};
 use awa_model_tests::explore::{Broken, Counterexample, Model, Stopped, Witness, explore};
-use awa_model_tests::world::{Mutation, SessionId, World};
+use awa_model_tests::world::{Mutation, Raised, SessionId, World};
 
 const LANE: LaneId = LaneId(1);
+/// The session that prepares and judges a race.
+pub(super) const SETUP: SessionId = SessionId(99);
 
 pub(super) fn job() -> TrackedJob {
     let job = NewJob::new(LANE, Kind::new("k").unwrap(), "{}".to_owned(), 3, None).unwrap();
     TrackedJob::new(job, None, None)
+}
+
+pub(super) fn claim(limit: i64) -> Claim {
+    Claim::new(LANE, Window::default(), limit, 1 << 20, None).unwrap()
 }
 
 pub(super) fn ensure(holds: bool, name: &'static str) -> Result<(), Broken> {
@@ -32,6 +38,7 @@ pub(super) enum Act {
     Prune(Prune),
     Serve,
     Sweep,
+    Claim(Claim),
 }
 
 async fn told<O: Operation<Outcome: std::fmt::Debug>>(
@@ -55,6 +62,7 @@ impl Operation for Act {
             Self::Close(close) => told(close, tx).await,
             Self::Record(record) => told(record, tx).await,
             Self::Prune(prune) => told(prune, tx).await,
+            Self::Claim(claim) => told(claim, tx).await,
             Self::Serve => told(ServeWakeUps::default(), tx).await,
             Self::Sweep => told(SweepPromises::default(), tx).await,
         }
@@ -77,11 +85,11 @@ impl Stage {
     }
 
     pub(super) fn run<O: Operation + Clone>(&mut self, operation: O) -> O::Outcome {
-        run(&mut self.world, SessionId(99), operation).unwrap().unwrap()
+        run(&mut self.world, SETUP, operation).unwrap().unwrap()
     }
 
     pub(super) fn claim(&mut self) -> AttemptId {
-        match self.run(Claim::new(LANE, Window::default(), 1, 1 << 20, None).unwrap()) {
+        match self.run(claim(1)) {
             ClaimOutcome::Claimed { jobs, attempted_at, .. } => {
                 AttemptId::new(jobs[0].receipt, attempted_at)
             }
@@ -221,6 +229,10 @@ impl Model for Race {
                 if self.acts[actor] != Act::Serve {
                     next.stage.outcomes[actor] = format!("{outcome:?}");
                 }
+            }
+            Progress::Failed(Failure::Raised(Raised::OlderPrograms(_))) => {
+                next.actors[actor] = None;
+                "excluded".clone_into(&mut next.stage.outcomes[actor]);
             }
             Progress::Failed(failure) => panic!("{:?}: {failure:?}", self.acts[actor]),
         }

@@ -202,6 +202,10 @@ fn no_mutation_is_left_out() {
         Mutation::ExtensionUnfenced,
         Mutation::LeaseShrinks,
         Mutation::MovedFailureStays,
+        Mutation::CarryUnfenced,
+        Mutation::ClosedReceiptCarried,
+        Mutation::SecondCarryForgets,
+        Mutation::CarriedReceiptMissed,
     ]);
     for mutation in Mutation::ALL {
         assert!(caught.contains(mutation), "{mutation:?} has no history");
