@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::process::{Command, Stdio};
 
 use awa::engine::ops::{PruneOutcome, RotateOutcome};
-use awa::engine::{Ring, SlotState};
+use awa::engine::{Ring, Slot, SlotState};
 use awa::{Handle, Maintenance, MaintenanceService};
 
 use super::*;
@@ -72,13 +72,23 @@ async fn handle(attempt: Attempt, url: String) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prunes a slot, again while a lock blocks that: autovacuum visits large slots.
+async fn prune(client: &Client, ring: Ring, slot: Slot) -> PruneOutcome {
+    loop {
+        match client.prune(ring, Some(slot), DAY).await.unwrap() {
+            PruneOutcome::Blocked { .. } => crate::common::pause().await,
+            outcome => return outcome,
+        }
+    }
+}
+
 /// Rotates each ring and prunes every sealed slot, all of which must succeed.
 async fn prune_everything(client: &Client) {
     for ring in [Ring::Claim, Ring::Queue] {
         for is_last in [false, true] {
             for slot in client.ring(ring).await.unwrap().slots {
                 if slot.state == SlotState::Sealed {
-                    let pruned = client.prune(ring, Some(slot.slot), DAY).await.unwrap();
+                    let pruned = soon("the slot's locks", prune(client, ring, slot.slot)).await;
                     assert!(matches!(pruned, PruneOutcome::Pruned { .. }), "{ring}: {pruned:?}");
                 }
             }
