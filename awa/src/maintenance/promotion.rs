@@ -18,16 +18,16 @@ impl Shared {
         });
         let more = done == limits::MOVE_ROWS_MAX.unsigned_abs();
         let ran = if promoted.requests { self.run_requests().await } else { 0 };
-        let (resumed, left) =
+        let (tended, left) =
             if promoted.requests { self.tend_promises().await } else { (0, false) };
         Ok(DutyReport {
-            done: done + ran + resumed,
+            done: done + ran + tended,
             more: more || left,
             next_due: promoted.idle_for(),
         })
     }
 
-    /// Returns how many jobs were resumed, and whether work is left. A failure does not stop promotion.
+    /// Returns how much was done, and whether work is left. A failure does not stop promotion.
     async fn tend_promises(&self) -> (u64, bool) {
         let tended = async {
             let (resumed, left) = wake_ups::serve(&self.client).await?;
@@ -36,7 +36,8 @@ impl Shared {
                 tracing::debug!(%refusal, "the sweep of promises is postponed");
                 false
             });
-            Ok::<_, Error>((resumed, left == Left::More || has_reviews))
+            // A full page counts as progress, or the next one would wait for the next tick.
+            Ok::<_, Error>((resumed + u64::from(has_reviews), left == Left::More || has_reviews))
         };
         tended.await.unwrap_or_else(|error| {
             if !error.is_not_leading() {
