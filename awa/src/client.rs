@@ -15,6 +15,7 @@ mod hold;
 mod installation;
 mod keyed;
 mod later;
+mod limits;
 mod moves;
 mod operate;
 mod pause;

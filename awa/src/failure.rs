@@ -25,6 +25,7 @@ pub struct Failure {
     pub(crate) error: String,
     pub(crate) how: Again,
     pub(crate) by: By,
+    pub(crate) pauses_group: bool,
 }
 
 /// The side that reports the failure.
@@ -132,6 +133,14 @@ impl Failure {
         Self::because(&reason.text(), Again::Elsewhere)
     }
 
+    /// Also pauses the job's [group](crate::Limits::group_by_arg) for the delay of this retry or snooze, for example after
+    /// an HTTP 429. The pause commits with the outcome, so the capacity that this attempt frees starts no other job of the
+    /// group. It has no effect on a queue without groups, or if there is no delay, as for a permanent failure.
+    #[must_use]
+    pub fn for_group(self) -> Self {
+        Self { pauses_group: true, ..self }
+    }
+
     /// Converts the failure into a standard error that keeps its meaning inside an `anyhow::Error`
     /// or a `Box<dyn Error + Send + Sync>`, even with added context:
     ///
@@ -152,9 +161,11 @@ impl Failure {
     /// Replaces the usual backoff.
     pub(crate) fn or_after(self, delay: Option<Duration>) -> Self {
         match (self.how, delay) {
-            (Again::Backoff, Some(delay)) => {
-                Self { by: self.by, ..Self::retry_after(self.error, delay) }
-            }
+            (Again::Backoff, Some(delay)) => Self {
+                by: self.by,
+                pauses_group: self.pauses_group,
+                ..Self::retry_after(self.error, delay)
+            },
             (
                 Again::Backoff
                 | Again::After(_)
@@ -168,7 +179,12 @@ impl Failure {
 
     /// Accepts any text and truncates a long one, so that a failure can always be stored.
     fn because(error: &str, how: Again) -> Self {
-        Self { error: json::keep_error_text(error.as_bytes()), how, by: By::Handler }
+        Self {
+            error: json::keep_error_text(error.as_bytes()),
+            how,
+            by: By::Handler,
+            pauses_group: false,
+        }
     }
 
     /// Marks the failure as reported by the worker.
@@ -244,8 +260,12 @@ impl Error for FailureError {}
 
 /// The failure that `error` or one of its causes stands for. The caller supplies the message.
 fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
-    static UNSUPPORTED: Failure =
-        Failure { error: String::new(), how: Again::Elsewhere, by: By::Handler };
+    static UNSUPPORTED: Failure = Failure {
+        error: String::new(),
+        how: Again::Elsewhere,
+        by: By::Handler,
+        pauses_group: false,
+    };
     successors(Some(error), |&error| error.source()).find_map(|cause| {
         // The job can run once the deploy is complete.
         let user = cause.downcast_ref().and_then(crate::Error::as_user_error);

@@ -180,6 +180,7 @@ mod workflow;
 pub use attempt::extend::ExtendError;
 pub use attempt::stopping::StopReason;
 pub use attempt::{AttemptTransaction, CommitError};
+pub use awa_driver::core::flow::{GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason};
 pub use awa_driver::core::ops::{
     CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict,
     MoveOutcome, PauseOutcome, RescheduleOutcome, RetryFailedOutcome,

@@ -122,6 +122,8 @@ enum Scenario {
     Production,
     /// Batches, tracked jobs, steps and signals, beside plain jobs.
     Workflows,
+    /// Concurrency limits, groups and ordering keys, beside a plain queue.
+    Limited,
     /// Counts that don't depend on the machine, against the limits of bench/limits.json. Runs alone.
     Gate,
     /// What bench/limits.json would say of the same counts now, with some room. Runs alone.
@@ -129,7 +131,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 19] = [
+    const EACH: [Self; 20] = [
         Self::Enqueue,
         Self::Drain,
         Self::Worker,
@@ -149,6 +151,7 @@ impl Scenario {
         Self::Page,
         Self::Production,
         Self::Workflows,
+        Self::Limited,
     ];
 
     /// The scenarios that this one stands for.
@@ -176,6 +179,7 @@ impl Scenario {
             Self::Cancel => scenario::cancel::run(bench).await,
             Self::Page => scenario::page::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
+            Self::Limited => scenario::limited::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
             Self::All | Self::Gate | Self::Limits => anyhow::bail!("gate and limits run alone"),
         }

@@ -11,6 +11,7 @@ pub(crate) mod growth;
 mod history;
 pub(crate) mod idle;
 pub(crate) mod killed;
+pub(crate) mod limited;
 pub(crate) mod page;
 pub(crate) mod production;
 pub(crate) mod prune;
@@ -120,6 +121,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         cancel::SCENARIO => cancel::NOTE,
         page::SCENARIO => page::NOTE,
         production::SCENARIO => production::NOTE,
+        limited::SCENARIO => limited::NOTE,
         workflows::SCENARIO => workflows::NOTE,
         _ => "",
     }

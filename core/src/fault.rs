@@ -87,6 +87,10 @@ pub enum UserError {
     QueueInUse { queue: String, live: i64, failed: i64, schedules: i64 },
     /// The schedule skips overlapping runs, and its previous job has not finished.
     ScheduleBusy { name: String, job: JobId },
+    /// The queue has no groups to limit or pause.
+    NotGrouped { queue: String },
+    /// The queue's keys cannot change while it has ordered jobs.
+    HasOrderedJobs { queue: String },
 }
 
 texts! {
@@ -177,6 +181,20 @@ texts! {
         Timeout = "timeout",
         /// The cron expression of a schedule.
         Expression = "expression",
+        /// A concurrency limit across workers.
+        Running = "running",
+        /// The number of jobs per period of a rate limit.
+        Rate = "rate",
+        /// The burst of a rate limit.
+        Burst = "burst",
+        /// The argument that names a job's group.
+        GroupBy = "group_by",
+        /// The argument that names a job's ordering key.
+        OrderBy = "order_by",
+        /// The name of a group.
+        Group = "group",
+        /// The length of a group's pause.
+        Pause = "duration",
     }
 }
 
@@ -282,6 +300,8 @@ impl fmt::Display for UserError {
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
             }
+            Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),
+            Self::HasOrderedJobs { queue } => write!(f, "queue {queue:?} has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
             Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),

@@ -228,9 +228,9 @@ pub struct TerminalRef {
 pub enum Location {
     /// In its lane, unclaimed.
     Ready(ReadyRef),
-    /// Waiting for its `run_at`.
+    /// Waiting for its `run_at` or a promise, or parked by a limit.
     Deferred {
-        /// `Scheduled` or `Retryable`.
+        /// `Scheduled` or `Retryable`; `WaitingExternal` if suspended; `Available` if parked.
         state: JobState,
     },
     /// Claimed and open.

@@ -15,6 +15,7 @@ mod damage;
 pub mod death;
 mod due;
 mod filter;
+pub mod flow;
 mod home;
 mod identity;
 pub mod json;

@@ -1,6 +1,8 @@
 //! Replies to steps. Expected contention is a reply, not an error.
 #![allow(missing_docs, reason = "a variant's own text says what its fields are")]
 
+use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::activation::DeactivateOutcome;
@@ -8,6 +10,10 @@ use crate::cancel_request::CancelRequest;
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
 use crate::fault::UserError;
+use crate::flow::{
+    Arrival, Arrivals, FlowAttempt, FlowRead, GroupRead, GroupStatus, LimitedQueue, OrderKey,
+    OrderRead, ParkedJob, Served,
+};
 use crate::home::Home;
 use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
@@ -289,6 +295,34 @@ replies! {
     ScheduleStatusesRead { now: Instant, schedules: Vec<crate::ScheduleStatus> };
     /// Queues that are marked as removed, by name, each with its number of finished and pruned jobs at that time.
     RemovalsRead(removals: Vec<(QueueName, i64)>);
+    /// Whether anything changed, or why nothing was stored.
+    LimitsChanged(changed: Result<bool, UserError>);
+    /// A queue's settings and state.
+    FlowRead(read: Box<FlowRead>);
+    /// The next jobs to park.
+    ArrivalsFound(arrivals: Arrivals);
+    /// Attempts by receipt, each with whether it is open.
+    AttemptsChecked(attempts: Vec<(FlowAttempt, bool)>);
+    /// Parked jobs, by id.
+    ParkedFound(jobs: Vec<Arrival>);
+    /// Names of groups.
+    GroupsListed(names: Vec<String>);
+    /// Ordering keys, ascending.
+    OrdersListed(keys: Vec<OrderKey>);
+    /// The clock, and groups by name.
+    GroupsRead { now: Instant, groups: Vec<GroupRead> };
+    /// Ordering keys, ascending.
+    OrdersRead(orders: Vec<OrderRead>);
+    /// How many jobs were parked.
+    JobsParked { jobs: i64 };
+    /// The jobs of a limited claim.
+    JobsServed(served: Served);
+    /// Limited queues, by name.
+    LimitsRead(queues: Vec<LimitedQueue>);
+    /// Groups and their jobs.
+    GroupsCounted(groups: Vec<GroupStatus>);
+    /// Where a job is parked, if it is.
+    ParkedRead(parked: Option<ParkedJob>);
 }
 
 /// The result of a poll.

@@ -15,6 +15,7 @@ pub mod enqueue_groups;
 pub mod heartbeat;
 pub mod lane_discovery;
 pub mod leader;
+pub mod limited;
 pub mod listening;
 pub mod maintenance_schedule;
 pub mod notify_debounce;

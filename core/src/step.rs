@@ -14,8 +14,9 @@ use core::fmt;
 use crate::death::Deaths;
 use crate::due::DueTime;
 use crate::filter::{ListFilter, TerminalFilter};
+use crate::flow::{FlowChanges, Limit, Limits, OrderKey, Placement, Take};
 use crate::identity::{AttemptId, ClaimId};
-use crate::ids::{BatchId, JobId, LaneId, LaneSeq, RequestId, RunLease, WorkerId, Xid};
+use crate::ids::{BatchId, JobId, LaneId, LaneSeq, ReceiptId, RequestId, RunLease, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
 use crate::key::{JobKey, KeptToken, KeyedNewJob};
 use crate::names::QueueName;
@@ -40,6 +41,7 @@ mod rows {
     pub(super) mod carry;
     pub(super) mod dead_letters;
     pub(super) mod leases;
+    pub(super) mod limits;
     pub(super) mod promises;
     pub(super) mod recovery;
     pub(super) mod schedules;
@@ -58,4 +60,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules carry limits] }

@@ -82,6 +82,8 @@ begin
       ('carried attempts', (select count(*) from ({open_carried}) as c)),
       ('extended attempts', (select count(*) from {schema}.leases)),
       ('schedules that skip overlapping runs', (select count(*) from {schema}.schedules s where s.skip_overlap)),
+      ('queues with limits', (select count(*) from {schema}.queue_limits q where not q.is_removed)),
+      ('jobs held back by limits', (select count(*) from {schema}.deferred_jobs d where d.run_at = '10000-01-01 00:00:00+00')),
       ('tracked jobs or jobs with steps', (select count(*) from {schema}.live_jobs j
                                where (select exists (select from {schema}.promises))
                                  and exists (select from {schema}.promises p where p.job_id = j.job_id and p.name = '')))

@@ -35,13 +35,15 @@ with ready_first as materialized (
 ),
 paused as materialized (
   select array(select l.lane_id
-                 from %2$s.pauses p
+                 from (select p.queue from %2$s.pauses p where p.until > statement_timestamp() and p.ctid >= '(0,0)'
+  union all
+ select q.queue::text collate "default" from %2$s.queue_limits q where q.ctid >= '(0,0)'
+ offset 0) as p
                 cross join lateral (
                   select l.lane_id
                     from %2$s.queue_lanes l
                    where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $1::bigint[])::bigint[])
                   offset 0) as l
-                where p.until > statement_timestamp() and p.ctid >= '(0,0)'
                 group by l.lane_id
                 order by l.lane_id) as lanes
 ),
@@ -109,9 +111,11 @@ select coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
        coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass),
                 case when has_sequence_privilege(%5$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%5$L::pg_catalog.regclass) end) as strays,
        set_config('work_mem', '16MB', true) as work_mem,
-       case when exists (select from %2$s.pauses p
-                          where p.until > statement_timestamp()
-                            and (p.queue = '' or p.queue = (select l.queue from %2$s.queue_lanes l where l.lane_id = $1)))
+       case when exists (select from (select p.queue from %2$s.pauses p where p.until > statement_timestamp() and p.ctid >= '(0,0)'
+  union all
+ select q.queue::text collate "default" from %2$s.queue_limits q where q.ctid >= '(0,0)'
+ offset 0) as p
+                          where p.queue = '' or p.queue = (select l.queue from %2$s.queue_lanes l where l.lane_id = $1))
               or (select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
    from %2$s.schema_home h) is not true
             then set_config('awa.lane', '', true) end is not null as paused,

@@ -697,9 +697,9 @@ select r.job_id, 'available'::text collate "C" as state, l.queue, l.priority, l.
                      offset 0) as r
  where l.lane_id >= 0 and l.lane_id < 9223372036854775807
 union all
-select d.job_id, case when {is_suspended} then 'waiting_external' else d.state end,
+select d.job_id, case when {is_suspended} then 'waiting_external' when d.flow_queue is not null then 'available' else d.state end,
        l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
-       d.args, d.max_attempts, d.run_at, d.created_at, d.attempted_at, d.payload
+       d.args, d.max_attempts, coalesce(d.due_at, d.run_at), d.created_at, d.attempted_at, d.payload
   from {schema}.deferred_jobs d
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
 union all
@@ -1481,6 +1481,8 @@ comment on function {schema}.request_outcome(bigint) is
 
 {removal_functions}
 
+{limit_functions}
+
 {cached_functions}
 
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
@@ -1520,6 +1522,10 @@ declare
     'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
     'list_schedules()', 'remove_schedule(text)', 'set_schedule(text, text, jsonb, text, int, boolean)',
     'remove_queue(text)', 'reopen_queue(text)',
+    'append_group_pause(text, text, timestamptz)', 'check_limited(text, boolean, text)',
+    'checked_limit(text, int, int, interval, int)',
+    'has_other_order(text, text, text)', 'pause_group(text, text, interval)', 'remove_limits(text)', 'resume_group(text, text)',
+    'set_group_limit(text, text, int, int, interval, int)', 'set_limits(text, int, int, interval, int, text, int, int, interval, int, text)',
     'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
     'carried_receipts(bigint, bigint)', 'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
     'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
@@ -1611,6 +1617,8 @@ begin
         ('ready_entries', 'INSERT', tracks || results),
         ('ready_entries', 'SELECT', results),
         ('lease_claim_batches', 'INSERT', array['promise_of', 'read_job', 'track_documents', 'settle_jobs', 'write_promise']),
+        ('lease_claim_batches', 'INSERT', array['append_group_pause', 'check_limited', 'checked_limit', 'has_other_order',
+          'pause_group', 'remove_limits', 'resume_group', 'set_group_limit', 'set_limits']),
         -- Workers.
         ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
           'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])

@@ -22,7 +22,8 @@ select m.version
                (48, 'history_marker', 'deferred_jobs_by_lane'),
                (49, 'activations', null),
                (50, 'promises', null),
-               (51, 'schedules', 'skip_overlap')) as m (version, relation, part)
+               (51, 'schedules', 'skip_overlap'),
+               (52, 'queue_limits', null)) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

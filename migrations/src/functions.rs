@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use awa_core::limits;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
+use awa_core::{flow, limits};
 
 /// The text of all functions and views, with placeholders only for names.
 pub(crate) fn template() -> String {
@@ -14,6 +14,7 @@ pub(crate) fn template() -> String {
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
+        ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
@@ -31,12 +32,15 @@ pub(crate) fn template() -> String {
         ("EXPRESSION_BYTES_MAX", &limits::EXPRESSION_BYTES_MAX),
         ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),
         ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
+        ("LIMIT_MAX", &flow::LIMIT_MAX),
         ("LOCK_TIMEOUT_MS", &limits::LOCK_TIMEOUT_MS),
         // Metadata is stored inside the payload object.
         ("METADATA_DEPTH_MAX", &(limits::ARGS_DEPTH_MAX - 1)),
         ("NAME_BYTES_MAX", &limits::NAME_BYTES_MAX),
         ("NUMBER_BYTES_MAX", &limits::NUMBER_BYTES_MAX),
         ("PARENTS_MAX", &limits::PARENTS_MAX),
+        ("PERIOD_MAX_US", &flow::PERIODS[1].as_micros()),
+        ("PERIOD_MIN_US", &flow::PERIODS[0].as_micros()),
         ("PRIORITY_DEFAULT", &limits::PRIORITY_DEFAULT),
         ("PRIORITY_MAX", &limits::PRIORITY_MAX),
         ("PROMISES_KEPT_US", &limits::PROMISES_KEPT_FOR.us()),

@@ -158,6 +158,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v051.sql"),
     },
+    Migration {
+        version: 52,
+        name: "limits",
+        oldest: 35,
+        template: include_str!("../sql/v052.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -386,7 +392,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 51);
+        assert_eq!(LATEST, 52);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

@@ -1,5 +1,6 @@
 //! One step of each kind, for tests that must look at all of them.
 
+mod limits;
 mod promises;
 
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(dead_letters());
     steps.extend(promises::all()?);
     steps.extend(schedules_and_removals()?);
+    steps.extend(limits::all()?);
     Ok(steps)
 }
 

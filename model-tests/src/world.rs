@@ -16,7 +16,9 @@ mod carry;
 mod check;
 mod dead_letter;
 mod death;
+mod dispatch;
 mod dump;
+mod flow;
 mod ghost;
 mod history;
 mod identity;
@@ -26,10 +28,12 @@ mod json;
 mod key;
 mod lane;
 mod lease;
+mod limits;
 mod lock;
 mod moves;
 mod mutation;
 mod operator;
+mod parking;
 mod pause;
 mod progress;
 mod promise;
@@ -54,7 +58,8 @@ mod yielding;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa_core::{Generation, Opening, Readers, Segment, limits};
+use awa_core::limits::{CLAIM_SLOTS, LEASE_SLOTS, QUEUE_SLOTS};
+use awa_core::{Generation, Opening, Readers, Segment};
 use awa_core::{Instant, JobId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Step, Xid};
 
 pub use check::invariant;
@@ -153,7 +158,7 @@ pub struct World {
 impl Default for World {
     /// An installation with rings of the sizes that migrations make.
     fn default() -> Self {
-        Self::new(limits::QUEUE_SLOTS, limits::LEASE_SLOTS, limits::CLAIM_SLOTS)
+        Self::new(QUEUE_SLOTS, LEASE_SLOTS, CLAIM_SLOTS)
     }
 }
 
@@ -229,235 +234,6 @@ impl World {
             self.record_step(s, step, reply);
         }
         self.answer(s, ran)
-    }
-
-    #[allow(clippy::too_many_lines, reason = "one arm a step")]
-    fn run(&mut self, s: SessionId, step: &Step) -> Done<Reply> {
-        self.usable(s);
-        self.keep_snapshot(s);
-        match step {
-            Step::LockRing { ring } => self.lock_ring(s, *ring),
-            Step::ObserveRing { ring } => Ok(self.observe_ring(s, *ring)),
-            Step::LockSlot { ring, slot } => self.lock_slot(s, *ring, *slot),
-            Step::ExcludeWriters { .. } => self.exclude(s, step),
-            Step::Exclude { .. } => self.exclude(s, step),
-            Step::Probe { gate } => self.probe(s, *gate),
-            Step::CountClaims { slot } => self.count_claims(s, *slot),
-            Step::MeasureWaiting { slot } => self.measure_waiting(s, *slot),
-            Step::SurveyTerminal { slot, cutoff } => self.survey(s, *slot, *cutoff),
-            Step::CarryForward { from, to, cutoff } => self.carry(s, *from, *to, *cutoff),
-            Step::MoveCompleted { from, limit } => self.move_completed(s, *from, *limit),
-            Step::CarryWaiting { from, to } => self.carry_waiting(s, *from, *to),
-            Step::FoldRollup { slot, cutoff } => self.fold_rollup(s, *slot, *cutoff),
-            Step::Truncate { ring, slot } => self.truncate(s, *ring, *slot),
-            Step::MarkPruned { ring, slot } => self.mark_pruned(s, *ring, *slot),
-            Step::Rotate { ring, seal, open } => self.rotate(s, *ring, *seal, *open),
-            Step::ObserveLoads { ring, cutoff } => self.observe_loads(s, *ring, *cutoff),
-            Step::FindDeltas => self.find_deltas(s),
-            Step::ExcludeDeltas { .. } => self.exclude(s, step),
-            Step::FoldDeltas { slot } => self.fold_deltas(s, *slot),
-            Step::TruncateDeltas { slot } => self.truncate_deltas(s, *slot),
-            Step::ExcludeCounters { .. } => self.exclude(s, step),
-            Step::RebuildCounters => self.rebuild_counters(s),
-            Step::SetTrust { trusted } => self.set_trust(s, *trusted),
-            Step::ReadCounts { queue } => self.read_counts(s, queue),
-            Step::ReadManyCounts { queues } => self.read_many_counts(s, queues),
-            Step::ReadPrunedFailed { queue } => Ok(self.read_pruned_failed(s, queue)),
-            Step::DeclareQueue { queue, shards } => self.declare_queue(s, queue, *shards),
-            Step::FindLanes { queue } => Ok(Reply::LanesFound(self.lanes_of(&self.view(s), queue))),
-            Step::EnqueueReady { jobs } => self.enqueue_ready(s, jobs),
-            Step::ReadCursor => Ok(Reply::CursorRead(self.open(&self.view(s), Ring::Queue))),
-            Step::CopyReady { to, jobs } => {
-                let jobs = jobs.iter().map(|job| (job, None));
-                self.enqueue(s, Some(*to), jobs).map(|ids| Reply::Copied(ids.len() as u64))
-            }
-            Step::EnqueueDeferred { jobs } => self.enqueue_deferred(s, jobs),
-            Step::EnqueueScheduled { jobs } => self.enqueue_scheduled(s, jobs),
-            Step::PromoteDue { limit } => self.promote(s, *limit),
-            Step::ReadNextDue => Ok(self.next_due(s)),
-            Step::Wake { lanes: _ } => Ok(Reply::Woken),
-            Step::WakeCommitted { waiting } => Ok(self.still_open(waiting)),
-            Step::FindHolders { keys } => self.find_holders(s, keys),
-            Step::TakeKeys { keys, wait_ms: _ } => {
-                self.take_keys(s, keys, true).map(Reply::HoldersFound)
-            }
-            Step::EnqueueUnique { jobs, token, wait_ms: _, shares } => {
-                self.enqueue_unique(s, jobs, token.as_ref(), *shares).map(Reply::UniqueEnqueued)
-            }
-            Step::AwaitProducers { key, job, wait_ms: _ } => self.await_producers(s, *key, *job),
-            Step::EnqueueKeyed { jobs, token } => self.enqueue_keyed(s, jobs, token.as_ref()),
-            Step::ReadToken { token } => Ok(self.read_token(s, *token)),
-            Step::TakeTurn { key, of, replaced, wait_ms: _ } => {
-                self.take_turn(s, *key, of, *replaced)
-            }
-            Step::FreeKeys { keys } => self.free_keys(s, keys),
-            Step::ForgetKeys { after, limit } => self.forget_keys(s, *after, *limit),
-            Step::LockLane { lane } => self.lock_lane(s, *lane),
-            Step::TryLane { lane } => Ok(self.try_lane(s, *lane)),
-            Step::ReadPosition { lane } => Ok(self.read_position(s, *lane)),
-            Step::ClaimReady { lane, window, limit, bytes_max, deadline, worker } => {
-                self.claim(s, (*lane, window), (*limit, *bytes_max), *deadline, *worker)
-            }
-            Step::ReadOwnXid => Ok(Reply::OwnXid(self.own_xid(s))),
-            Step::ReadHistory { creates } => Ok(self.read_history(s, *creates)),
-            Step::PollLanes { lanes } => self.poll(s, lanes),
-            Step::FailUnclaimable { lane, limit } => self.fail_unclaimable(s, *lane, *limit),
-            Step::Fence { batches } => self.fence(s, batches),
-            Step::FenceAttempt { receipt, worker } => self.fence_attempt(s, receipt, *worker),
-            Step::FenceClaims { batches, claims } => self.fence_claims(s, batches, claims),
-            Step::FenceClaimedAttempt { attempt, worker } => {
-                self.fence_claimed_attempt(s, attempt, *worker)
-            }
-            Step::SaveClaimedProgress { worker, of } => self.save_claimed_progress(s, *worker, of),
-            Step::FindLostClaims { claims } => self.find_lost_claims(s, claims),
-            Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
-            Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
-            Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
-            Step::WaitBriefly => Ok(self.wait_briefly(s)),
-            Step::LimitTime { .. } => Ok(Reply::Marked),
-            Step::MaterializeLease { receipt, span, state } => {
-                self.materialize_lease(s, receipt, *span, *state)
-            }
-            Step::ConfirmOverdue { receipts } => self.confirm_overdue(s, receipts),
-            Step::FenceOpenReceipts { slot } => self.fence_open_receipts(s, *slot),
-            Step::CarryReceipts { from, to, receipts } => {
-                self.carry_receipts(s, (*from, *to), receipts)
-            }
-            Step::ReadLastId => Ok(Reply::LastIdRead(awa_core::JobId(self.last_position))),
-            Step::CompleteCompact { receipts } => self.complete_compact(s, receipts),
-            Step::CloseAttempts { exits } => self.close_attempts(s, exits),
-            Step::HandBack { receipts } => self.hand_back(s, receipts),
-            Step::FindOverdue { limit, except } => self.find_overdue(s, *limit, except),
-            Step::Beat { process } => self.beat(s, process),
-            Step::SaveProgress { worker, of } => Ok(self.save_progress(s, *worker, of)),
-            Step::ReportTimes { worker, report, of } => {
-                self.report_times(s, (*worker, *report), of)
-            }
-            Step::ReadTimes { within } => Ok(self.read_times(s, *within)),
-            Step::FindSilent { after } => Ok(self.find_silent(s, *after)),
-            Step::ListWorkers => Ok(self.list_workers(s)),
-            Step::FindAbandoned { worker, limit, except } => {
-                self.find_abandoned(s, *worker, *limit, except)
-            }
-            Step::LockSilent { worker, beat_at } => self.lock_silent(s, *worker, *beat_at),
-            Step::RemoveWorker { worker } => self.remove_worker(s, *worker),
-            Step::MarkStarted { worker, receipt } => Ok(self.mark_started(s, *worker, receipt)),
-            Step::ClearStarted { worker, receipt } => Ok(self.clear_started(s, *worker, receipt)),
-            Step::ReadDeaths { receipts } => self.read_deaths(s, receipts),
-            Step::RecordDeaths { of } => self.record_deaths(s, of),
-            Step::FindAttempt { job } => self.find_attempt(s, *job),
-            Step::RequestCancel { receipts, grace } => self.request_cancel(s, receipts, *grace),
-            Step::FindDueCancels { limit } => Ok(self.find_due_cancels(s, *limit)),
-            Step::RemoveCancels { receipts } => self.remove_cancels(s, receipts),
-            Step::FindCancels { receipts } => Ok(self.find_cancels(s, receipts)),
-            Step::AppendRequests { asked } => Ok(self.append_requests(s, asked)),
-            Step::FindRequests { of, after, limit } => {
-                Ok(self.find_requests(s, of, (*after, *limit)))
-            }
-            Step::SettleRequests { outcomes } => self.settle_requests(s, outcomes),
-            Step::ForgetRequests { after, limit } => Ok(self.forget_requests(s, *after, *limit)),
-            Step::ReadSchedules => Ok(self.read_schedules(s)),
-            Step::StoreSchedule { schedule } => self.store_schedule(s, schedule),
-            Step::ReadScheduleStatuses => Ok(self.read_schedule_statuses(s)),
-            Step::StoreScheduleStatus { status } => self.store_schedule_status(s, status),
-            Step::MarkFiring { worker } => self.mark_firing(s, *worker),
-            Step::FindOpenLanes { queue } => Ok(self.find_open_lanes(s, queue)),
-            Step::ReopenQueue { queue } => self.reopen_queue(s, queue),
-            Step::MarkRemoved { queue, finished } => self.mark_removed(s, queue, *finished),
-            Step::ReadRemovals => Ok(self.read_removals(s)),
-            Step::RemoveSchedule { name } => self.remove_schedule(s, name),
-            Step::PauseQueue { queue, until, by, reason } => {
-                self.pause(s, (queue, *until), (by, reason))
-            }
-            Step::ResumeQueue { queue } => self.resume(s, queue),
-            Step::ReadPauses => Ok(self.read_pauses(s)),
-            Step::ListQueues { silent_after } => self.list_queues(s, *silent_after),
-            Step::KeepDeadLetters { queue, on, completed } => {
-                Ok(self.keep_dead_letters(s, queue, *on, *completed))
-            }
-            Step::ReadRetention => Ok(self.read_retention(s)),
-            Step::LockRetention { .. } => self.lock_retention(s, step),
-            Step::StoreRetention { dead_letters, span, only_raises } => {
-                Ok(self.store_retention(s, *dead_letters, *span, *only_raises))
-            }
-            Step::RefreshActivity => Ok(Reply::Marked),
-            Step::FindReaders => Ok(self.find_readers(s)),
-            Step::ReadYields => Ok(self.read_yields(s)),
-            Step::StoreYields { state } => self.store_yields(s, *state),
-            Step::CountTruncation => self.count_truncation(s),
-            Step::LocateJob { job } => self.locate(s, *job),
-            Step::LocateReady { jobs } => self.locate_ready(s, jobs),
-            Step::TombstoneReady { slot, lane, positions } => {
-                self.tombstone(s, *slot, *lane, positions)
-            }
-            Step::CancelDeferred { job } => self.cancel_deferred(s, *job),
-            Step::PromoteJob { job } => self.promote_job(s, *job),
-            Step::ChangeDeferred { job, run_at, to } => self.change_deferred(s, *job, *run_at, *to),
-            Step::MoveReady { from, to, first, last, limit } => {
-                self.move_ready(s, (*from, *to), *first..=*last, *limit)
-            }
-            Step::MatchTerminal { filter, after, limit } => {
-                self.match_terminal(s, filter, *after, *limit)
-            }
-            Step::RetryTerminal { rows, args, keyed } => {
-                self.retry_terminal(s, rows, args.as_deref(), *keyed)
-            }
-            Step::MatchFailed { jobs, filter, after, limit } => {
-                self.match_failed(s, (jobs.as_deref(), filter), *after, *limit)
-            }
-            Step::MoveFailed { rows } => self.move_failed(s, rows),
-            Step::RetakeKeys { rows } => self.retake_keys(s, rows),
-            Step::DiscardTerminal { rows } => self.discard_terminal(s, rows),
-            Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
-            Step::LoadJob { job } => self.load(s, *job),
-            Step::ListJobs { filter } => self.list(s, filter),
-            Step::PrepareLease | Step::PrepareRepair => Ok(Reply::Executed),
-            Step::TakeLease { holder, lease } => self.take_lease(s, *holder, *lease),
-            Step::CheckLease { holder } => Ok(self.check_lease(s, *holder)),
-            Step::ReadHome => Ok(Reply::HomeRead(self.home(&self.view(s)))),
-            Step::AcceptCopy => Ok(self.accept_copy(s)),
-            Step::ExpectCopies => Ok(self.expect_copies(s)),
-            Step::FindBehind => self.find_behind(s, false),
-            Step::RestoreOpenSegment => Ok(self.restore_open_segment(s)),
-            Step::AdvanceSequences => self.find_behind(s, true),
-            Step::DrawWitness => Ok(self.draw_witness(s)),
-            Step::CheckWitness { witness } => Ok(self.check_witness(s, *witness)),
-            Step::FindPassedOver { slot } => self.find_passed_over(s, *slot),
-            Step::CheckPassedOver { slot, position } => self.check_passed_over(s, *slot, *position),
-            Step::RequeuePassedOver { slot, lane } => self.requeue_passed_over(s, *slot, *lane),
-            Step::Activate => self.activate(s).map(|()| Reply::Executed),
-            Step::ReadActivation => Ok(Reply::ActivationRead { activated: self.is_activated(s)? }),
-            Step::Deactivate => self.deactivate(s),
-            Step::TrackJobs { tracking } => self.track_jobs(s, tracking).map(Reply::JobsTracked),
-            Step::SendSignal { token, value } => self.send_signal(s, *token, value),
-            Step::HoldAttempt { receipt } => self.hold_attempt(s, receipt),
-            Step::WritePromise { attempt, entry } => {
-                self.write_promise(s, attempt, entry).map(Reply::PromiseWritten)
-            }
-            Step::SettleJobs { settlements } => {
-                self.settle_jobs(s, settlements).map(|()| Reply::Executed)
-            }
-            Step::CancelBatch { batch, grace } => self.cancel_batch(s, *batch, *grace),
-            Step::StoreWatches { watches } => self.store_watches(s, watches),
-            Step::AppendWakeUp { jobs } => Ok(self.append_wake_up(s, jobs)),
-            Step::TakeWakeUps { limit } => Ok(self.take_wake_ups(s, *limit)),
-            Step::LockWatches { on, limit } => Ok(self.lock_watches(s, on, *limit)),
-            Step::FindOpenNeeds { after } => Ok(self.find_open_needs(s, after)),
-            Step::ResumeJobs { jobs } => self.resume_jobs(s, jobs),
-            Step::DropWatches { jobs } => Ok(self.drop_watches(s, jobs)),
-            Step::ReadHandles { handles } => Ok(self.read_handles(s, handles)),
-            Step::ReadMembers { batch, after, limit } => {
-                Ok(self.read_members(s, *batch, *after, *limit))
-            }
-            Step::CountMembers { batch } => Ok(self.count_members(s, *batch)),
-            Step::ReadJournal { job, name } => Ok(self.read_journal(s, *job, name.as_deref())),
-            Step::ReadParents { job, limit } => Ok(self.read_related(s, *job, true, *limit)),
-            Step::ReadDependants { job, limit } => Ok(self.read_related(s, *job, false, *limit)),
-            Step::ReadAwaited { job } => Ok(self.read_awaited(s, *job)),
-            Step::LockDuePromises { limit } => self.lock_due_promises(s, *limit),
-            Step::ExpirePromises { jobs } => Ok(self.expire_promises(s, jobs)),
-            Step::PostponeReviews { until } => Ok(self.postpone_reviews(s, until)),
-        }
     }
 
     /// The transaction's id, assigned now if it has none.

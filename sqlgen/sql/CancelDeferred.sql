@@ -12,7 +12,7 @@ with taken as (
           unique_states)
   select s.current_slot, j.attempt, j.max_attempts, s.generation, j.lane_id,
          case when pg_current_xact_id() is not null then nextval({position_seq}) end, j.job_id, j.run_lease,
-         j.attempted_at, statement_timestamp(), j.run_at, j.created_at, 'cancelled', j.kind, j.args, j.payload,
+         j.attempted_at, statement_timestamp(), coalesce(j.due_at, j.run_at), j.created_at, 'cancelled', j.kind, j.args, j.payload,
          j.unique_key, j.unique_states
     from taken j
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.

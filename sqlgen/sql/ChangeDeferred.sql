@@ -2,10 +2,11 @@
 -- $3 bigint: the lane, NULL as before.
 --
 -- The row is deleted and written again, which needs no other rights than workers have.
+-- A parked job is left alone.
 --
 -- Columns, in one row or none: job_id bigint, lane_id bigint.
 with taken as (
-  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
+  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) and j.flow_queue is null returning j.*
 )
 insert into {schema}.deferred_jobs
        (job_id, lane_id, run_at, created_at, attempted_at, run_lease, attempt, max_attempts, state, kind, args, payload,

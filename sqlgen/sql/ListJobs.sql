@@ -14,7 +14,7 @@
 
 -- [available]
 -- A job at its first position has that position as its id, so the page is read from the end of each
--- gap; jobs that moved are read from their own index.
+-- gap; jobs that moved are read from their own index, and parked jobs by lane.
 with lanes as materialized (
   select l.lane_id
     from {schema}.queue_lanes l
@@ -47,6 +47,19 @@ found as (
         and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
       order by r.moved_job_id {order}
       limit $8) as r
+   union all
+  select r.*
+    from {schema}.queue_limits q
+   cross join lateral (select l.lane_id from {schema}.queue_lanes l where l.queue = q.queue offset 0) as l
+   cross join lateral (
+     select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.due_at, r.created_at,
+            r.payload #>> '{errors,-1,error}' as last_error
+       from {schema}.deferred_jobs r
+      where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $6 and r.job_id < $7
+        and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+      order by r.lane_id {order}, r.run_at {order}, r.job_id {order}
+      limit $8) as r
+   where q.{heap_scan} and ($1::text is null or q.queue = $1)
 )
 select f.job_id, 'available' as state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease,
        f.max_attempts, f.run_at, f.created_at, null::timestamptz as attempted_at,
@@ -65,8 +78,8 @@ select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attemp
   from {schema}.deferred_jobs r
   join {schema}.queue_lanes l on l.lane_id = r.lane_id
  where r.state = $10 and ($1::text is null or l.queue = $1) and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
-   and r.job_id > $6 and r.job_id < $7
-   and not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease) as d)
+   and r.job_id > $6 and r.job_id < $7 and r.flow_queue is null
+   and not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease, r.flow_queue) as d)
  order by r.job_id {order}
  limit $8
 

@@ -1,7 +1,7 @@
 -- Lists all queues, each with the number of workers that work it and have sent a heartbeat lately, and with the job that
 -- waits longest: that is due and unclaimed. In a lane it is the one with the lowest position, so that no other need be read;
 -- the cost grows with lanes and with gaps of the evidence, not with jobs. Jobs that are due but were not moved to
--- their lane yet wait, too. The joins are FULL so that PostgreSQL can't choose nested loops.
+-- their lane yet wait, too, as does each lane's first parked job. The joins are FULL so that PostgreSQL can't choose nested loops.
 -- $1 bigint: microseconds after which a worker without a heartbeat is left out.
 --
 -- Columns: queue text; oldest_job bigint and due_since timestamptz, NULL if no job waits; now timestamptz; workers bigint; by queue.
@@ -27,6 +27,16 @@ waiting as materialized (
   select f.lane_id, f.job_id, f.run_at from first_of_lanes f
    union all
   select h.lane_id, h.job_id, h.run_at from heads h where h.run_at <= statement_timestamp()
+   union all
+  select d.*
+    from {schema}.queue_limits q
+   cross join lateral (select l.lane_id from {schema}.queue_lanes l where l.queue = q.queue offset 0) as l
+   cross join lateral (select d.lane_id, d.job_id, d.due_at
+                         from {schema}.deferred_jobs d
+                        where d.lane_id > 0 and d.lane_id between l.lane_id and l.lane_id and d.run_at = {parked_at}
+                        order by d.lane_id, d.run_at, d.job_id
+                        limit 1) as d
+   where q.{heap_scan}
 ),
 oldest as materialized (
   select distinct on (l.queue) l.queue, w.job_id, w.run_at

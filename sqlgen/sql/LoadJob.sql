@@ -11,7 +11,7 @@ with {job_place}
 select $1::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
        coalesce(d.kind, w.kind, r.kind) as kind, p.attempt, p.run_lease,
        coalesce(d.max_attempts, w.max_attempts, r.max_attempts) as max_attempts,
-       coalesce(d.run_at, w.run_at, r.run_at) as run_at,
+       coalesce(d.run_at, w.due_at, w.run_at, r.run_at) as run_at,
        coalesce(d.created_at, w.created_at, r.created_at) as created_at,
        p.attempted_at, p.finalized_at,
        coalesce(d.args, w.args, r.args) as args, b.payload, b.payload #>> '{errors,-1,error}' as last_error,

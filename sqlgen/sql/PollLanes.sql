@@ -4,17 +4,16 @@
 -- $6 bigint[], positions, and $7 bigint[], ids.
 --
 -- Columns: seen text, the statement's snapshot; holding bigint[] and paused bigint[], lanes, ascending. Those of paused
--- queues are not searched.
+-- or limited queues are not searched.
 with {ready_first},
 paused as materialized (
   select array(select l.lane_id
-                 from {schema}.pauses p
+                 from {held_queues} as p
                 cross join lateral (
                   select l.lane_id
                     from {schema}.queue_lanes l
                    where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $1::bigint[])::bigint[])
                   offset 0) as l
-                where p.until > statement_timestamp() and p.{heap_scan}
                 group by l.lane_id
                 order by l.lane_id) as lanes
 ),

@@ -1,8 +1,9 @@
 -- Moves a deferred job to a fresh position in its lane, whenever it is due. $1 bigint: the job.
+-- A parked job is left alone.
 --
 -- Columns, in one row or none: job_id bigint, lane_id bigint.
 with taken as (
-  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
+  delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) and j.flow_queue is null returning j.*
 )
 insert into {schema}.ready_entries
        (ready_slot, ready_generation, lane_id, moved_job_id, run_lease, attempt, max_attempts, run_at,

@@ -69,11 +69,12 @@ running as materialized (
     from unnest((select receipts from open_receipts) - (select receipts from waiting)) as r
 ),
 deferred as materialized (
-  select count(*) filter (where d.state = 'scheduled') as scheduled,
+  select count(*) filter (where d.state = 'scheduled' and d.flow_queue is null) as scheduled,
+         count(d.flow_queue) as parked,
          count(*) filter (where d.state = 'retryable') as retryable,
          count(*) filter (where {is_suspended}) as suspended
     from {schema}.deferred_jobs d
-   where d.{heap_scan} and d.lane_id in (select lane_id from lanes)
+   where d.lane_id > 0 and d.lane_id = any (array(select lane_id from lanes))
 ),
 pruned as materialized (
   select coalesce(sum(r.pruned_completed_count), 0)::bigint as other,
@@ -81,7 +82,7 @@ pruned as materialized (
     from {schema}.queue_terminal_rollups r
    where r.lane_id in (select lane_id from lanes)
 )
-select available.n as available, deferred.scheduled - deferred.suspended as scheduled, deferred.retryable,
+select available.n + deferred.parked as available, deferred.scheduled - deferred.suspended as scheduled, deferred.retryable,
        running.n as running, waiting.n + deferred.suspended as waiting_external,
        (compact.n - hidden.n + general.completed)::bigint as completed, general.failed, general.cancelled,
        pruned.other as pruned_other, pruned.failed as pruned_failed

@@ -100,10 +100,11 @@ running as materialized (
    cross join lateral unnest(o.receipts) as r
 ),
 deferred as materialized (
-  select d.lane_id, d.state, count(*) as n, count(*) filter (where {is_suspended}) as suspended
+  select d.lane_id, case when d.flow_queue is null then d.state else 'available' end as state, count(*) as n,
+         count(*) filter (where {is_suspended}) as suspended
     from {schema}.deferred_jobs d
    where d.{heap_scan}
-   group by d.lane_id, d.state
+   group by 1, 2
 ),
 pruned as materialized (
   select r.lane_id, r.pruned_completed_count as other, r.pruned_failed_count as failed

@@ -1,15 +1,15 @@
--- Promotes the deferred jobs $1 bigint[] that still have the run leases $2 bigint[].
+-- Promotes the deferred jobs $1 bigint[] that still have the run leases $2 bigint[], unless they are parked.
 --
 -- Columns: job_id bigint, lane_id bigint.
 with taken as (
   delete from {schema}.deferred_jobs j
    where j.ctid = any (array(select d.ctid
                                from unnest($1::bigint[], $2::bigint[]) as a (job_id, run_lease)
-                              cross join lateral (select d.ctid, d.run_lease
+                              cross join lateral (select d.ctid, d.run_lease, d.flow_queue
                                                     from {schema}.deferred_jobs d
                                                    where d.job_id between a.job_id and a.job_id
                                                    order by d.job_id limit 1) as d
-                              where d.run_lease = a.run_lease))
+                              where d.run_lease = a.run_lease and d.flow_queue is null))
   returning j.*
 )
 insert into {schema}.ready_entries

@@ -4,6 +4,7 @@ mod claimed;
 mod deaths;
 mod installation;
 mod jobs;
+mod limits;
 mod promises;
 mod schedules;
 mod yielding;
@@ -207,6 +208,20 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         }
         Kind::ActivationRead => Reply::ActivationRead { activated: only(rows)?.get("activated")? },
         Kind::Deactivated => Reply::Deactivated(installation::deactivated(only(rows)?)?),
+        Kind::LimitsChanged => limits::changed(step, only(rows)?)?,
+        Kind::FlowRead => limits::flow_read(only(rows)?)?,
+        Kind::ArrivalsFound => limits::arrivals(rows)?,
+        Kind::AttemptsChecked => Reply::AttemptsChecked(each(rows, limits::attempt)?),
+        Kind::ParkedFound => Reply::ParkedFound(each(rows, limits::parked)?),
+        Kind::GroupsListed => Reply::GroupsListed(each(rows, |row| row.get("group_name"))?),
+        Kind::OrdersListed => Reply::OrdersListed(each(rows, limits::order_key)?),
+        Kind::GroupsRead => limits::groups(rows)?,
+        Kind::OrdersRead => Reply::OrdersRead(each(rows, limits::order)?),
+        Kind::JobsParked => Reply::JobsParked { jobs: only(rows)?.get("jobs")? },
+        Kind::JobsServed => limits::served(step, rows)?,
+        Kind::LimitsRead => Reply::LimitsRead(each(rows, limits::limited_queue)?),
+        Kind::GroupsCounted => Reply::GroupsCounted(each(rows, limits::group_status)?),
+        Kind::ParkedRead => Reply::ParkedRead(optional(rows, limits::parked_job)?),
     })
 }
 

@@ -7,137 +7,28 @@ mod identity;
 mod jobs;
 mod keys;
 mod leases;
+mod limits;
 mod locks;
 mod promises;
 mod requests;
 mod schedules;
+mod texts;
 mod workers;
 mod yielding;
-
-use std::collections::BTreeMap;
-use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
 
 use awa_core::limits::{
     DEAD_LETTER_DELTAS_MIN, ERRORS_KEPT_MAX, PRIORITY_MAX, WAITING_CARRIED_MAX,
 };
-use awa_core::{Gate, QueueName, Ring, SchemaName, Slot, Step};
+use awa_core::{Gate, QueueName, Ring, Slot, Span, Step};
 
 pub(crate) use attempts::fence_key;
 pub(crate) use jobs::enqueue_mixed;
 use promises::{handle, ids};
+use texts::sql;
+pub(crate) use texts::{Text, Texts};
 
+use crate::Statement;
 use crate::encode::{Json, Values};
-use crate::template::{Template, Words};
-use crate::{Mode, Statement, cached};
-
-/// A step's `.sql` file, and the words to fill in.
-#[derive(Clone, Copy)]
-pub(crate) struct Text {
-    template: Template,
-    key: Key,
-}
-
-/// All that a text depends on besides the schema: the file, a part of it, a ring, a slot, and whether it lists the oldest first.
-type Key = (&'static str, &'static str, Option<Ring>, Option<Slot>, bool);
-
-/// The `.sql` file of a step, by the step's name.
-macro_rules! sql {
-    ($name:literal) => {
-        $crate::render::Text::new($name, $crate::template::template!($name))
-    };
-}
-use sql;
-
-impl Text {
-    const fn new(name: &'static str, template: Template) -> Self {
-        Self { template, key: (name, "", None, None, false) }
-    }
-
-    /// Names the tables of `ring`.
-    fn of(mut self, ring: Ring) -> Self {
-        self.key.2 = Some(ring);
-        self
-    }
-
-    /// Names only the children of `slot`; `None`: the parents.
-    fn in_slot(mut self, slot: impl Into<Option<Slot>>) -> Self {
-        self.key.3 = slot.into();
-        self
-    }
-
-    /// Lists the oldest jobs first, or the newest.
-    fn ordered(mut self, oldest_first: bool) -> Self {
-        self.key.4 = oldest_first;
-        self
-    }
-
-    /// Picks one variant of a file that has several, each under a line `-- [part]`.
-    fn part(mut self, part: &'static str) -> Self {
-        let mut parts = self.template.0.split("\n-- [").skip(1);
-        let found =
-            parts.find_map(|text| text.strip_prefix(part)?.strip_prefix(']')?.split_once('\n'));
-        self.template = Template(found.map_or("", |(_, text)| text));
-        self.key.1 = part;
-        self
-    }
-}
-
-/// The statements of one installation, each spelled when it is first needed.
-pub(crate) struct Texts {
-    pub(crate) schema: SchemaName,
-    /// Whether a statement that exists as a function is replaced by its call.
-    calls_functions: bool,
-    spelled: RwLock<BTreeMap<Key, Arc<str>>>,
-}
-
-/// Omits the texts, which would fill pages.
-impl fmt::Debug for Texts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Texts").field("schema", &self.schema).finish_non_exhaustive()
-    }
-}
-
-impl Texts {
-    pub(crate) fn new(schema: SchemaName, calls_functions: bool) -> Self {
-        Self { schema, calls_functions, spelled: RwLock::default() }
-    }
-
-    fn spelled(&self, text: Text) -> Arc<str> {
-        let known = self.spelled.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = known.get(&text.key) {
-            return Arc::clone(known);
-        }
-        drop(known);
-        let (file, _, ring, slot, oldest_first) = text.key;
-        let call = if self.calls_functions { cached::call(&self.schema, file, slot) } else { None };
-        let statement = || text.template.spell(&self.schema, ring, slot, oldest_first);
-        let sql: Arc<str> = call.unwrap_or_else(statement).into();
-        let mut known = self.spelled.write().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(known.entry(text.key).or_insert(sql))
-    }
-
-    /// A statement that is planned once a connection.
-    fn bind(&self, text: Text, values: Values) -> Statement {
-        Statement { sql: self.spelled(text), mode: Mode::Bind(values) }
-    }
-
-    /// A statement that the server plans anew each time, for the tables' current contents.
-    fn plan_and_bind(&self, text: Text, values: Values) -> Statement {
-        Statement { sql: self.spelled(text), mode: Mode::PlanAndBind(values) }
-    }
-
-    /// As [`Texts::plan_and_bind`], for a statement about `slot` whose leaves read all slots.
-    fn across_slots(&self, text: Text, slot: Slot, values: Values) -> Statement {
-        let sql = text.template.spell_with(&self.schema, &[("slot", &slot.0), ("in_slot", &"")]);
-        Statement { sql: sql.into(), mode: Mode::PlanAndBind(values) }
-    }
-
-    /// Several statements without parameters, with `words` filled in.
-    fn script(&self, text: Text, words: &Words<'_>) -> Statement {
-        Statement::script(text.template.spell_with(&self.schema, words))
-    }
-}
 
 /// The values of `$1`, `$2`, ...
 macro_rules! values {
@@ -473,6 +364,50 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ExpirePromises { jobs } => sql.plan_and_bind(sql!("ExpirePromises"), ids(jobs)),
         Step::PostponeReviews { until } => promises::postpone(sql, until),
+        Step::SetLimits { queue, limits } => limits::set(sql, queue, limits.as_ref()),
+        Step::SetGroupLimit { queue, group, limit } => limits::set_group(sql, queue, group, *limit),
+        Step::PauseGroup { queue, group, span } => sql.plan_and_bind(
+            sql!("PauseGroup"),
+            values![queue.as_str(), group.as_str(), span.map(Span::us)],
+        ),
+        Step::ResumeGroup { queue, group } => {
+            sql.plan_and_bind(sql!("ResumeGroup"), values![queue.as_str(), group.as_str()])
+        }
+        Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
+        Step::LockLanes { queue } => sql.bind(sql!("LockLanes"), values![queue.as_str()]),
+        Step::ReadFlow { queue } => sql.bind(sql!("ReadFlow"), values![queue.as_str()]),
+        Step::FindArrivals { queue, window } => limits::find_arrivals(sql, queue, window),
+        Step::CheckAttempts { queue, receipts, from } => limits::check(sql, queue, receipts, *from),
+        Step::FindRunning { queue, keys } => limits::find_running(sql, queue, keys),
+        Step::FindParked { queue, keys, after } => limits::find_parked(sql, queue, keys, *after),
+        Step::ListGroups { queue, from, limit } => {
+            sql.bind(sql!("ListGroups"), values![queue.as_str(), from.as_str(), *limit])
+        }
+        Step::ListIdleGroups { queue, from, to, limit } => {
+            sql.bind(sql!("ListIdleGroups"), values![queue.as_str(), *from, *to, *limit])
+        }
+        Step::ListOrders { queue, from, limit } => {
+            sql.bind(sql!("ListOrders"), values![queue.as_str(), &*from.group, &*from.name, *limit])
+        }
+        Step::ReadGroups { queue, names, due, listed } => {
+            limits::read_groups(sql, queue, names, (*due, *listed))
+        }
+        Step::ReadOrders { queue, keys } => limits::read_orders(sql, queue, keys),
+        Step::ParkJobs { queue, jobs, spent_to } => limits::park(sql, queue, jobs, *spent_to),
+        Step::ReparkJobs { jobs } => limits::repark(sql, jobs),
+        Step::ServeJobs { queue, takes, spent_to, at, deadline, worker } => {
+            limits::serve(sql, (queue, takes, *spent_to), (*at, *deadline, *worker))
+        }
+        Step::StoreFlow { changes } => limits::store(sql, changes),
+        Step::ClearFlow { queue, removed_at } => {
+            sql.plan_and_bind(sql!("ClearFlow"), values![queue.as_str(), *removed_at])
+        }
+        Step::MoveParked { jobs } => limits::move_parked(sql, jobs),
+        Step::ReadLimits => sql.plan_and_bind(sql!("ReadLimits"), values![]),
+        Step::CountGroups { queue, limit } => {
+            sql.plan_and_bind(sql!("CountGroups"), values![queue.as_str(), *limit])
+        }
+        Step::ReadParked { job } => sql.plan_and_bind(sql!("ReadParked"), values![job.0]),
     }
 }
 

@@ -96,12 +96,7 @@ impl Sql {
         // These transactions cache no plan that reads jobs.
         let needs_none = matches!(
             steps.first(),
-            Some(
-                Step::EnqueueReady { .. }
-                    | Step::EnqueueDeferred { .. }
-                    | Step::ReadCursor
-                    | Step::PromoteDue { .. }
-            )
+            Some(Step::EnqueueReady { .. } | Step::EnqueueDeferred { .. } | Step::ReadCursor)
         );
         begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none)
     }

@@ -103,6 +103,15 @@ const LEAVES: &[(&str, &str)] = &[
     ("first_deferred", include_str!("../sql/leaf/first_deferred.sql")),
     ("is_suspended", include_str!("../sql/leaf/is_suspended.sql")),
     ("promise", include_str!("../sql/leaf/promise.sql")),
+    ("held_queues", include_str!("../sql/leaf/held_queues.sql")),
+    ("flow_keys", include_str!("../sql/leaf/flow_keys.sql")),
+    ("has_groups", include_str!("../sql/leaf/has_groups.sql")),
+    ("last_position", include_str!("../sql/leaf/last_position.sql")),
+    ("limit_columns", include_str!("../sql/leaf/limit_columns.sql")),
+    ("parked_at", include_str!("../sql/leaf/parked_at.sql")),
+    ("traits", include_str!("../sql/leaf/traits.sql")),
+    ("unparked", include_str!("../sql/leaf/unparked.sql")),
+    ("weight", include_str!("../sql/leaf/weight.sql")),
     ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
 ];
 

@@ -1,7 +1,10 @@
 //! Moves waiting jobs to another queue or priority.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{LockLane, MoveReady, ReadPosition};
+use awa_driver::core::ask::{
+    FindParked, LockLane, MoveParked, MoveReady, ReadPosition, WaitBriefly,
+};
+use awa_driver::core::flow::Limits;
 use awa_driver::core::ops::{MoveJob, MoveOutcome, lane_of};
 use awa_driver::core::{
     JobFilter, JobId, JobState, Lane, LaneId, LaneSeq, ListFilter, Priority, QueueName, Shard,
@@ -60,6 +63,7 @@ impl Client {
         }
         // First the jobs that wait for a time: one that becomes due meanwhile is in its lane then.
         let mut moved = self.move_deferred(&from, &pairs).await?;
+        moved += self.move_parked(&from, &pairs).await?;
         for (Lane { lane, .. }, to) in pairs {
             moved += self.move_lane(lane, to).await?;
             self.wake(vec![to]);
@@ -104,6 +108,22 @@ impl Client {
             }
         }
         Ok(moved)
+    }
+
+    /// Moves the jobs that limits hold back, which are older than those in the lanes.
+    async fn move_parked(&self, from: &QueueName, pairs: &[(Lane, LaneId)]) -> Result<u64, Error> {
+        let (mut after, mut moved) = (JobId(0), 0);
+        loop {
+            let page = self
+                .run_settled(FindParked { queue: from.clone(), keys: Limits::new(), after })
+                .await?;
+            let Some(last) = page.last() else { return Ok(moved) };
+            after = last.job;
+            let to = |lane| pairs.iter().find(|(from, _)| from.lane == lane).map(|(_, to)| *to);
+            let jobs =
+                page.iter().filter_map(|parked| Some((parked.job, to(parked.lane)?))).collect();
+            moved += self.run_settled((WaitBriefly, MoveParked { jobs })).await?.1.len() as u64;
+        }
     }
 
     async fn move_lane(&self, lane: LaneId, to: LaneId) -> Result<u64, Error> {

@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker};
-use awa_driver::core::ops::{Claim, ClaimOutcome, Finish, Promote, RunRequests, SweepPromises};
+use awa_driver::core::flow::PAGE;
+use awa_driver::core::ops::{
+    Claim, ClaimLimited, ClaimOutcome, FailUnclaimable, Finish, LimitedOutcome, Promote,
+    RunRequests, SweepPromises,
+};
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    AttemptId, ClaimId, Field, JobRow, Lane, Refusal, RequestId, Span, UserError, Window, WorkerId,
-    WorkerProcess, limits,
+    AttemptId, ClaimId, Field, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError,
+    Window, WorkerId, WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -55,7 +59,7 @@ impl Worker {
         self.fire_due_schedules(worker).await?;
         let runner = Arc::new(self.runner_for(ends, beats.cancels.clone()));
         let mut jobs = Vec::new();
-        while let Some((queue, job)) = next(&client, &lanes, worker).await? {
+        while let Some((queue, job)) = next(&client, (&runner.queues, &lanes), worker).await? {
             let id = job.receipt.job;
             let (_stop, stopping) = watch::channel(None);
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
@@ -155,7 +159,7 @@ impl Beats {
 /// Claims the next due job.
 async fn next(
     client: &Client,
-    lanes: &[(QueueNo, Lane)],
+    (queues, lanes): (&[QueueName], &[(QueueNo, Lane)]),
     worker: WorkerId,
 ) -> Result<Option<(QueueNo, HeldJob)>, Error> {
     loop {
@@ -169,12 +173,45 @@ async fn next(
             break;
         }
     }
+    for limited in client.limited_queues().await? {
+        if let Some(queue) = queues.iter().position(|queue| *queue == limited.queue)
+            && let Some(job) = claim_limited(client, &limited.queue, worker).await?
+        {
+            return Ok(Some((QueueNo(queue), job)));
+        }
+    }
     for (queue, lane) in lanes {
         if let Some(job) = claim(client, lane, worker).await? {
             return Ok(Some((*queue, job)));
         }
     }
     Ok(None)
+}
+
+/// Finishes the queue's chores first, so that the job does not depend on how they are paged.
+async fn claim_limited(
+    client: &Client,
+    queue: &QueueName,
+    worker: WorkerId,
+) -> Result<Option<HeldJob>, Error> {
+    let mut rows = 0;
+    loop {
+        let claim = ClaimLimited::new(queue.clone(), Window::default(), rows, None)?;
+        match client.run(claim.by(worker).checking_all()).await? {
+            Ok(LimitedOutcome::Claimed(mut claim)) => match (claim.jobs.pop(), claim.has_chores) {
+                (Some(job), _) => return Ok(Some(HeldJob { job, claimed_at: claim.attempted_at })),
+                (None, true) => rows = 0,
+                (None, false) if claim.due_in == Some(Span::ZERO) => rows = 1,
+                (None, false) => return Ok(None),
+            },
+            Ok(LimitedOutcome::Unlimited) | Err(Refusal::QueuePaused) => return Ok(None),
+            Ok(LimitedOutcome::Unreadable(lane)) => {
+                drop(client.run_settled(FailUnclaimable::new(lane, PAGE)?).await?)
+            }
+            Ok(_) => {}
+            Err(refusal) => return Err(Error::refused("claim a job", refusal)),
+        }
+    }
 }
 
 async fn claim(client: &Client, lane: &Lane, worker: WorkerId) -> Result<Option<HeldJob>, Error> {

@@ -103,16 +103,26 @@ pub(crate) async fn honour_cancels(
     is_covered: impl Fn(Instant) -> bool,
 ) -> Result<ClaimOutcome, Refusal> {
     if let Ok(ClaimOutcome::Claimed { jobs, requests, attempted_at, .. }) = &mut outcome {
-        let mut check = CancelCheck::new(*requests);
-        while check.is_due(jobs, || is_covered(Instant::now())) {
-            if let Err(error) = leave_cancelled(client, &mut check, jobs, *attempted_at).await {
-                client.log_failed("looking whether claimed jobs are cancelled", &error);
-                check.handle_failed();
-                tokio::time::sleep(LOOK_AGAIN).await;
-            }
-        }
+        drop_cancelled(client, jobs, (*requests, *attempted_at), is_covered).await;
     }
     outcome
+}
+
+/// Does that for the jobs of any claim, given whether it saw `requests`.
+pub(crate) async fn drop_cancelled(
+    client: &Client,
+    jobs: &mut Vec<ClaimedJob>,
+    (requests, attempted_at): (bool, awa_driver::core::Instant),
+    is_covered: impl Fn(Instant) -> bool,
+) {
+    let mut check = CancelCheck::new(requests);
+    while check.is_due(jobs, || is_covered(Instant::now())) {
+        if let Err(error) = leave_cancelled(client, &mut check, jobs, attempted_at).await {
+            client.log_failed("looking whether claimed jobs are cancelled", &error);
+            check.handle_failed();
+            tokio::time::sleep(LOOK_AGAIN).await;
+        }
+    }
 }
 
 /// Sends the requests of one check.

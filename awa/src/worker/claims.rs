@@ -1,22 +1,26 @@
 //! Claims jobs as the scheduler says and starts their handlers.
 
 mod eras;
+mod limited;
 mod obstacles;
+mod polls;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::TryLane;
-use awa_driver::core::ops::{ClaimOutcome, LaneLock, LanePoll};
-use awa_driver::core::reply::Polled;
+use awa_driver::core::ops::{ClaimOutcome, LaneLock};
 use awa_driver::core::runtime::lane_discovery::{LaneDiscovery, Look};
+use awa_driver::core::runtime::limited::LimitedClaims;
 use awa_driver::core::runtime::scheduler::{
     Claimed, LaneSpec, QueueNo, QueueSpec, Scheduler, SchedulerAction, SchedulerConfig, Wake,
 };
 use awa_driver::core::runtime::windows::Windows;
-use awa_driver::core::{Fault, Lane, LaneId, QueueName, Refusal, Span, Window};
+use awa_driver::core::{
+    ClaimedJob, Fault, Instant, Lane, LaneId, QueueName, Refusal, Span, Window,
+};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -33,7 +37,9 @@ use crate::worker::listen::Woken;
 use crate::worker::measure;
 use crate::worker::run::Runner;
 use eras::{Era, KnownHistory};
+use limited::{Limited, LimitedDone};
 use obstacles::{claim_readable, tell_holder};
+use polls::PollDone;
 
 /// Reports that an attempt's end is with the batcher, and that its place is free.
 #[derive(Debug)]
@@ -59,6 +65,8 @@ enum Done {
     Claim { queue: QueueNo, lane: LaneId, result: Result<ClaimDone, Error> },
     Poll { result: Result<PollDone, Error> },
     Look { look: Look, result: Result<LanesFound, Error> },
+    Limits { result: Result<BTreeSet<QueueName>, Error> },
+    Limited { queue: QueueNo, rows: u16, result: Result<LimitedDone, Error> },
 }
 
 /// A claim that got an answer.
@@ -72,13 +80,6 @@ struct ClaimDone {
 
 /// The lanes that queues have now.
 type LanesFound = Vec<(QueueNo, Arc<[Lane]>)>;
-
-/// A poll that got an answer.
-struct PollDone {
-    era: Option<Era>,
-    asked: Vec<(LaneId, Window)>,
-    outcome: Result<Option<Polled>, Refusal>,
-}
 
 pub(crate) async fn start(
     plan: Plan,
@@ -102,6 +103,7 @@ pub(crate) async fn start(
         plan,
         lanes_of,
         windows: Windows::default(),
+        limited: Limited::default(),
         history: KnownHistory::default(),
         waiting,
         talking: JoinSet::new(),
@@ -127,6 +129,7 @@ struct Claimer {
     lanes_of: Vec<Vec<LaneId>>,
     lane_discovery: LaneDiscovery,
     windows: Windows<Era>,
+    limited: Limited,
     history: KnownHistory,
     /// Claimed jobs that wait for a place, by queue, in the order of their claims, with the time
     /// when the claim began.
@@ -145,12 +148,13 @@ impl Claimer {
         mut wakes: mpsc::Receiver<Woken>,
         mut draining: watch::Receiver<Option<tokio::time::Instant>>,
     ) {
-        let mut drains = false;
+        let (mut drains, holdings) = (false, self.plan.lease.holdings().clone());
         loop {
             if self.act() {
                 break;
             }
-            let mut due = [self.scheduler.next_wake(), None];
+            self.claim_limited();
+            let mut due = [self.scheduler.next_wake(), None, self.limited_wake()];
             if !drains {
                 self.look();
                 due[1] = self.lane_discovery.next_wake();
@@ -170,6 +174,8 @@ impl Claimer {
                     Ok(Done::Claim { queue, lane, result }) => self.claimed(queue, lane, result),
                     Ok(Done::Poll { result }) => self.polled(result),
                     Ok(Done::Look { look, result }) => self.looked(look, result),
+                    Ok(Done::Limits { result }) => self.found_limited(result),
+                    Ok(Done::Limited { queue, rows, result }) => self.claimed_limited(queue, rows, result),
                     Err(error) => {
                         // The scheduler would wait for ever for that task's result.
                         tracing::error!(%error, "a claim ended early; the worker stops");
@@ -185,6 +191,7 @@ impl Claimer {
                         self.hear(freed);
                     }
                 }
+                closed = holdings.closed(), if !self.limited.is_empty() => self.note_closed(closed),
                 Some(woken) = wakes.recv() => self.wake(woken),
                 Some(ended) = self.running.join_next() => {
                     if let Err(error) = ended && error.is_panic() {
@@ -225,6 +232,7 @@ impl Claimer {
     fn wake(&mut self, woken: Woken) {
         match woken {
             Woken::Lanes(lanes) => {
+                self.tell_limited(Some(&lanes), LimitedClaims::handle_wake);
                 for lane in lanes {
                     if self.lanes_of.iter().flatten().any(|known| *known == lane) {
                         self.scheduler.handle_wake(Wake::Lane(lane));
@@ -240,14 +248,19 @@ impl Claimer {
                 self.wake(Woken::Lanes(lanes));
             }
             Woken::All => {
+                self.tell_limited(None, LimitedClaims::handle_wake);
                 self.scheduler.handle_wake(Wake::All);
                 self.lane_discovery.handle_missed();
             }
             Woken::Often(lanes, pause) => {
                 let until = self.clock.now().after(pause);
+                self.tell_limited(Some(&lanes), |claims| claims.handle_frequent(until));
                 lanes.into_iter().for_each(|lane| self.scheduler.handle_frequent(lane, until));
             }
-            Woken::Resumed => self.scheduler.handle_resumed(self.clock.now()),
+            Woken::Resumed => {
+                self.tell_limited(None, LimitedClaims::handle_wake);
+                self.scheduler.handle_resumed(self.clock.now());
+            }
         }
     }
 
@@ -352,13 +365,7 @@ impl Claimer {
             Ok(done) => done,
             Err(error) => {
                 self.windows.handle_claim_failed(lane);
-                self.history.forget();
-                // An answer that can't be read may have come after COMMIT.
-                if error.is_outcome_unknown() || error.is_bug() {
-                    self.plan.lease.note_claim_lost();
-                }
-                let name = self.plan.queues.keys().nth(queue.0).map_or("", QueueName::as_str);
-                self.plan.client.log_failed(&format!("claiming jobs of queue {name:?}"), &error);
+                self.claim_failed(queue, &error);
                 return tell_fault(self.scheduler.handle_claim_failed(lane, now));
             }
         };
@@ -372,16 +379,7 @@ impl Claimer {
                 let rows = jobs.len() as u16;
                 let since = jobs.iter().map(|job| job.run_at).min().unwrap_or(attempted_at);
                 let waited = attempted_at.since(since);
-                if let Some(name) = self.plan.queues.keys().nth(queue.0) {
-                    for job in &jobs {
-                        let kind = self.plan.runner.handlers.label(&job.kind);
-                        measure::claimed(name, kind, job.run_at, attempted_at);
-                    }
-                    self.plan.runner.times.claimed(name, &jobs, attempted_at);
-                }
-                self.plan.stats.send_modify(|s| s.claimed += u64::from(rows));
-                let held = |job| (HeldJob { job, claimed_at: attempted_at }, begun);
-                self.waiting[queue.0].extend(jobs.into_iter().map(held));
+                self.take_jobs(queue, jobs, attempted_at, begun);
                 self.scheduler.handle_claimed(lane, Claimed { rows, more, waited }, now)
             }
             Ok(ClaimOutcome::Rotated { .. }) => self.scheduler.handle_claimed(
@@ -392,6 +390,7 @@ impl Claimer {
             Err(Refusal::LaneBusy) => self.scheduler.handle_lane_busy(lane, now),
             Err(Refusal::QueuePaused) => {
                 self.plan.copies.paused.notify_one();
+                self.find_limited();
                 self.scheduler.handle_paused(lane, now)
             }
             Err(refusal @ (Refusal::LockTimeout | Refusal::Conflict)) => {
@@ -399,6 +398,36 @@ impl Claimer {
                 self.scheduler.handle_claim_failed(lane, now)
             }
         });
+    }
+
+    fn claim_failed(&self, queue: QueueNo, error: &Error) {
+        self.history.forget();
+        // An answer that can't be read may have come after COMMIT.
+        if error.is_outcome_unknown() || error.is_bug() {
+            self.plan.lease.note_claim_lost();
+        }
+        let name = self.plan.queues.keys().nth(queue.0).map_or("", QueueName::as_str);
+        self.plan.client.log_failed(&format!("claiming jobs of queue {name:?}"), error);
+    }
+
+    /// Measures the jobs of a claim, and lets them wait for a place.
+    fn take_jobs(
+        &mut self,
+        queue: QueueNo,
+        jobs: Vec<ClaimedJob>,
+        attempted_at: Instant,
+        begun: tokio::time::Instant,
+    ) {
+        if let Some(name) = self.plan.queues.keys().nth(queue.0) {
+            for job in &jobs {
+                let kind = self.plan.runner.handlers.label(&job.kind);
+                measure::claimed(name, kind, job.run_at, attempted_at);
+            }
+            self.plan.runner.times.claimed(name, &jobs, attempted_at);
+        }
+        self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
+        let held = |job| (HeldJob { job, claimed_at: attempted_at }, begun);
+        self.waiting[queue.0].extend(jobs.into_iter().map(held));
     }
 
     /// Starts this many of the waiting jobs, oldest first. Those that were claimed under an earlier lease are handed
@@ -417,50 +446,9 @@ impl Claimer {
         while self.running.try_join_next().is_some() {}
     }
 
-    fn poll(&mut self, queues: &[QueueNo]) {
-        let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
-        let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
-        let client = self.plan.client.patient();
-        self.plan.client.process().spawn_in(&mut self.talking, async move {
-            let poll = async {
-                let mut session = client.checkout_for_claims().await?;
-                let era = history.era(&mut session).await?;
-                let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
-                let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));
-                let outcome = session.run(poll).await?;
-                Ok(PollDone { era, asked, outcome })
-            };
-            Done::Poll { result: operate("poll", poll).await }
-        });
-    }
-
     fn history_changed(&self) {
         tracing::info!("the server may have restarted or been restored; searching lanes again");
         self.history.forget();
-    }
-
-    fn polled(&mut self, result: Result<PollDone, Error>) {
-        let now = self.clock.now();
-        tell_fault(match result {
-            Ok(PollDone { era, asked, outcome: Ok(Some(polled)) }) => {
-                self.windows.handle_polled(era, asked, &polled);
-                self.scheduler.handle_paused_lanes(&polled.paused);
-                self.scheduler.handle_polled(&polled.holding, now)
-            }
-            Ok(PollDone { outcome: Ok(None), .. }) => {
-                self.history_changed();
-                self.scheduler.handle_poll_failed(now)
-            }
-            Ok(PollDone { outcome: Err(refusal), .. }) => {
-                tracing::debug!(%refusal, "a poll was refused");
-                self.scheduler.handle_poll_failed(now)
-            }
-            Err(error) => {
-                self.history.forget();
-                self.plan.client.log_failed("looking for jobs", &error);
-                self.scheduler.handle_poll_failed(now)
-            }
-        });
     }
 }
 

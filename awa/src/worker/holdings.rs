@@ -1,14 +1,15 @@
 //! Tracks the attempts that a worker holds, and reconciles them with the server's as
 //! `awa_core::runtime::reconciler` decides.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use awa_driver::Error;
 use awa_driver::core::ops::{ClaimOutcome, CompareAttempts, ReleaseOrphans};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
-use awa_driver::core::{AttemptId, ClaimId, Receipt, Refusal, WorkerId};
+use awa_driver::core::runtime::scheduler::QueueNo;
+use awa_driver::core::{AttemptId, ClaimId, Receipt, ReceiptId, Refusal, WorkerId};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -32,6 +33,16 @@ struct Shared {
     rescheduled: Notify,
     /// Held claims that the server does not have.
     lost: watch::Sender<BTreeSet<ClaimId>>,
+    limited: Mutex<LimitedAttempts>,
+    /// Notified when an attempt of a limited queue closes.
+    closed: Notify,
+}
+
+/// The attempts of limited queues, whose capacity the worker's next claim releases.
+#[derive(Default)]
+struct LimitedAttempts {
+    open: BTreeMap<AttemptId, QueueNo>,
+    closed: Vec<(QueueNo, ReceiptId)>,
 }
 
 /// A claim in flight. If it is dropped, the worker holds none of its jobs.
@@ -46,6 +57,12 @@ impl PendingClaim {
         if let Ok(ClaimOutcome::Claimed { jobs, attempted_at, .. }) = outcome {
             self.end(jobs.iter().map(|job| AttemptId::new(job.receipt, *attempted_at)));
         }
+    }
+
+    /// Holds the jobs of a limited claim, and reports them to [`Holdings::closed`] later.
+    pub(crate) fn hold_limited(mut self, queue: QueueNo, attempts: Vec<AttemptId>) {
+        self.holdings.limited().open.extend(attempts.iter().map(|id| (*id, queue)));
+        self.end(attempts);
     }
 
     fn end(&mut self, attempts: impl IntoIterator<Item = AttemptId>) {
@@ -69,7 +86,19 @@ impl Holdings {
             clock: HostClock::start(),
             rescheduled: Notify::new(),
             lost: watch::Sender::default(),
+            limited: Mutex::default(),
+            closed: Notify::new(),
         }))
+    }
+
+    fn limited(&self) -> MutexGuard<'_, LimitedAttempts> {
+        self.0.limited.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for attempts of limited queues to close. Cancel-safe.
+    pub(crate) async fn closed(&self) -> Vec<(QueueNo, ReceiptId)> {
+        self.0.closed.notified().await;
+        std::mem::take(&mut self.limited().closed)
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Reconciler) -> T) -> T {
@@ -89,13 +118,23 @@ impl Holdings {
 
     /// The outcomes of these attempts are committed or stale.
     pub(crate) fn settle(&self, attempts: impl IntoIterator<Item = AttemptId>) {
+        let limited = &mut *self.limited();
         self.update(|reconciler| {
-            attempts.into_iter().for_each(|id| reconciler.handle_settled(&id))
+            for id in attempts {
+                reconciler.handle_settled(&id);
+                limited
+                    .closed
+                    .extend(limited.open.remove(&id).map(|queue| (queue, id.receipt.id())));
+            }
         });
+        if !limited.closed.is_empty() {
+            self.0.closed.notify_one();
+        }
     }
 
     /// The server rejects the outcome for this receipt.
     pub(crate) fn reject(&self, receipt: Receipt) {
+        self.limited().open.retain(|id, _| id.receipt != receipt);
         self.update(|reconciler| reconciler.handle_rejected(receipt));
     }
 

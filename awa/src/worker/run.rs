@@ -140,6 +140,7 @@ impl Runner {
         );
         if let Some(Err(failure)) = &handled {
             self.tell(queue, &job, failure, &finished.ending);
+            self.progress.promises.add_pause(job.attempt_id(), failure, &finished);
         }
         self.progress.promises.add(&attempt, &finished);
         if self.ends.send(Finished { progress, ..finished }, job.claimed_at).await {

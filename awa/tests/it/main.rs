@@ -9,6 +9,7 @@ mod counting;
 mod doctor;
 mod drops;
 mod enqueue;
+mod limits;
 mod load;
 mod outcomes;
 mod ring;

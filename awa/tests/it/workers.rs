@@ -1,7 +1,7 @@
 //! The worker: handlers, heartbeats, schedules and shutdown.
 
 mod attempts;
-mod carried;
+pub mod carried;
 mod delays;
 mod deploys;
 mod extensions;

@@ -2,7 +2,7 @@
 
 mod batches;
 mod dependencies;
-mod killed;
+pub mod killed;
 mod running;
 mod signals;
 mod sql;

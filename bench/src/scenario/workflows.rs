@@ -51,7 +51,7 @@ fn job(number: u64) -> Job {
 }
 
 /// Splits the numbers below `jobs` into the largest enqueues.
-fn chunks(jobs: u64) -> impl Iterator<Item = std::ops::Range<u64>> {
+pub(super) fn chunks(jobs: u64) -> impl Iterator<Item = std::ops::Range<u64>> {
     let starts = (0..jobs).step_by(ENQUEUE_ROWS_MAX);
     starts.map(move |first| first..jobs.min(first + ENQUEUE_ROWS_MAX as u64))
 }
@@ -60,7 +60,7 @@ fn worker(client: &Client) -> Worker {
     Worker::new(client.clone()).queue(&queue_name(0), CONCURRENCY)
 }
 
-async fn complete(worker: RunningWorker, jobs: u64) -> Result<()> {
+pub(super) async fn complete(worker: RunningWorker, jobs: u64) -> Result<()> {
     worker.watch().wait_for(|stats| stats.completed >= jobs).await.context("the worker ended")?;
     worker.shutdown(GRACE).await?;
     Ok(())

@@ -25,7 +25,7 @@ use crate::rules::{
     unsupported_pause,
 };
 use crate::step::ask::{
-    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress,
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress, PauseGroupsOf,
 };
 use crate::time::Span;
 
@@ -172,6 +172,7 @@ pub struct Close {
     claims: Vec<ClaimId>,
     settlements: Vec<(Receipt, Settlement)>,
     watches: Vec<(Receipt, Watch)>,
+    pauses: Vec<(Receipt, Span)>,
 }
 
 /// The result of closing attempts.
@@ -208,8 +209,8 @@ impl Close {
     }
 
     fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
-        let (progress, claims, settlements, watches) = Default::default();
-        Self { path, exits, receipts, progress, claims, settlements, watches }
+        let (progress, claims, settlements, watches, pauses) = Default::default();
+        Self { path, exits, receipts, progress, claims, settlements, watches, pauses }
     }
 
     /// Whether this closes the attempt.
@@ -227,6 +228,12 @@ impl Close {
         watches: Vec<(Receipt, Watch)>,
     ) -> Self {
         Self { settlements, watches, ..self }
+    }
+
+    /// Also pauses the groups of those of these attempts that it closes. If there are any, this takes a second flush.
+    #[must_use]
+    pub fn pausing_groups(self, pauses: Vec<(Receipt, Span)>) -> Self {
+        Self { pauses, ..self }
     }
 
     /// The path that these attempts take.
@@ -261,7 +268,7 @@ impl Operation for Close {
     type Outcome = Closed;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
-        let Self { path, exits, receipts, progress, claims, settlements, watches } = self;
+        let Self { path, exits, receipts, progress, claims, settlements, watches, pauses } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
@@ -273,7 +280,7 @@ impl Operation for Close {
             (None, Some(FenceClaims { batches, claims }))
         };
         let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
-        let commits = settlements.is_empty() && watches.is_empty();
+        let commits = settlements.is_empty() && watches.is_empty() && pauses.is_empty();
         let closed = match path {
             Path::Compact => {
                 let complete = CompleteCompact { receipts: receipts.clone() };
@@ -292,7 +299,10 @@ impl Operation for Close {
         let both = len(&closed) + len(&left);
         balance("attempts closed and left, of those named", len(&receipts), both)?;
         if !commits {
-            tx.last((settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches))))
+            let pauses = pauses.into_iter().map(|(receipt, span)| (receipt.id(), span));
+            let attempts: Vec<_> = pauses.filter(|(id, _)| ids.contains(id)).collect();
+            let pause = (!attempts.is_empty()).then_some(PauseGroupsOf { attempts });
+            tx.last((settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)), pause))
                 .await?;
         }
         Ok(Closed { path, closed, left })

@@ -5,7 +5,7 @@ use super::{End, Ended, Operation, Transaction};
 use crate::ids::{JobId, LaneId};
 use crate::job::Location;
 use crate::state::JobState;
-use crate::step::ask::{ChangeDeferred, LocateJob, LockLane, MoveReady};
+use crate::step::ask::{ChangeDeferred, LocateJob, LockLane, MoveParked, MoveReady};
 
 /// Moves one job that waits in its lane or for a time. It keeps its id, attempts, errors and time, and goes behind the
 /// jobs that are in its new lane.
@@ -48,6 +48,14 @@ impl Operation for MoveJob {
         let lane = match found {
             Location::Ready(at) if at.lane == to => return Err(End::With(MoveOutcome::Moved)),
             Location::Ready(at) => at.lane,
+            Location::Deferred { state: JobState::Available } => {
+                let moved = tx.last(MoveParked { jobs: alloc::vec![(job, to)] }).await?;
+                return Ok(if moved.is_empty() {
+                    MoveOutcome::KeptMoving
+                } else {
+                    MoveOutcome::Moved
+                });
+            }
             Location::Deferred { .. } => return Err(End::With(MoveOutcome::KeptMoving)),
             Location::Running(_) | Location::Compact(_) | Location::Terminal { .. } => {
                 return Err(End::With(MoveOutcome::NotWaiting(found.state())));

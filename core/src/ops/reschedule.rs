@@ -59,7 +59,9 @@ impl Operation for Reschedule {
             return Ok(RescheduleOutcome::Rescheduled(*lane));
         }
         let outcome = match tx.ask(LocateJob { job }).await? {
-            Some(Location::Deferred { .. }) => RescheduleOutcome::KeptMoving,
+            Some(Location::Deferred { state }) if state != JobState::Available => {
+                RescheduleOutcome::KeptMoving
+            }
             Some(found) => RescheduleOutcome::NotDeferred(found.state()),
             None => RescheduleOutcome::NotFound,
         };

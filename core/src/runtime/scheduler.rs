@@ -26,6 +26,7 @@ use contention::Contention;
 mod choice;
 mod contention;
 mod inputs;
+mod limited;
 
 /// A queue by its place in the list that the scheduler was made with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -184,6 +185,8 @@ pub enum Wake {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Queue {
     limit: u32,
+    /// Whether the queue has stored limits.
+    is_limited: bool,
     running: u32,
     /// Claimed jobs without a place yet.
     waiting: u32,
@@ -352,6 +355,7 @@ impl Scheduler {
             let queue = QueueNo(scheduler.queues.len());
             scheduler.queues.push(Queue {
                 limit: spec.limit,
+                is_limited: false,
                 running: 0,
                 waiting: 0,
                 waits_since: None,

@@ -38,6 +38,15 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.read_job(jsonb, text), {schema}.track_documents(jsonb[], text[], text[], text),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
+grant insert, update, delete
+  on {schema}.queue_limits, {schema}.group_limits, {schema}.group_pauses,
+     {schema}.flow_queues, {schema}.flow_groups, {schema}.flow_orders, {schema}.flow_attempts to {role};
+grant execute on function
+  {schema}.append_group_pause(text, text, timestamptz), {schema}.check_limited(text, boolean, text),
+  {schema}.checked_limit(text, int, int, interval, int), {schema}.has_other_order(text, text, text),
+  {schema}.pause_group(text, text, interval), {schema}.remove_limits(text), {schema}.resume_group(text, text),
+  {schema}.set_group_limit(text, text, int, int, interval, int),
+  {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.
 do {quote}

@@ -3,7 +3,7 @@
 use awa_core::{DeactivateOutcome, Reply};
 
 use super::lock::{Key, Mode, SessionId};
-use super::rows::Installation;
+use super::rows::{FlowRow, Installation};
 use super::table::{SETTLED, View};
 use super::{Done, Mutation, Raised, Stop, World};
 
@@ -92,9 +92,16 @@ impl World {
         self.read(s, super::attempt::CLAIMS)?;
         let (t, view) = (&self.tables, self.view(s));
         let registered = self.places_of(&view, &|job| self.promise(&view, job, "").is_some());
+        let has_limits =
+            |(_, row): &&(_, FlowRow)| matches!(row, FlowRow::Settings(it) if it.limits.is_some());
         let mut all = [
             ("carried attempts", self.open_claims(&view, |c| c.carried.is_some()).len()),
             ("extended attempts", t.leases.seen(&view).count()),
+            ("queues with limits", t.flows.seen(&view).filter(has_limits).count()),
+            (
+                "jobs held back by limits",
+                t.deferred.seen(&view).filter(|d| d.parked.is_some()).count(),
+            ),
             (
                 "schedules that skip overlapping runs",
                 t.schedules.seen(&view).filter(|of| of.skip_overlap).count(),

@@ -249,6 +249,7 @@ impl World {
                     run_lease: taken.run_lease,
                     attempted_at: Some(claim.claimed_at),
                     body: Arc::new(Body { payload, ..(**body).clone() }),
+                    parked: None,
                 };
                 let by = self.xid(s);
                 let view = self.view(s);

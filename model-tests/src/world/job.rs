@@ -198,9 +198,10 @@ impl World {
             let Some(lane) = lanes.get(&d.lane) else { continue };
             let (attempt, run_lease, finalized_at) = (d.attempt, d.run_lease, None);
             let life = Life { attempt, run_lease, attempted_at: d.attempted_at, finalized_at };
-            let state = self.suspension(view, d).map_or(d.state, |_| JobState::WaitingExternal);
+            let state = d.parked.as_ref().map_or(d.state, |_| JobState::Available);
+            let state = self.suspension(view, d).map_or(state, |_| JobState::WaitingExternal);
             let mut job = found(lane, d.job, Location::Deferred { state }, Some(&d.body), life);
-            job.row.iter_mut().for_each(|row| row.run_at = d.run_at);
+            job.row.iter_mut().for_each(|row| row.run_at = d.due_at());
             all.push(job);
         }
         self.terminal_places(view, &lanes, &bodies, wanted, &mut all);

@@ -206,6 +206,15 @@ pub(crate) fn with_error(
     whole.to_string()
 }
 
+/// A top-level member as `->>` returns it.
+pub(crate) fn member_text(json: &str, name: &str) -> Option<String> {
+    match Json::parse(json)?.field(name)? {
+        Json::Plain(text) if text == "null" => None,
+        Json::Plain(text) if text.starts_with('"') => Some(unquoted(text)),
+        other => Some(other.to_string()),
+    }
+}
+
 /// The text of the newest error in a payload.
 pub(crate) fn last_error(payload: &str) -> Option<String> {
     match Json::parse(payload)?.field("errors")?.items().last()?.field("error")? {

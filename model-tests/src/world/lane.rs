@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use awa_core::flow::PARKED_AT;
 use awa_core::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
 use awa_core::reply::{Claimed, Polled};
 use awa_core::{
@@ -213,10 +214,20 @@ impl World {
             let body = self.body(new, run_at, key)?;
             let (by, job, lane) = (self.xid(s), JobId(self.draw_position().0), new.lane);
             let (state, attempt, run_lease) = (JobState::Scheduled, Attempt(0), RunLease(0));
-            let attempted_at = None;
+            let (attempted_at, parked) = (None, None);
             self.tables.deferred.insert(
                 by,
-                Deferred { run_at, job, lane, state, attempt, run_lease, attempted_at, body },
+                Deferred {
+                    run_at,
+                    job,
+                    lane,
+                    state,
+                    attempt,
+                    run_lease,
+                    attempted_at,
+                    body,
+                    parked,
+                },
             );
             ids.push(job);
         }
@@ -249,7 +260,8 @@ impl World {
 
     pub(crate) fn next_due(&self, s: SessionId) -> Reply {
         let view = self.view(s);
-        let due = self.tables.deferred.seen(&view).map(|d| d.run_at).min();
+        let due =
+            self.tables.deferred.seen(&view).map(|d| d.run_at).min().filter(|due| *due < PARKED_AT);
         let requests = self.has_requests(&view) || self.has_promise_work(&view);
         Reply::NextDue { now: self.clock(), due, requests }
     }
@@ -428,12 +440,12 @@ fn covered(group: &[Ready], low: LaneSeq, settled: LaneSeq) -> Ranges {
     Ranges::of(whole.into_iter().chain(group.iter().map(|r| (r.seq.0, r.seq.0 + 1))))
 }
 
-fn taken(r: &Ready) -> Taken {
+pub(super) fn taken(r: &Ready) -> Taken {
     let (run_lease, attempt) = (RunLease(r.run_lease.0 + 1), Attempt(r.attempt.0 + 1));
     Taken { seq: r.seq, job: r.job, run_lease, attempt }
 }
 
-fn claimed_job(r: &Ready, receipt: Receipt) -> ClaimedJob {
+pub(super) fn claimed_job(r: &Ready, receipt: Receipt) -> ClaimedJob {
     ClaimedJob {
         receipt,
         kind: r.body.kind.clone(),

@@ -103,6 +103,7 @@ pub(crate) enum Key {
     Registration(JobId),
     Promise(JobId, String),
     Watch(JobId),
+    Limits(QueueName),
     WakeUp((SessionId, u32)),
 }
 

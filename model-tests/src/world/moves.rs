@@ -10,10 +10,10 @@ use super::rows::{Body, Deferred, Ready};
 use super::{Done, Mutation, World};
 
 impl World {
-    /// Takes a deferred job away, if there is one.
+    /// Takes a deferred job away, unless it is parked.
     fn take_deferred(&mut self, s: SessionId, job: JobId) -> Option<Deferred> {
         let view = self.view(s);
-        self.tables.deferred.one(&view, |d| d.job == job)?;
+        self.tables.deferred.one(&view, |d| d.job == job && d.parked.is_none())?;
         let by = self.xid(s);
         self.tables.deferred.take(&view, by, |d| d.job == job).pop()
     }

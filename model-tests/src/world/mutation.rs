@@ -194,6 +194,28 @@ mutations! {
     OlderClaimCarried,
     /// An older worker's claim relies on a check of the marker that precedes its snapshot.
     MarkerReadBeforeClaim,
+    /// A limited claim doesn't lock the queue's lanes.
+    QueueNotLocked,
+    /// A plain claim doesn't notice that its queue has limits.
+    LimitsUnseen,
+    /// New limits don't count the attempts that are already open.
+    AttemptsNotAdopted,
+    /// A receipt that a worker reports is released without a look at its closure.
+    ReportedReceiptTrusted,
+    /// Jobs are parked lane by lane, rather than by position.
+    LanesNotMerged,
+    /// A limited claim passes over a parked job that another session is deleting.
+    LockedJobSkipped,
+    /// The search for a head misses one that is back in its lane.
+    ReturningHeadUnseen,
+    /// A limited claim doesn't read the pauses of groups.
+    GroupPauseUnseen,
+    /// A resumed group, or one with a higher limit, isn't made due.
+    GroupsNotReviewed,
+    /// The claim that finishes removing limits also deletes limits that were set meanwhile.
+    NewLimitsCleared,
+    /// A claim parks jobs without excluding deactivation.
+    ParkedWithoutActivation,
 }
 
 impl Mutation {
@@ -232,6 +254,9 @@ impl Mutation {
             }
             Self::CommitUnfenced if matches!(step, Step::FenceAttempt { .. }) => {
                 return Some(Reply::Tried { locked: true });
+            }
+            Self::ParkedWithoutActivation if *step == Step::Activate => {
+                return Some(Reply::Executed);
             }
             Self::WritersNotExcluded => matches!(step, Step::ExcludeWriters { .. }),
             Self::RingLockForgotten => matches!(step, Step::LockRing { .. }),

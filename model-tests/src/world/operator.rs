@@ -126,6 +126,11 @@ impl World {
 
     /// Spends the positions of rows without an attempt: a tombstone for each, and a row of evidence for each segment and lane.
     pub(super) fn spend(&mut self, s: SessionId, rows: &[Ready]) {
+        self.spend_to(s, rows, LaneSeq(0));
+    }
+
+    /// Also records that their lanes are spent up to `spent_to`.
+    pub(super) fn spend_to(&mut self, s: SessionId, rows: &[Ready], spent_to: LaneSeq) {
         let mut spent = BTreeMap::<(Segment, LaneId), Vec<(i64, i64)>>::new();
         for &Ready { at, lane, seq, job, .. } in rows {
             let by = self.xid(s);
@@ -133,7 +138,7 @@ impl World {
             spent.entry((at, lane)).or_default().push((seq.0, seq.0 + 1));
         }
         for ((at, lane), positions) in spent {
-            let (by, ranges, spent_to) = (self.xid(s), Ranges::of(positions), LaneSeq(0));
+            let (by, ranges) = (self.xid(s), Ranges::of(positions));
             self.tables
                 .evidence
                 .insert(by, Evidence { at, lane, n: 0, batch: None, ranges, spent_to });
@@ -201,7 +206,7 @@ impl World {
         let mut moved = Vec::new();
         for d in self.tables.deferred.take(&view, by, |d| d.job == job) {
             let seq = self.draw_position();
-            let body = Body { run_at: d.run_at, ..(*d.body).clone() };
+            let body = Body { run_at: d.due_at(), ..(*d.body).clone() };
             self.put_done(
                 s,
                 DoneRow {

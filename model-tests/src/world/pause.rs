@@ -3,12 +3,20 @@
 use awa_core::{Instant, LaneId, Pause, QueueName, Reply};
 
 use super::lock::{Key, SessionId};
+use super::rows::FlowRow;
 use super::table::View;
-use super::{Done, World};
+use super::{Done, Mutation, World};
 
 impl World {
-    /// Whether claims of the lane take nothing.
+    /// Whether plain claims of the lane take nothing.
     pub(crate) fn is_paused(&self, view: &View, lane: LaneId) -> bool {
+        let mut limited =
+            self.tables.flows.seen(view).filter(|(_, row)| matches!(row, FlowRow::Settings(_)));
+        let is_limited = limited.any(|(queue, _)| self.lane_ids(view, queue).contains(&lane));
+        (is_limited && self.mutation != Mutation::LimitsUnseen) || self.has_pause(view, lane)
+    }
+
+    pub(super) fn has_pause(&self, view: &View, lane: LaneId) -> bool {
         let queue = self.tables.lanes.seen(view).find(|l| l.lane == lane).map(|l| &l.queue);
         let covers = |p: &Pause| queue.is_some_and(|queue| p.covers(queue.as_str()));
         let mut pauses = self.tables.pauses.seen(view).filter(|p| self.holds(p));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use awa_core::flow::{Flow, FlowAttempt, Group, Limit, Order, Settings};
 use awa_core::promise::{Promise, Watch};
 use awa_core::{
     Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
@@ -66,7 +67,10 @@ row! {
     /// The progress of an attempt, as JSON text, for the next one if its worker dies.
     Saved { job: JobId, run_lease: RunLease, worker: WorkerId, value: String }
     Deferred { run_at: Instant, job: JobId, lane: LaneId, state: JobState, attempt: Attempt,
-        run_lease: RunLease, attempted_at: Option<Instant>, body: Arc<Body> }
+        run_lease: RunLease, attempted_at: Option<Instant>, body: Arc<Body>, parked: Option<Arc<Parked>> }
+    /// The place of a parked job. It has no priority behind the head of its ordering key.
+    Parked { queue: QueueName, group: String, order: Option<String>, priority: Option<Priority>, number: i64,
+        due_at: Instant }
     Folded { slot: Slot, lane: LaneId, bucket: Bucket, state: JobState, count: i64 }
     Rollup { lane: LaneId, other: i64, failed: i64 }
     /// `check_at` is set for a registration.
@@ -107,6 +111,18 @@ pub(crate) enum Link {
     Hook { job: JobId, on_cancel: bool, lane: LaneId, body: Arc<Body> },
 }
 
+/// A row of any of the tables for limits, which share a table for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum FlowRow {
+    Settings(Settings),
+    Override(String, Limit),
+    Pause(String, Instant),
+    Flow(Flow),
+    Group(Group),
+    Order(Order),
+    Attempt(FlowAttempt),
+}
+
 /// The unique key of a job's body, and the word for how it is held, if that hinders a retry.
 pub(crate) type HeldKey = (JobKey, &'static str);
 
@@ -132,7 +148,14 @@ tables! {
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
     dead_queues: DeadQueue, schedules: ScheduleStatus, requests: Request, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
-    installation: Installation, promises: PromiseRow, links: Link,
+    installation: Installation, promises: PromiseRow, links: Link, flows: (QueueName, FlowRow),
+}
+
+impl Deferred {
+    /// When the job is or was due.
+    pub(crate) fn due_at(&self) -> Instant {
+        self.parked.as_ref().map_or(self.run_at, |at| at.due_at)
+    }
 }
 
 impl Evidence {

@@ -29,7 +29,7 @@ impl World {
         let may_be =
             d.attempted_at.is_some() || d.run_at > RUN_AT_MAX.before(Span::from_secs(86_400));
         let is_own = |w: &&Watch| w.job == d.job && w.run_lease == Some(d.run_lease);
-        (may_be && d.state == JobState::Scheduled)
+        (may_be && d.state == JobState::Scheduled && d.parked.is_none())
             .then(|| self.watches(view).find(is_own).cloned())?
     }
 
@@ -128,7 +128,7 @@ impl World {
         self.tables
             .deferred
             .seen(view)
-            .any(|d| d.job == job && (is_any || Some(d.run_lease) == lease))
+            .any(|d| d.job == job && d.parked.is_none() && (is_any || Some(d.run_lease) == lease))
     }
 
     /// A row that another session holds may be replaced by the time that session ends, and PostgreSQL's delete then misses it.

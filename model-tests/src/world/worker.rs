@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use awa_core::{
-    Instant, JobId, LaneId, LaneSeq, ListedQueue, ListedWorker, Location, OldestJob, QueueName,
-    Reply, SilentWorker, Span, WorkerId, WorkerProcess,
+    Instant, JobId, JobState, LaneId, LaneSeq, ListedQueue, ListedWorker, Location, OldestJob,
+    QueueName, Reply, SilentWorker, Span, WorkerId, WorkerProcess,
 };
 
 use super::job::Found;
@@ -79,7 +79,7 @@ impl World {
         let lanes: BTreeSet<LaneId> = self.lanes_of(view, queue).iter().map(|l| l.lane).collect();
         // By lane, the job with the lowest position.
         let mut next: BTreeMap<LaneId, (LaneSeq, Instant, JobId)> = BTreeMap::new();
-        let mut due = Vec::new();
+        let (mut due, mut parked) = (Vec::new(), BTreeMap::new());
         for found in places.iter().filter(|found| lanes.contains(&found.lane)) {
             let Some(run_at) = found.row.as_ref().map(|row| row.run_at) else { continue };
             match &found.at {
@@ -87,6 +87,10 @@ impl World {
                     let this = (at.lane_seq, run_at, found.job);
                     let first = next.entry(found.lane).or_insert(this);
                     *first = this.min(*first);
+                }
+                // Places are in order of id.
+                Location::Deferred { state: JobState::Available } => {
+                    parked.entry(found.lane).or_insert((run_at, found.job));
                 }
                 Location::Deferred { .. } if run_at <= self.now => due.push((run_at, found.job)),
                 Location::Deferred { .. }
@@ -96,7 +100,7 @@ impl World {
             }
         }
         due.extend(next.into_values().map(|(_, run_at, job)| (run_at, job)));
-        let (run_at, job) = due.into_iter().min()?;
+        let (run_at, job) = due.into_iter().chain(parked.into_values()).min()?;
         Some(OldestJob { job, waits: self.now.since(run_at) })
     }
 

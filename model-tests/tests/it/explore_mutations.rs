@@ -258,7 +258,9 @@ fn every_mutation_of_the_world_is_explored() {
     let cases = all();
     let mut explored: BTreeSet<_> = cases.iter().map(|case| case.scene.mutation).collect();
     explored.extend(tla::scenes().iter().map(|(scene, _)| scene.mutation));
-    explored.extend(crate::promises::CASES.iter().map(|(_, mutation, _)| *mutation));
+    explored.extend(
+        crate::promises::CASES.iter().chain(crate::limits::CASES).map(|(_, mutation, _)| *mutation),
+    );
     let missing: Vec<_> = Mutation::ALL.iter().filter(|m| !explored.contains(m)).collect();
     assert!(missing.is_empty(), "{missing:?}");
     for (id, why) in NOT_OURS {

@@ -8,6 +8,7 @@ mod explorer;
 mod house;
 mod ledger;
 mod life;
+mod limits;
 mod packages;
 mod promises;
 mod properties;

@@ -1,7 +1,7 @@
 //! Explores every interleaving of the races between promises, watches and wake-ups. Each race also runs with a mutant,
 //! which must break the named guarantee.
 
-mod model;
+pub(crate) mod model;
 mod older;
 
 use awa_core::ops::{Close, Prune, Record, Rotate};

@@ -108,7 +108,7 @@ place as materialized (
                  t.attempt, t.run_lease, t.attempted_at, t.finalized_at
             from terminal t
            union all
-          select 'deferred', case when {is_suspended} then 'waiting_external' else d.state end,
+          select 'deferred', case when {is_suspended} then 'waiting_external' when d.flow_queue is not null then 'available' else d.state end,
                  null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
             from (select d.* {deferred_job}) as d
            union all

@@ -3,12 +3,4 @@
 -- row only when somebody reads it, and whose readers stop after the rows that the claim takes (leaf/cut.sql).
 f.ready_slot, f.ready_generation, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at,
          f.created_at, f.kind, f.args::text as args, f.payload::text as payload,
-         case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end as traits
+         {traits} as traits

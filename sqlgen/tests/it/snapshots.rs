@@ -38,7 +38,7 @@ fn parameters_are_as_many_as_named() {
     let sql = Sql::new(SchemaName::new("awa").unwrap());
     for step in one_of_each().unwrap() {
         let statement = sql.render(&step);
-        let named = (1..=32).rev().find(|n| names(&statement.sql, *n)).unwrap_or(0);
+        let named = (1..=64).rev().find(|n| names(&statement.sql, *n)).unwrap_or(0);
         match &statement.mode {
             Mode::Bind(params) | Mode::PlanAndBind(params) => {
                 assert_eq!(params.len(), named, "{step}")

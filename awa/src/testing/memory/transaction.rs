@@ -227,6 +227,7 @@ fn lock_timeout(step: &Step) -> Option<Duration> {
         | Step::EnqueueUnique { wait_ms: ms, .. }
         | Step::AwaitProducers { wait_ms: ms, .. } => *ms,
         Step::LockLane { .. }
+        | Step::LockLanes { .. }
         | Step::TryLane { .. }
         | Step::Fence { .. }
         | Step::FenceClaims { .. }

@@ -14,7 +14,7 @@ use super::stage::Needs::{
     Any, Completed, Due, Failed, Keyed, Overdue, Paused, Promises, Running, Schedule, Scheduled,
     Sealed, Sql, Waiting,
 };
-use super::stage::{Case, HOUR, Stage, drop_all, idle_worker};
+use super::stage::{Case, HOUR, Needs, Stage, drop_all, idle_worker};
 use super::transactions::mixed;
 use crate::common::{SCHEMA, job};
 
@@ -35,7 +35,7 @@ fn assert_ok<T, E: std::fmt::Debug>(result: Result<T, E>) {
 }
 
 pub const ALL: &[&[Case]] =
-    &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION, PROMISES];
+    &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION, PROMISES, LIMITS];
 
 /// One call for each way in which a session is used.
 const COMMON: &[Case] = cases! { |s|
@@ -64,6 +64,19 @@ const PROMISES: &[Case] = cases! { |s|
     "Batch::progress Batch::status Tracked::status", Promises, Nothing => s.batch().progress();
     "Batch::members", Promises, Nothing => s.batch().members(None, 10);
     "Batch::cancel", Promises, Atomic => s.batch().cancel(HOUR);
+};
+
+/// Limits for a queue of their own, because other cases make plain claims.
+const LIMITED: Needs = Sql("select S.declare_queue('limited', 1), S.remove_limits('limited'), S.set_limits('limited', group_by => 't'),
+                                   S.set_group_limit('limited', 'a', 1), S.pause_group('limited', 'a')");
+
+const LIMITS: &[Case] = cases! { |s|
+    "Client::set_limits", LIMITED, Atomic => s.client.set_limits("limited", awa::Limits::new().running(2));
+    "Client::remove_limits", LIMITED, Atomic => s.client.remove_limits("limited");
+    "Client::set_group_limit Client::remove_group_limit", LIMITED, Atomic => s.client.remove_group_limit("limited", "a");
+    "Client::pause_group Client::resume_group", LIMITED, Atomic => s.client.resume_group("limited", "a");
+    "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
+    "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);
 };
 
 const READS: &[Case] = cases! { |s|

@@ -65,7 +65,8 @@ const SUMMARY: &str = "
                  (select count(*) from S.schedules), (select count(paused_by) from S.schedules),
                  (select count(copies_until) from S.schema_home), (select count(*) from S.retentions),
                  (select count(*) from S.prune_yields), (select count(*) from S.activations),
-                 (select count(*) from S.leases),
+                 (select count(*) from S.leases), (select count(group_by) from S.queue_limits),
+                 (select count(*) from S.group_limits), (select count(*) from S.group_pauses),
                  (select count(*) from S.promises), (select count(outcome) from S.promises),
                  (select count(*) from pg_namespace where nspname = 'doomed')]
       from S.counts('q') as c";

@@ -33,7 +33,7 @@ async fn try_carry(client: &Client) -> PruneOutcome {
 }
 
 /// Moves every open receipt to a new slot. A worker's own statements may hold it up briefly.
-async fn carry(client: &Client) {
+pub async fn carry(client: &Client) {
     client.rotate(Ring::Claim).await.unwrap();
     soon("the carry", async {
         while !matches!(try_carry(client).await, PruneOutcome::Pruned { .. }) {

@@ -1,6 +1,6 @@
 //! Large workflows whose worker processes are killed throughout, judged by the handlers' own logs.
 
-mod crew;
+pub mod crew;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

@@ -96,7 +96,9 @@ impl Scheduler {
 
     /// The most jobs of the queue that may wait for a place.
     fn ahead(&self, queue: usize) -> u32 {
-        let Queue { limit, run_times, .. } = self.queues[queue];
+        let Queue { limit, run_times, is_limited: false, .. } = self.queues[queue] else {
+            return 0;
+        };
         let begin_soon = run_times.begin_within(Span::from_us(self.horizon_us(queue)), limit);
         begin_soon.min(self.config.ahead_max.into()) as u32
     }
@@ -117,7 +119,7 @@ impl Scheduler {
     }
 
     /// Rows that a claim of the queue could ask for.
-    fn rows(&self, queue: usize) -> u32 {
+    pub(super) fn rows(&self, queue: usize) -> u32 {
         let taken = self.queues[queue].in_hand().saturating_add(self.queues[queue].asked);
         self.room(queue).saturating_sub(taken).min(u32::from(self.config.claim_rows))
     }
@@ -130,7 +132,7 @@ impl Scheduler {
 
     fn ready_lanes(&self, queue: usize) -> impl Iterator<Item = (usize, &Lane)> {
         let lanes = self.queues[queue].lanes.iter().map(|&place| (place, &self.lanes[place]));
-        lanes.filter(|(_, lane)| lane.is_ready())
+        lanes.filter(move |(_, lane)| lane.is_ready() && !self.queues[queue].is_limited)
     }
 
     /// Whether a claim of the queue is useful. A few more jobs are not while enough others wait for
@@ -215,8 +217,10 @@ impl Scheduler {
 
     /// Whether a poll of the queue could bring anything.
     fn is_pollable(&self, queue: usize) -> bool {
-        let lanes = &self.queues[queue].lanes;
-        self.rows(queue) > 0 && lanes.iter().any(|&place| self.lanes[place].is_unknown())
+        let Queue { lanes, is_limited, .. } = &self.queues[queue];
+        !is_limited
+            && self.rows(queue) > 0
+            && lanes.iter().any(|&place| self.lanes[place].is_unknown())
     }
 
     fn poll_due(&self) -> Option<Tick> {

@@ -1,7 +1,8 @@
 //! A model in which each actor runs one transaction, a statement at a time. Any actor may crash once and start again.
 
 use awa_core::ops::{
-    Claim, ClaimOutcome, Close, Ended, Prune, Record, ServeWakeUps, SweepPromises,
+    Cancel, Claim, ClaimLimited, ClaimOutcome, Close, Ended, Prune, Record, ServeWakeUps,
+    SweepPromises,
 };
 use awa_core::promise::TrackedJob;
 use awa_core::{
@@ -14,28 +15,30 @@ use awa_model_tests::world::{Mutation, Raised, SessionId, World};
 
 const LANE: LaneId = LaneId(1);
 /// The session that prepares and judges a race.
-pub(super) const SETUP: SessionId = SessionId(99);
+pub(crate) const SETUP: SessionId = SessionId(99);
 
-pub(super) fn job() -> TrackedJob {
+pub(crate) fn job() -> TrackedJob {
     let job = NewJob::new(LANE, Kind::new("k").unwrap(), "{}".to_owned(), 3, None).unwrap();
     TrackedJob::new(job, None, None)
 }
 
-pub(super) fn claim(limit: i64) -> Claim {
+pub(crate) fn claim(limit: i64) -> Claim {
     Claim::new(LANE, Window::default(), limit, 1 << 20, None).unwrap()
 }
 
-pub(super) fn ensure(holds: bool, name: &'static str) -> Result<(), Broken> {
+pub(crate) fn ensure(holds: bool, name: &'static str) -> Result<(), Broken> {
     if holds { Ok(()) } else { Err(Broken { name, detail: String::new() }) }
 }
 
 /// A transaction. Its outcome is the `Debug` text of the operation's.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Act {
+pub(crate) enum Act {
     Step(Step),
     Close(Close),
     Record(Record),
     Prune(Prune),
+    Limited(ClaimLimited),
+    Cancel(Cancel),
     Serve,
     Sweep,
     Claim(Claim),
@@ -63,6 +66,8 @@ impl Operation for Act {
             Self::Record(record) => told(record, tx).await,
             Self::Prune(prune) => told(prune, tx).await,
             Self::Claim(claim) => told(claim, tx).await,
+            Self::Limited(claim) => told(claim, tx).await,
+            Self::Cancel(cancel) => told(cancel, tx).await,
             Self::Serve => told(ServeWakeUps::default(), tx).await,
             Self::Sweep => told(SweepPromises::default(), tx).await,
         }
@@ -72,23 +77,23 @@ impl Operation for Act {
 /// A World on which operations run one after another, and the outcomes of a race's actors.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Stage {
-    pub(super) world: World,
+    pub(crate) world: World,
     outcomes: Vec<String>,
 }
 
 impl Stage {
-    pub(super) fn new(mutation: Mutation) -> Self {
+    pub(crate) fn new(mutation: Mutation) -> Self {
         let mut stage = Self { world: World::new(2, 2, 2), outcomes: Vec::new() };
         stage.world.mutation = mutation;
         stage.run(ask::DeclareQueue::new(QueueName::new("q").unwrap(), 1).unwrap());
         stage
     }
 
-    pub(super) fn run<O: Operation + Clone>(&mut self, operation: O) -> O::Outcome {
+    pub(crate) fn run<O: Operation + Clone>(&mut self, operation: O) -> O::Outcome {
         run(&mut self.world, SETUP, operation).unwrap().unwrap()
     }
 
-    pub(super) fn claim(&mut self) -> AttemptId {
+    pub(crate) fn claim(&mut self) -> AttemptId {
         match self.run(claim(1)) {
             ClaimOutcome::Claimed { jobs, attempted_at, .. } => {
                 AttemptId::new(jobs[0].receipt, attempted_at)
@@ -97,25 +102,25 @@ impl Stage {
         }
     }
 
-    pub(super) fn serve(&mut self) {
+    pub(crate) fn serve(&mut self) {
         assert!((0..20).any(|_| !self.run(ServeWakeUps::default()).found), "wake-ups never end");
     }
 
-    pub(super) fn pass(&mut self, span: Span) {
+    pub(crate) fn pass(&mut self, span: Span) {
         self.world.now = self.world.now.after(span);
     }
 
-    pub(super) fn state(&self, job: JobId) -> JobState {
+    pub(crate) fn state(&self, job: JobId) -> JobState {
         self.world.states()[&job]
     }
 
     /// How many actors' outcomes contain `text`.
-    pub(super) fn said(&self, text: &str) -> usize {
+    pub(crate) fn said(&self, text: &str) -> usize {
         self.outcomes.iter().filter(|outcome| outcome.contains(text)).count()
     }
 
     /// `judge` sees each final state once the remaining wake-ups are served.
-    pub(super) fn race(
+    pub(crate) fn race(
         self,
         acts: impl Into<Vec<Act>>,
         judge: impl Fn(&mut Self) -> Result<(), Broken> + 'static,
@@ -141,14 +146,14 @@ pub(crate) struct Race {
 
 impl Race {
     /// Also checks the states before and after each transition.
-    pub(super) fn always(
+    pub(crate) fn always(
         self,
         check: impl Fn(&mut Stage, &mut Stage) -> Result<(), Broken> + 'static,
     ) -> Self {
         Self { always: Box::new(check), ..self }
     }
 
-    pub(super) fn explore(self) -> Option<Counterexample> {
+    pub(crate) fn explore(self) -> Option<Counterexample> {
         match explore(&self, 500_000) {
             Ok(_) => None,
             Err(Stopped::Counterexample(found)) => Some(found),
@@ -225,8 +230,8 @@ impl Model for Race {
             Progress::Waits { .. } => return None,
             Progress::Done(outcome) => {
                 next.actors[actor] = None;
-                // What a server did shows in the tables.
-                if self.acts[actor] != Act::Serve {
+                // What these did shows in the tables.
+                if !matches!(self.acts[actor], Act::Serve | Act::Limited(_)) {
                     next.stage.outcomes[actor] = format!("{outcome:?}");
                 }
             }

@@ -195,7 +195,9 @@ fn no_mutation_is_left_out() {
     let explored = crate::explore_mutations::pooled::mutations();
     let mut caught: Vec<_> = all.map(|(mutation, ..)| *mutation).chain(explored).collect();
     caught.extend(crate::explore_mutations::tla::scenes().iter().map(|(scene, _)| scene.mutation));
-    caught.extend(crate::promises::CASES.iter().map(|(_, mutation, _)| *mutation));
+    caught.extend(
+        crate::promises::CASES.iter().chain(crate::limits::CASES).map(|(_, mutation, _)| *mutation),
+    );
     // The explorer catches these, and `every_mutation_of_the_world_is_explored` checks that it does.
     caught.extend([
         Mutation::OverdueNotConfirmed,

@@ -58,6 +58,8 @@ async fn works() {
     let (url, concurrency) = (set("AWA_TEST_OWNER_URL"), set("AWA_TEST_CONCURRENCY"));
     let worker = Worker::new(client.with_heartbeats_every(HEARTBEAT)).maintenance(None);
     let worker = worker.queue("q", concurrency.parse().unwrap());
+    let worker = worker
+        .handler_of("hook", |attempt, _: serde_json::Value| crate::limits::killed::handle(attempt));
     let worker = worker.fallback(move |attempt| super::handle(attempt, url.clone()));
     let _running = worker.start().await.unwrap();
     let closed = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
@@ -111,6 +113,19 @@ impl<'a> Crew<'a> {
         let mut crew = Self { bench, concurrency, leader, workers, output, log, lines, kill_at };
         crew.workers = (0..WORKERS).map(|_| crew.spawn()).collect();
         crew
+    }
+
+    pub fn with_workers(mut self, workers: usize) -> Self {
+        while self.workers.len() < workers {
+            self.workers.push(self.spawn());
+        }
+        self
+    }
+
+    /// Logs events of the test itself. The log doesn't end until this is dropped.
+    pub fn marker(&self) -> impl FnMut(&str) + use<> {
+        let mut output = self.output.try_clone().unwrap();
+        move |event| output.write_all(format!("[0, {event:?}, 0, \"\"]\n").as_bytes()).unwrap()
     }
 
     fn spawn(&self) -> Process {

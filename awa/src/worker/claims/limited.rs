@@ -1,0 +1,243 @@
+//! Claims from the queues that have stored limits, at the times that `awa_core::runtime::limited` chooses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use awa_driver::core::ask::ReadLimits;
+use awa_driver::core::flow::PAGE;
+use awa_driver::core::ops::{ClaimLimited, FailUnclaimable, LimitedClaim, LimitedOutcome};
+use awa_driver::core::runtime::Tick;
+use awa_driver::core::runtime::limited::LimitedClaims;
+use awa_driver::core::runtime::scheduler::QueueNo;
+use awa_driver::core::{AttemptId, LaneId, QueueName, ReceiptId, Refusal, Span, Window};
+use awa_driver::{Checkout, Error};
+use tokio::time::Instant;
+
+use super::eras::Era;
+use super::obstacles::tell_holder;
+use super::{Claimer, Done, tell_fault};
+use crate::catch_panic::operate;
+use crate::worker::cancels::drop_cancelled;
+
+/// A worker's limited queues.
+#[derive(Default)]
+pub(super) struct Limited {
+    queues: BTreeMap<QueueNo, Queue>,
+    /// Whether the limits are being read, and whether to read them once more.
+    reading: Option<bool>,
+}
+
+impl Limited {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+}
+
+struct Queue {
+    claims: LimitedClaims,
+    /// The window of all its lanes, and the era in which it was learned.
+    window: Option<(Era, Window)>,
+}
+
+/// A limited claim that got an answer.
+pub(super) struct LimitedDone {
+    begun: Instant,
+    era: Option<Era>,
+    outcome: Result<LimitedOutcome, Refusal>,
+}
+
+/// Runs a claim, and fails any unreadable jobs that are in its way (H87).
+async fn claim_readable(
+    session: &mut Checkout<'_>,
+    claim: ClaimLimited,
+) -> Result<Result<LimitedOutcome, Refusal>, Error> {
+    let outcome = session.run(claim).await?;
+    if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
+        let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
+        for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
+            tracing::warn!(%job, "a job failed permanently: no claim can take it");
+        }
+    }
+    Ok(outcome)
+}
+
+impl Claimer {
+    /// Plain claims and polls report a limited queue as paused, so each such report is a reason to read the limits.
+    pub(super) fn find_limited(&mut self) {
+        if let Some(again) = &mut self.limited.reading {
+            *again = true;
+            return;
+        }
+        self.limited.reading = Some(false);
+        let client = self.plan.client.patient();
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
+            let queues = operate("read limits", client.run_settled(ReadLimits)).await;
+            Done::Limits {
+                result: queues.map(|queues| queues.into_iter().map(|queue| queue.queue).collect()),
+            }
+        });
+    }
+
+    pub(super) fn found_limited(&mut self, result: Result<BTreeSet<QueueName>, Error>) {
+        let is_stale = self.limited.reading.take() == Some(true);
+        let names = match result {
+            Ok(names) => names,
+            Err(error) => {
+                return self.plan.client.log_failed("reading the limits of queues", &error);
+            }
+        };
+        for (queue, name) in (0..).map(QueueNo).zip(self.plan.queues.keys()) {
+            if names.contains(name) && !self.limited.queues.contains_key(&queue) {
+                tracing::debug!(queue = name.as_str(), "the queue has limits");
+                self.scheduler.set_limited(queue, true);
+                let claims = LimitedClaims::new(self.plan.scheduler.seed);
+                self.limited.queues.insert(queue, Queue { claims, window: None });
+            }
+        }
+        if is_stale {
+            self.find_limited();
+        }
+    }
+
+    /// Applies an input to the limited queues that have one of these lanes, or with `None` to all.
+    pub(super) fn tell_limited(
+        &mut self,
+        lanes: Option<&[LaneId]>,
+        tell: impl Fn(&mut LimitedClaims),
+    ) {
+        for (no, queue) in &mut self.limited.queues {
+            if lanes.is_none_or(|lanes| self.lanes_of[no.0].iter().any(|lane| lanes.contains(lane)))
+            {
+                tell(&mut queue.claims);
+            }
+        }
+    }
+
+    pub(super) fn note_closed(&mut self, closed: Vec<(QueueNo, ReceiptId)>) {
+        for (queue, receipt) in closed {
+            self.limited
+                .queues
+                .entry(queue)
+                .and_modify(|queue| queue.claims.handle_closed(receipt));
+        }
+    }
+
+    pub(super) fn limited_wake(&self) -> Option<Tick> {
+        let wake = |(no, queue): (&QueueNo, &Queue)| {
+            queue.claims.next_wake(self.scheduler.limited_room(*no)? > 0)
+        };
+        self.limited.queues.iter().filter_map(wake).min()
+    }
+
+    /// Begins the limited claims that are due.
+    pub(super) fn claim_limited(&mut self) {
+        let mut due = Vec::new();
+        for (no, queue) in &mut self.limited.queues {
+            if let Some(rows) = self.scheduler.limited_room(*no)
+                && let Some(closed) = queue.claims.poll(self.clock.now(), rows > 0)
+            {
+                due.push((*no, rows, closed, queue.window.clone()));
+            }
+        }
+        for (queue, rows, closed, window) in due {
+            self.send_limited(queue, rows, closed, window);
+        }
+    }
+
+    fn send_limited(
+        &mut self,
+        queue: QueueNo,
+        rows: u16,
+        closed: Vec<ReceiptId>,
+        learned: Option<(Era, Window)>,
+    ) {
+        self.scheduler.begin_limited_claim(queue, rows);
+        let (name, first_lane) =
+            (self.plan.runner.queues[queue.0].clone(), self.lanes_of[queue.0].first().copied());
+        let (client, lease, history) =
+            (self.plan.client.clone(), self.plan.lease.clone(), self.history.clone());
+        let deadline: Option<Span> = self.plan.deadline.map(Into::into);
+        Arc::clone(client.process()).spawn_in(&mut self.talking, async move {
+            let claim = async {
+                let mut session = client.checkout_for_claims().await?;
+                let era = history.era(&mut session).await?;
+                let (begun, worker) = (Instant::now(), lease.claim()?);
+                let window =
+                    learned.filter(|(known, _)| Some(*known) == era).map(|(_, window)| window);
+                let claim =
+                    ClaimLimited::new(name, window.unwrap_or_default(), rows.into(), deadline)?;
+                let claim =
+                    claim.by(worker).releasing(closed).verifying(era.and_then(Era::history));
+                let pending = lease.holdings().begin_claim();
+                let mut outcome = claim_readable(&mut session, claim).await?;
+                if let (Err(Refusal::LockTimeout), Some(lane)) = (&outcome, first_lane) {
+                    tell_holder(&mut session, lane).await;
+                }
+                drop(session);
+                if let Ok(LimitedOutcome::Claimed(LimitedClaim {
+                    jobs,
+                    requests,
+                    attempted_at,
+                    ..
+                })) = &mut outcome
+                {
+                    drop_cancelled(&client, jobs, (*requests, *attempted_at), |now| {
+                        lease.covers(now)(begun)
+                    })
+                    .await;
+                    let attempts =
+                        jobs.iter().map(|job| AttemptId::new(job.receipt, *attempted_at));
+                    pending.hold_limited(queue, attempts.collect());
+                }
+                Ok(LimitedDone { begun, era, outcome })
+            };
+            Done::Limited { queue, rows, result: operate("claim", claim).await }
+        });
+    }
+
+    pub(super) fn claimed_limited(
+        &mut self,
+        queue: QueueNo,
+        asked: u16,
+        result: Result<LimitedDone, Error>,
+    ) {
+        let (now, mut rows) = (self.clock.now(), 0);
+        // Only this function removes a queue, and only one claim of it is in flight.
+        let Some(Queue { mut claims, mut window }) = self.limited.queues.remove(&queue) else {
+            return;
+        };
+        let mut is_limited = true;
+        match result {
+            Ok(LimitedDone { begun, era, outcome: Ok(LimitedOutcome::Claimed(claim)) }) => {
+                rows = claim.jobs.len() as u16;
+                claims.handle_claimed(rows > 0, claim.has_chores, claim.due_in, now);
+                window = era.map(|era| (era, claim.window));
+                self.take_jobs(queue, claim.jobs, claim.attempted_at, begun);
+            }
+            Ok(LimitedDone { outcome: Ok(LimitedOutcome::Unlimited), .. }) => {
+                is_limited = false;
+                self.scheduler.set_limited(queue, false);
+            }
+            Ok(LimitedDone { outcome: Ok(LimitedOutcome::OtherHistory), .. }) => {
+                self.history_changed();
+                window = None;
+                claims.handle_failed(now);
+            }
+            Ok(LimitedDone { outcome: Err(Refusal::QueuePaused), .. }) => {
+                self.plan.copies.paused.notify_one();
+                claims.handle_claimed(false, false, None, now);
+            }
+            Ok(LimitedDone { outcome, .. }) => {
+                tracing::debug!(?outcome, "a limited claim must be repeated");
+                claims.handle_failed(now);
+            }
+            Err(error) => {
+                self.claim_failed(queue, &error);
+                window = None;
+                claims.handle_failed(now);
+            }
+        }
+        self.limited.queues.extend(is_limited.then_some((queue, Queue { claims, window })));
+        tell_fault(self.scheduler.handle_limited_claimed(queue, asked, rows, now));
+    }
+}

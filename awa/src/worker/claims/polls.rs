@@ -1,0 +1,64 @@
+//! Polls the lanes of a worker's queues for unclaimed jobs.
+
+use awa_driver::Error;
+use awa_driver::core::ops::LanePoll;
+use awa_driver::core::reply::Polled;
+use awa_driver::core::runtime::scheduler::QueueNo;
+use awa_driver::core::{LaneId, Refusal, Window};
+
+use super::eras::Era;
+use super::{Claimer, Done, tell_fault};
+use crate::catch_panic::operate;
+
+/// A poll that got an answer.
+pub(super) struct PollDone {
+    era: Option<Era>,
+    asked: Vec<(LaneId, Window)>,
+    outcome: Result<Option<Polled>, Refusal>,
+}
+
+impl Claimer {
+    pub(super) fn poll(&mut self, queues: &[QueueNo]) {
+        let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
+        let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
+        let client = self.plan.client.patient();
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
+            let poll = async {
+                let mut session = client.checkout_for_claims().await?;
+                let era = history.era(&mut session).await?;
+                let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
+                let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));
+                let outcome = session.run(poll).await?;
+                Ok(PollDone { era, asked, outcome })
+            };
+            Done::Poll { result: operate("poll", poll).await }
+        });
+    }
+
+    pub(super) fn polled(&mut self, result: Result<PollDone, Error>) {
+        let now = self.clock.now();
+        tell_fault(match result {
+            Ok(PollDone { era, asked, outcome: Ok(Some(polled)) }) => {
+                self.windows.handle_polled(era, asked, &polled);
+                if !polled.paused.is_empty() {
+                    self.find_limited();
+                }
+                self.scheduler.handle_paused_lanes(&polled.paused);
+                self.scheduler.handle_polled(&polled.holding, now)
+            }
+            Ok(PollDone { outcome: Ok(None), .. }) => {
+                self.history_changed();
+                self.scheduler.handle_poll_failed(now)
+            }
+            Ok(PollDone { outcome: Err(refusal), .. }) => {
+                tracing::debug!(%refusal, "a poll was refused");
+                self.scheduler.handle_poll_failed(now)
+            }
+            Err(error) => {
+                self.history.forget();
+                self.plan.client.log_failed("looking for jobs", &error);
+                self.scheduler.handle_poll_failed(now)
+            }
+        });
+    }
+}

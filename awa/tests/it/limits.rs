@@ -1,0 +1,100 @@
+//! Concurrency limits, rate limits, fairness, ordering and group pauses.
+
+mod changes;
+pub mod killed;
+mod operating;
+mod ordering;
+mod running;
+mod serving;
+mod sql;
+
+use std::time::Duration;
+
+use awa::{
+    Attempt, Client, Failure, Job, JobId, JobRow, JobState, Limit, Limits, Rate, WaitReason,
+    Worker, testing,
+};
+use awa_driver::core::ops::{ClaimLimited, Close, LimitedOutcome};
+use awa_driver::core::{ClaimedJob, Ending, Exit, QueueName, Span, Window};
+use serde_json::{Value, json};
+
+use crate::common::Bench;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Runs a test in memory and on PostgreSQL, which must agree.
+async fn on_both(test: impl AsyncFn(&Client)) {
+    test(&testing::client(&["q"]).await.unwrap()).await;
+    test(&Bench::new().await.client).await;
+}
+
+/// A job whose kind is its name. In `a1`, `a` is its group and its ordering key.
+fn job(name: &str) -> Job {
+    Job::new(name, &json!({"tenant": &name[..1], "key": &name[..1]})).queue("q")
+}
+
+async fn enqueue(client: &Client, names: &str) -> Vec<JobId> {
+    client.enqueue_many(names.split(' ').map(job)).await.unwrap()
+}
+
+fn grouped() -> Limits {
+    Limits::new().group_by_arg("tenant")
+}
+
+fn ordered() -> Limits {
+    Limits::new().order_by_arg("key")
+}
+
+fn worker<Fut>(client: &Client, handler: impl Fn(Attempt) -> Fut + Send + Sync + 'static) -> Worker
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    Worker::new(client.clone()).queue("q", 8).fallback(handler)
+}
+
+fn kinds(rows: &[JobRow]) -> String {
+    Vec::from_iter(rows.iter().map(|row| row.kind.as_str())).join(" ")
+}
+
+/// Runs all jobs that may start, and returns their names in order.
+async fn drain(client: &Client) -> String {
+    kinds(&testing::drain(worker(client, |_| async { Ok(()) })).await.unwrap())
+}
+
+/// Claims up to `rows` jobs as a worker would, and leaves their attempts open.
+async fn claim(client: &Client, rows: i64) -> Vec<ClaimedJob> {
+    let mut jobs = Vec::new();
+    loop {
+        let left = rows - jobs.len() as i64;
+        let claim =
+            ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), left, None).unwrap();
+        let outcome = client.run(claim.checking_all()).await.unwrap().unwrap();
+        let LimitedOutcome::Claimed(claim) = outcome else { return jobs };
+        jobs.extend(claim.jobs);
+        if !claim.has_chores {
+            return jobs;
+        }
+    }
+}
+
+fn names(jobs: &[ClaimedJob]) -> String {
+    Vec::from_iter(jobs.iter().map(|job| job.kind.as_str())).join(" ")
+}
+
+async fn end(client: &Client, job: &ClaimedJob, ending: Ending) {
+    let closed =
+        client.run(Close::general(vec![Exit { receipt: job.receipt, ending }])).await.unwrap();
+    assert_eq!(closed.unwrap().closed.len(), 1);
+}
+
+async fn complete(client: &Client, jobs: &[ClaimedJob]) {
+    client
+        .run(Close::compact(jobs.iter().map(|job| job.receipt).collect()))
+        .await
+        .unwrap()
+        .unwrap();
+}
+
+async fn reason(client: &Client, job: JobId) -> String {
+    client.wait_reason(job).await.unwrap().unwrap().to_string()
+}

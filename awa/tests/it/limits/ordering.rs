@@ -1,0 +1,100 @@
+//! Jobs with the same ordering key.
+
+use super::*;
+
+#[tokio::test]
+async fn a_key_runs_in_enqueue_order_whatever_the_priority_and_shard() {
+    on_both(async |client| {
+        client.declare_queue("q", 2).await.unwrap();
+        client.set_limits("q", ordered()).await.unwrap();
+        let unordered = || Job::new("free", &json!({})).queue("q");
+        let jobs = [
+            job("a1").priority(4).shard(1),
+            job("a2").priority(1),
+            job("b1"),
+            unordered(),
+            unordered(),
+        ];
+        let ids = client.enqueue_many(jobs).await.unwrap();
+        let first = claim(client, 9).await;
+        assert_eq!(names(&first), "a1 b1 free free");
+        assert_eq!(
+            client.wait_reason(ids[1]).await.unwrap(),
+            Some(WaitReason::Behind { head: ids[0] })
+        );
+        complete(client, &first).await;
+        enqueue(client, "a3").await;
+        assert_eq!(drain(client).await, "a2 a3");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_head_in_backoff_blocks_its_key_but_uses_no_capacity() {
+    on_both(async |client| {
+        client.set_limits("q", ordered().running(1)).await.unwrap();
+        enqueue(client, "a1 a2 b1").await;
+        let retry = Ending::Retry { error: "no".into(), delay: HOUR.into() };
+        end(client, &claim(client, 9).await[0], retry).await;
+        assert_eq!(drain(client).await, "b1");
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(drain(client).await, "a1 a2");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn every_way_out_of_the_queue_lets_the_next_job_run() {
+    on_both(async |client| {
+        client.declare_queue("other", 1).await.unwrap();
+        client.set_limits("q", ordered()).await.unwrap();
+        let ids = enqueue(client, "a1 a2 a3 a4 a5 a6 a7").await;
+        end(client, &claim(client, 9).await[0], Ending::Failed { error: "no".into() }).await;
+        let snooze = || Ending::Snooze { why: None, times: 1, delay: Span::from_secs(3_600) };
+        end(client, &claim(client, 9).await[0], snooze()).await;
+        assert!(claim(client, 9).await.is_empty());
+        // A snoozed head, a parked head and a successor.
+        client.cancel(&[ids[1]], Duration::ZERO).await.unwrap();
+        claim(client, 0).await;
+        client.cancel(&[ids[2]], Duration::ZERO).await.unwrap();
+        client.cancel(&[ids[3]], Duration::ZERO).await.unwrap();
+        let fifth = claim(client, 9).await;
+        assert_eq!(names(&fifth), "a5");
+        end(client, &fifth[0], snooze()).await;
+        client.move_job(ids[4], Some("other"), None).await.unwrap();
+        client.retry(ids[0]).await.unwrap();
+        assert_eq!(drain(client).await, "a6 a7 a1");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_suspended_head_keeps_its_place() {
+    on_both(async |client| {
+        client.set_limits("q", ordered().running(1)).await.unwrap();
+        let ids = enqueue(client, "a1 a2").await;
+        let sleeps = |attempt: Attempt| async move { Ok(attempt.sleep("nap", HOUR).await?) };
+        assert_eq!(kinds(&testing::drain(worker(client, sleeps)).await.unwrap()), "a1");
+        enqueue(client, "b1").await;
+        let running = claim(client, 9).await;
+        testing::advance(client, HOUR).await.unwrap();
+        // It is due and parked, though its watch remains.
+        assert_eq!(drain(client).await, "");
+        assert_eq!(client.load(ids[0]).await.unwrap().unwrap().state, JobState::Available);
+        complete(client, &running).await;
+        assert_eq!(drain(client).await, "a1 a2");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn keys_are_scoped_to_their_group() {
+    on_both(async |client| {
+        client.set_limits("q", grouped().order_by_arg("key")).await.unwrap();
+        let jobs = ["a", "b", "a"]
+            .map(|tenant| Job::new(tenant, &json!({"tenant": tenant, "key": 1})).queue("q"));
+        client.enqueue_many(jobs).await.unwrap();
+        assert_eq!(names(&claim(client, 9).await), "a b");
+    })
+    .await;
+}

@@ -1,0 +1,300 @@
+//! What limited claims read and write. Clock values are microseconds on the queue's clock, [`Flow::clock`].
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Limit, Limits, RateBucket};
+use crate::ids::{JobId, LaneId, LaneSeq, Priority, ReceiptId};
+use crate::job::{ClaimedJob, ReadyRef};
+use crate::limits::PRIORITY_MAX;
+use crate::names::QueueName;
+use crate::time::Instant;
+use crate::visibility::Snapshot;
+
+/// Defines structs that can gain fields, each with a constructor for the engine's other crates.
+macro_rules! records {
+    ($($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $field:ident: $type:ty,)+ })+) => {$(
+        $(#[$meta])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub struct $name { $($(#[$doc])* pub $field: $type,)+ }
+
+        impl $name {
+            #[doc(hidden)]
+            #[must_use]
+            #[allow(clippy::too_many_arguments, reason = "one for each field")]
+            pub fn new($($field: $type),+) -> Self {
+                Self { $($field),+ }
+            }
+        }
+    )+};
+}
+pub(super) use records;
+
+records! {
+    /// A queue's stored limits.
+    #[derive(PartialOrd, Ord)]
+    Settings {
+        /// `None` once they are removed, until the parked jobs have drained.
+        limits: Option<Limits>,
+        /// Grows when the keys change, so that the flow must be rebuilt.
+        epoch: i64,
+        /// Grows with every change that could unblock a group.
+        version: i64,
+    }
+
+    /// The state of a limited queue.
+    #[derive(PartialOrd, Ord)]
+    Flow {
+        /// Counts the claims that wrote. Rows are read by their newest revision.
+        revision: i64,
+        /// The [`Settings::epoch`] that it was built for.
+        epoch: i64,
+        /// The [`Settings::version`] whose review has begun.
+        version: i64,
+        /// The sum of the non-negative differences between readings of the database's clock.
+        clock: i64,
+        /// The last of those readings.
+        read_at: Instant,
+        /// When all attempts were last checked.
+        checked_at: i64,
+        /// Unreleased attempts.
+        running: i64,
+        /// The queue's rate limit.
+        bucket: RateBucket,
+        /// The last arrival number or turn that was handed out.
+        counter: i64,
+        /// No group is due earlier.
+        due_from: i64,
+        /// No idle group expires earlier.
+        expires_from: i64,
+        /// No unreleased attempt has a smaller receipt.
+        attempts_from: ReceiptId,
+        /// Parked jobs with larger ids still have the keys of an earlier epoch.
+        rekey_after: Option<JobId>,
+        /// Groups from this name on have not been reviewed under the current settings.
+        review_from: Option<String>,
+        /// Where the next search for vanished heads begins.
+        sweep_from: OrderKey,
+    }
+
+    /// The eligible parked jobs of one group and priority.
+    #[derive(Copy, Default, PartialOrd, Ord)]
+    Line {
+        /// An upper bound, because cancellations do not update it.
+        waiting: i64,
+        /// All of them have larger arrival numbers.
+        cursor: i64,
+    }
+
+    /// The state of a group.
+    #[derive(Default, PartialOrd, Ord)]
+    Group {
+        /// Its name.
+        name: String,
+        /// Unreleased attempts.
+        running: i64,
+        /// Its rate limit.
+        bucket: RateBucket,
+        /// When it can be served; `None` if that needs a release or an arrival.
+        due: Option<i64>,
+        /// When its row can be deleted; `None` unless it is idle.
+        expires: Option<i64>,
+        /// Orders groups that are due at the same time.
+        turn: i64,
+        /// How many claims have served it.
+        servings: i64,
+        /// Its jobs, by priority.
+        lines: [Line; PRIORITY_MAX as usize],
+    }
+
+    /// An ordering key, which is scoped to its group.
+    #[derive(Default, PartialOrd, Ord)]
+    OrderKey {
+        /// The group.
+        group: String,
+        /// The key.
+        name: String,
+    }
+
+    /// The state of an ordering key.
+    #[derive(PartialOrd, Ord)]
+    Order {
+        /// The key.
+        key: OrderKey,
+        /// The only job of the key that may run.
+        head: JobId,
+        /// Unreleased attempts.
+        running: i64,
+        /// The head's successors have larger arrival numbers.
+        cursor: i64,
+    }
+
+    /// An attempt that counts against the limits until a claim releases it.
+    #[derive(PartialOrd, Ord)]
+    FlowAttempt {
+        /// Its receipt.
+        receipt: ReceiptId,
+        /// Its job.
+        job: JobId,
+        /// Its group.
+        group: String,
+        /// Its ordering key.
+        order: Option<String>,
+    }
+
+    /// A job that is about to be parked, or parked again.
+    Arrival {
+        /// The job.
+        job: JobId,
+        /// Its lane.
+        lane: LaneId,
+        /// Its position, unless it is parked already.
+        position: Option<ReadyRef>,
+        /// Its group.
+        group: String,
+        /// Its ordering key.
+        order: Option<String>,
+    }
+
+    /// Where a job is parked.
+    Placement {
+        /// The job and its keys.
+        arrival: Arrival,
+        /// The line that it joins; `None` behind the head of its ordering key.
+        priority: Option<Priority>,
+        /// Its arrival number.
+        number: i64,
+    }
+
+    /// A request for the first jobs of a line.
+    Take {
+        /// The group.
+        group: String,
+        /// The priority.
+        priority: Priority,
+        /// The line's cursor.
+        after: i64,
+        /// The most jobs to take.
+        jobs: i64,
+    }
+
+    /// The reply to `ReadFlow`.
+    FlowRead {
+        /// The database's clock.
+        now: Instant,
+        /// The last position drawn by any session.
+        position: LaneSeq,
+        /// Whether the queue is paused, or the installation is a copy.
+        paused: bool,
+        /// Whether callers' requests are pending.
+        requests: bool,
+        /// `None` if the queue is not limited.
+        settings: Option<Settings>,
+        /// `None` before the first limited claim.
+        flow: Option<Flow>,
+    }
+
+    /// The reply to `FindArrivals`.
+    Arrivals {
+        /// The statement's snapshot.
+        seen: Snapshot,
+        /// How many lanes the queue has in it.
+        lanes: i64,
+        /// The epoch whose keys were used; `None` if the queue has no limits, and nothing was searched.
+        epoch: Option<i64>,
+        /// Whether a limit may have left jobs behind.
+        bounded: bool,
+        /// A lane in which one of the jobs cannot be claimed.
+        unreadable: Option<LaneId>,
+        /// The jobs, by position.
+        jobs: Vec<Arrival>,
+    }
+
+    /// A group, with the settings that apply to it alone.
+    GroupRead {
+        /// Its state, or the default state if none is stored.
+        group: Group,
+        /// Whether it is stored.
+        is_stored: bool,
+        /// Whether it was among the first groups by due time.
+        is_listed: bool,
+        /// Its override.
+        limit: Limit,
+        /// When its longest pause ends.
+        paused_until: Option<Instant>,
+    }
+
+    /// An ordering key that has a head.
+    OrderRead {
+        /// Its state.
+        order: Order,
+        /// Whether the head was searched for, and is neither deferred nor unclaimed in the queue.
+        head_has_left: bool,
+        /// If so, its first successor with lane and arrival number.
+        successor: Option<(JobId, LaneId, i64)>,
+    }
+
+    /// The reply to `ServeJobs`.
+    Served {
+        /// For each request, how many jobs it found. Some may have been cancelled meanwhile, or exceeded the size limit.
+        found: Vec<i64>,
+        /// The claimed jobs, by arrival number.
+        jobs: Vec<ServedJob>,
+    }
+
+    /// A job that a limited claim has taken.
+    ServedJob {
+        /// The index of its request.
+        take: usize,
+        /// Its arrival number.
+        number: i64,
+        /// Its ordering key.
+        order: Option<String>,
+        /// The job.
+        job: ClaimedJob,
+    }
+
+    /// What a limited claim stores.
+    FlowChanges {
+        /// The queue.
+        queue: QueueName,
+        /// Its new state.
+        flow: Flow,
+        /// New and changed groups.
+        groups: Vec<Group>,
+        /// Groups to delete.
+        idle_groups: Vec<String>,
+        /// New and changed ordering keys.
+        orders: Vec<Order>,
+        /// Ordering keys to delete.
+        ended_orders: Vec<OrderKey>,
+        /// New attempts.
+        attempts: Vec<FlowAttempt>,
+        /// Attempts to delete.
+        released: Vec<ReceiptId>,
+    }
+}
+
+impl Flow {
+    /// The state before a queue's first limited claim.
+    pub(crate) fn unbuilt(now: Instant) -> Self {
+        let (bucket, sweep_from) = Default::default();
+        Self::new(0, 0, 0, 0, now, 0, 0, bucket, 0, 0, 0, ReceiptId(0), None, None, sweep_from)
+    }
+
+    /// The queue's clock when the database's reads `now`.
+    pub(crate) const fn clock_at(&self, now: Instant) -> i64 {
+        self.clock.saturating_add(now.since(self.read_at).us())
+    }
+}
+
+impl Group {
+    pub(super) fn waiting(&self) -> i64 {
+        self.lines.iter().map(|line| line.waiting).sum()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.running == 0 && self.waiting() == 0
+    }
+}

@@ -1,0 +1,299 @@
+//! The limits that a user sets.
+
+use alloc::string::String;
+use core::fmt;
+use core::time::Duration;
+
+use crate::fault::{Field, UserError};
+use crate::job::{in_range, span_in_range};
+use crate::limits::NAME_BYTES_MAX;
+use crate::names::{check_name, check_storable};
+
+/// The largest concurrency limit, rate count and burst.
+pub const LIMIT_MAX: i64 = 1_000_000_000;
+
+/// The shortest and the longest period of a rate.
+pub const PERIODS: [Duration; 2] = [Duration::from_millis(1), Duration::from_secs(366 * 86_400)];
+
+/// A rate limit: at most `burst + count × t / period` jobs start in any interval `t`, retries included.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Rate {
+    count: u32,
+    period: Duration,
+    burst: u32,
+}
+
+impl Rate {
+    /// `count` jobs per `period`, evenly spaced. The default burst is one job plus a tenth of a second's share, which lets
+    /// workers make up for their own latency.
+    #[must_use]
+    pub fn new(count: u32, period: Duration) -> Self {
+        let share = u128::from(count) * 100_000 / period.as_micros().max(100_000);
+        Self { count, period, burst: (share as u32).saturating_add(1).min(count) }
+    }
+
+    /// `count` jobs per second.
+    #[must_use]
+    pub fn per_second(count: u32) -> Self {
+        Self::new(count, Duration::from_secs(1))
+    }
+
+    /// `count` jobs per minute.
+    #[must_use]
+    pub fn per_minute(count: u32) -> Self {
+        Self::new(count, Duration::from_secs(60))
+    }
+
+    /// `count` jobs per hour.
+    #[must_use]
+    pub fn per_hour(count: u32) -> Self {
+        Self::new(count, Duration::from_secs(3_600))
+    }
+
+    /// Lets up to `burst` jobs start at once after an idle period.
+    #[must_use]
+    pub const fn burst(self, burst: u32) -> Self {
+        Self { burst, ..self }
+    }
+
+    /// The number of jobs per period.
+    #[must_use]
+    pub const fn count(self) -> u32 {
+        self.count
+    }
+
+    /// The period, which is stored in whole microseconds.
+    #[must_use]
+    pub const fn period(self) -> Duration {
+        self.period
+    }
+
+    /// The most jobs that can start at once.
+    #[must_use]
+    pub const fn max_burst(self) -> u32 {
+        self.burst
+    }
+
+    fn check(self) -> Result<(), UserError> {
+        in_range(Field::Rate, self.count.into(), 1, LIMIT_MAX)?;
+        span_in_range(Field::Period, self.period, PERIODS[0], PERIODS[1])?;
+        in_range(Field::Burst, self.burst.into(), 1, LIMIT_MAX).map(drop)
+    }
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { count, period, burst } = self;
+        match period.as_micros() {
+            1_000_000 => write!(f, "{count}/s"),
+            60_000_000 => write!(f, "{count}/min"),
+            3_600_000_000 => write!(f, "{count}/h"),
+            _ => write!(f, "{count}/{period:?}"),
+        }?;
+        write!(f, " (burst {burst})")
+    }
+}
+
+/// A concurrency limit, a rate limit, or both. The default limits nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Limit {
+    running: Option<u32>,
+    rate: Option<Rate>,
+}
+
+impl Limit {
+    /// A limit with the given parts.
+    #[must_use]
+    pub const fn new(running: Option<u32>, rate: Option<Rate>) -> Self {
+        Self { running, rate }
+    }
+
+    /// At most `jobs` jobs run at once, across all workers.
+    #[must_use]
+    pub const fn running(jobs: u32) -> Self {
+        Self::new(Some(jobs), None)
+    }
+
+    /// Jobs start at most at this rate, across all workers.
+    #[must_use]
+    pub const fn rate(rate: Rate) -> Self {
+        Self::new(None, Some(rate))
+    }
+
+    /// Adds a rate limit to a concurrency limit.
+    #[must_use]
+    pub const fn and_rate(self, rate: Rate) -> Self {
+        Self::new(self.running, Some(rate))
+    }
+
+    /// The concurrency limit.
+    #[must_use]
+    pub const fn max_running(self) -> Option<u32> {
+        self.running
+    }
+
+    /// The rate limit.
+    #[must_use]
+    pub const fn max_rate(self) -> Option<Rate> {
+        self.rate
+    }
+
+    /// This limit, with its missing parts taken from `other`.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self::new(self.running.or(other.running), self.rate.or(other.rate))
+    }
+
+    /// Checks that the limit can be stored.
+    ///
+    /// # Errors
+    /// A number or the period is out of range.
+    pub fn check(self) -> Result<(), UserError> {
+        if let Some(jobs) = self.running {
+            in_range(Field::Running, jobs.into(), 1, LIMIT_MAX)?;
+        }
+        self.rate.map_or(Ok(()), Rate::check)
+    }
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.running, self.rate) {
+            (None, None) => f.write_str("unlimited"),
+            (Some(jobs), None) => write!(f, "{jobs} running"),
+            (None, Some(rate)) => rate.fmt(f),
+            (Some(jobs), Some(rate)) => write!(f, "{jobs} running, {rate}"),
+        }
+    }
+}
+
+/// A queue's limits, groups and ordering.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Limits {
+    total: Limit,
+    each_group: Limit,
+    group_arg: Option<String>,
+    order_arg: Option<String>,
+}
+
+impl Limits {
+    /// No limits yet.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// At most `jobs` jobs of the queue run at once, across all workers.
+    #[must_use]
+    pub fn running(self, jobs: u32) -> Self {
+        Self { total: Limit::running(jobs).or(self.total), ..self }
+    }
+
+    /// The queue's jobs start at most at this rate, across all workers.
+    #[must_use]
+    pub fn rate(self, rate: Rate) -> Self {
+        Self { total: self.total.and_rate(rate), ..self }
+    }
+
+    /// Replaces both limits of the whole queue.
+    #[must_use]
+    pub fn total(self, total: Limit) -> Self {
+        Self { total, ..self }
+    }
+
+    /// Groups jobs by a top-level argument, and serves the groups round robin. Jobs without the argument share the group
+    /// with the empty name.
+    #[must_use]
+    pub fn group_by_arg(self, arg: &str) -> Self {
+        Self { group_arg: Some(arg.into()), ..self }
+    }
+
+    /// Limits each group. Requires [`Limits::group_by_arg`].
+    #[must_use]
+    pub fn each_group(self, each_group: Limit) -> Self {
+        Self { each_group, ..self }
+    }
+
+    /// Runs jobs with the same group and the same value of a top-level argument one at a time, in enqueue order. Jobs
+    /// without the argument are unordered.
+    #[must_use]
+    pub fn order_by_arg(self, arg: &str) -> Self {
+        Self { order_arg: Some(arg.into()), ..self }
+    }
+
+    /// The limit of the whole queue.
+    #[must_use]
+    pub const fn queue_limit(&self) -> Limit {
+        self.total
+    }
+
+    /// The limit of each group that has no override.
+    #[must_use]
+    pub const fn group_limit(&self) -> Limit {
+        self.each_group
+    }
+
+    /// The argument that names a job's group.
+    #[must_use]
+    pub fn group_arg(&self) -> Option<&str> {
+        self.group_arg.as_deref()
+    }
+
+    /// The argument that names a job's ordering key.
+    #[must_use]
+    pub fn order_arg(&self) -> Option<&str> {
+        self.order_arg.as_deref()
+    }
+
+    /// Checks that the limits can be stored.
+    ///
+    /// # Errors
+    /// Nothing is set, a value is out of range, an argument's name is invalid, or groups are limited but not defined.
+    pub fn check(&self) -> Result<(), UserError> {
+        self.total.check()?;
+        self.each_group.check()?;
+        for (arg, field) in [(self.group_arg(), Field::GroupBy), (self.order_arg(), Field::OrderBy)]
+        {
+            arg.map_or(Ok(()), |arg| check_name(arg, field, NAME_BYTES_MAX))?;
+        }
+        let why = if *self == Self::default() {
+            "no limit, group or ordering is given: set one, or remove the queue's limits"
+        } else if self.group_arg.is_none() && self.each_group != Limit::default() {
+            "a limit for each group needs an argument to group by"
+        } else {
+            return Ok(());
+        };
+        Err(UserError::Unsupported { why })
+    }
+}
+
+impl fmt::Display for Limits {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.total.fmt(f)?;
+        if let Some(arg) = self.group_arg() {
+            write!(f, "; each {arg:?}: {}", self.each_group)?;
+        }
+        self.order_arg().map_or(Ok(()), |arg| write!(f, "; ordered by {arg:?}"))
+    }
+}
+
+/// Checks the name of a group. The default group's name is empty.
+///
+/// # Errors
+/// The name is too long or contains a NUL character.
+pub fn check_group(name: &str) -> Result<(), UserError> {
+    if name.is_empty() { Ok(()) } else { check_storable(name, Field::Group, NAME_BYTES_MAX) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_burst_covers_a_tenth_of_a_second() {
+        let rates = [1, 5, 50, 5_000].map(Rate::per_second);
+        assert_eq!(rates.map(Rate::max_burst), [1, 1, 6, 501]);
+        assert_eq!(Rate::per_hour(1_000).max_burst(), 1);
+        assert_eq!(Rate::new(7, Duration::from_millis(1)).max_burst(), 7);
+    }
+}

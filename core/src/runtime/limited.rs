@@ -1,0 +1,152 @@
+//! Decides when a worker claims from a limited queue.
+//!
+//! It claims at once when its own outcomes have committed or the last claim left chores; when a job is due and it has room;
+//! after a notification; and otherwise about once a second, which finds what other workers have left. Claims that take
+//! nothing space the next ones out, so that a throttled queue costs little however many jobs arrive.
+
+use alloc::vec::Vec;
+use core::mem;
+
+use super::{Backoff, Pace, Tick};
+use crate::ids::ReceiptId;
+use crate::time::Span;
+
+const SPACING: [Span; 2] = [Span::from_ms(1), Span::from_ms(32)];
+const POLLING: [Span; 2] = [Span::from_ms(50), Span::from_secs(1)];
+const RETRIES: [Span; 2] = [Span::from_ms(50), Span::from_secs(5)];
+
+/// The claims of one worker on one limited queue.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LimitedClaims {
+    is_claiming: bool,
+    closed: Vec<ReceiptId>,
+    has_chores: bool,
+    is_woken: bool,
+    due_at: Option<Tick>,
+    /// Notifications and due jobs cause no claim before this.
+    spaced_until: Tick,
+    spacing: Pace,
+    poll_at: Tick,
+    polling: Pace,
+    retry_at: Tick,
+    backoff: Backoff,
+    /// Until then, notifications are too frequent to listen to.
+    frequent_until: Tick,
+}
+
+impl LimitedClaims {
+    /// The first claim is due at once.
+    #[must_use]
+    pub fn new(seed: u64) -> Self {
+        Self {
+            is_claiming: false,
+            closed: Vec::new(),
+            has_chores: false,
+            is_woken: false,
+            due_at: None,
+            spaced_until: Tick::default(),
+            spacing: Pace::new(SPACING[0], SPACING[1]),
+            poll_at: Tick::default(),
+            polling: Pace::new(POLLING[0], POLLING[1]),
+            retry_at: Tick::default(),
+            backoff: Backoff::new(RETRIES[0], RETRIES[1], seed),
+            frequent_until: Tick::default(),
+        }
+    }
+
+    /// When the next claim is due. `has_room`: the worker could start a job of the queue.
+    #[must_use]
+    pub fn next_wake(&self, has_room: bool) -> Option<Tick> {
+        let urgent = (self.has_chores || !self.closed.is_empty()).then(Tick::default);
+        let wanted = [self.is_woken.then(Tick::default), self.due_at.filter(|_| has_room)];
+        let wanted = wanted.into_iter().flatten().map(|at| at.max(self.spaced_until));
+        let due = wanted.chain(urgent).fold(self.poll_at, Tick::min);
+        (!self.is_claiming).then_some(due.max(self.retry_at))
+    }
+
+    /// Begins a claim if one is due, and returns the receipts that it should release.
+    pub fn poll(&mut self, now: Tick, has_room: bool) -> Option<Vec<ReceiptId>> {
+        self.next_wake(has_room).filter(|due| *due <= now)?;
+        (self.is_claiming, self.is_woken) = (true, now < self.frequent_until);
+        Some(mem::take(&mut self.closed))
+    }
+
+    /// The claim has committed. The other arguments are from [`LimitedClaim`](crate::ops::LimitedClaim).
+    pub fn handle_claimed(
+        &mut self,
+        took_jobs: bool,
+        has_chores: bool,
+        due_in: Option<Span>,
+        now: Tick,
+    ) {
+        self.backoff.succeeded();
+        (self.is_claiming, self.has_chores) = (false, has_chores);
+        self.due_at = due_in.map(|span| now.after(span));
+        if took_jobs {
+            self.spacing.restart();
+            (self.spaced_until, self.poll_at) = (now, now.after(self.polling.restart()));
+        } else {
+            self.spaced_until = now.after(self.spacing.widen());
+            self.poll_at = now.after(self.polling.widen());
+        }
+    }
+
+    /// The claim failed or was refused. A later one finds its receipts by checking all.
+    pub fn handle_failed(&mut self, now: Tick) {
+        (self.is_claiming, self.has_chores) = (false, true);
+        self.retry_at = now.after(self.backoff.failed());
+    }
+
+    /// The outcome of one of the worker's attempts has committed.
+    pub fn handle_closed(&mut self, receipt: ReceiptId) {
+        self.closed.push(receipt);
+    }
+
+    /// The queue may have new jobs or new limits. The jobs that follow may get no notification.
+    pub fn handle_wake(&mut self) {
+        self.is_woken = true;
+        self.polling.restart();
+    }
+
+    /// No notifications will be received until then.
+    pub fn handle_frequent(&mut self, until: Tick) {
+        (self.is_woken, self.frequent_until) = (true, until);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The times of the claims in the first `ms` milliseconds, if none of them takes a job.
+    fn claims(
+        ms: u64,
+        has_room: bool,
+        due_in: Option<Span>,
+        each_ms: fn(&mut LimitedClaims),
+    ) -> Vec<u64> {
+        let (mut claims, mut times) = (LimitedClaims::new(1), Vec::new());
+        for at in 0..ms {
+            each_ms(&mut claims);
+            if claims.poll(Tick(at * 1_000), has_room).is_some() {
+                assert_eq!(claims.next_wake(has_room), None);
+                claims.handle_claimed(false, false, due_in, Tick(at * 1_000));
+                times.push(at);
+            }
+        }
+        times
+    }
+
+    #[test]
+    fn claims_follow_due_times_only_with_room_and_a_flood_of_notifications_is_spaced_out() {
+        let polls = [0, 50, 150, 350, 750, 1_550, 2_550];
+        assert_eq!(claims(3_000, true, None, |_| {}), polls);
+        assert_eq!(claims(3_000, false, Some(Span::ZERO), |_| {}), polls);
+        assert_eq!(claims(130, true, Some(Span::from_ms(40)), |_| {}), [0, 40, 80, 120]);
+        assert_eq!(
+            claims(100, true, None, LimitedClaims::handle_wake),
+            [0, 1, 3, 7, 15, 31, 63, 95]
+        );
+        assert_eq!(claims(3, false, None, |claims| claims.handle_closed(ReceiptId(1))), [0, 1, 2]);
+    }
+}

@@ -1,0 +1,202 @@
+-- Limits (docs/internals/limits.md). Part of functions.sql, whose rules apply. These functions only store settings: the next
+-- claim of the queue applies them. They check what core/src/flow/settings.rs checks.
+
+-- Validates a limit, and returns its rate's period and burst. `prefix` names the caller's arguments.
+create or replace function {schema}.checked_limit(
+  prefix text, running int, rate int, per interval, burst int, out period_us bigint, out max_burst int)
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  seconds constant numeric := extract(epoch from per);
+  wrong   constant text := case
+    when running not between 1 and {LIMIT_MAX} then format('running is %s; it must lie between 1 and {LIMIT_MAX}', running)
+    when rate not between 1 and {LIMIT_MAX} then format('rate is %s; it must lie between 1 and {LIMIT_MAX}', rate)
+    when burst not between 1 and {LIMIT_MAX} then format('burst is %s; it must lie between 1 and {LIMIT_MAX}', burst)
+    when rate is null and burst is not null then 'burst needs a rate'
+    when rate is null and per is not null then 'per needs a rate'
+    when seconds * 1000000 not between {PERIOD_MIN_US} and {PERIOD_MAX_US} then
+      format('per is %s; it must lie between a millisecond and 366 days', per)
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', prefix || wrong using errcode = '22023';
+  end if;
+  if rate is not null then
+    period_us := coalesce(seconds, 1) * 1000000;
+    max_burst := coalesce(burst, least(rate, 1 + rate * 100000::bigint / greatest(period_us, 100000)));
+  end if;
+end
+{quote};
+
+-- Validates a queue's name and, unless `grouped` is false, that it has groups and the group's name is valid.
+create or replace function {schema}.check_limited(queue text, grouped boolean, group_name text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  wrong constant text := case
+    when check_limited.queue is null then 'queue must not be null'
+    when not exists (select from {schema}.queue_lanes l where l.queue = check_limited.queue) then
+      format('queue "%s" is not declared in this schema: run `awa declare-queue %L`, or call Client::declare_queue',
+             check_limited.queue, check_limited.queue)
+    when not grouped then null
+    when group_name is null then 'group_name must not be null; the name of the default group is empty'
+    when octet_length(group_name) > {NAME_BYTES_MAX} then
+      format('group_name is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(group_name))
+    when not exists (select from {schema}.queue_limits q where q.queue = check_limited.queue and q.group_by is not null) then
+      format('queue "%s" has no groups: set its limits with an argument to group by', check_limited.queue)
+  end;
+begin
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+end
+{quote};
+
+-- Whether the queue has ordered jobs under other keys than these.
+create or replace function {schema}.has_other_order(queue text, group_by text, order_by text) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+  select exists (select from {schema}.queue_limits q
+                  where q.queue = $1 and q.order_by is not null and (q.group_by, q.order_by) is distinct from ($2, $3))
+     and exists (select from {schema}.flow_orders o where o.queue = $1)
+{quote};
+
+create or replace function {schema}.set_limits(
+  queue text, running int default null, rate int default null, per interval default null, burst int default null,
+  group_by text default null, group_running int default null, group_rate int default null, group_per interval default null,
+  group_burst int default null, order_by text default null) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  of_queue record;
+  of_group record;
+  wrong    text;
+begin
+  perform {schema}.check_limited(queue, false, null);
+  select * into of_queue from {schema}.checked_limit('', running, rate, per, burst);
+  select * into of_group from {schema}.checked_limit('group_', group_running, group_rate, group_per, group_burst);
+  wrong := case
+    when octet_length(group_by) not between 1 and {NAME_BYTES_MAX} or group_by ~ '[[:cntrl:]]' then
+      'group_by must be the name of an argument: 1 to {NAME_BYTES_MAX} bytes, without control characters'
+    when octet_length(order_by) not between 1 and {NAME_BYTES_MAX} or order_by ~ '[[:cntrl:]]' then
+      'order_by must be the name of an argument: 1 to {NAME_BYTES_MAX} bytes, without control characters'
+    when group_by is null and num_nonnulls(group_running, group_rate) > 0 then
+      'a limit for each group needs an argument to group by'
+    when num_nonnulls(running, rate, group_by, order_by) = 0 then
+      'no limit, group or ordering is given: set one, or call remove_limits'
+    when {schema}.has_other_order(queue, group_by, order_by) then
+      format('queue "%s" has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first', queue)
+  end;
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  perform {schema}.activate();
+  insert into {schema}.queue_limits as q
+  values (queue, 1, 1, false, running, rate, of_queue.period_us, of_queue.max_burst,
+          group_by, group_running, group_rate, of_group.period_us, of_group.max_burst, order_by)
+      on conflict on constraint queue_limits_pkey do update
+     set epoch = q.epoch + ((q.is_removed, q.group_by, q.order_by) is distinct from (false, excluded.group_by, excluded.order_by))::int,
+         version = q.version + 1, is_removed = false, running = excluded.running, rate = excluded.rate,
+         period_us = excluded.period_us, burst = excluded.burst, group_by = excluded.group_by,
+         group_running = excluded.group_running, group_rate = excluded.group_rate, group_period_us = excluded.group_period_us,
+         group_burst = excluded.group_burst, order_by = excluded.order_by;
+end
+{quote};
+comment on function {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text) is
+  'Replaces a queue''s concurrency and rate limits, groups and ordering. A rate is a number of jobs per `per`, by default a second.';
+
+create or replace function {schema}.remove_limits(queue text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+begin
+  perform {schema}.check_limited(queue, false, null);
+  update {schema}.queue_limits q
+     set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
+         burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
+         order_by = null
+   where q.queue = queue and not q.is_removed;
+  if not found then
+    return false;
+  end if;
+  delete from {schema}.group_limits g where g.queue = queue;
+  delete from {schema}.group_pauses g where g.queue = queue;
+  return true;
+end
+{quote};
+comment on function {schema}.remove_limits(text) is
+  'Removes a queue''s limits, groups and ordering, with all overrides and pauses of groups. False if it had none.';
+
+create or replace function {schema}.set_group_limit(
+  queue text, group_name text, running int default null, rate int default null, per interval default null,
+  burst int default null) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  checked record;
+begin
+  select * into checked from {schema}.checked_limit('', running, rate, per, burst);
+  -- The row lock orders this call with other changes, and the new version makes claims review the groups.
+  update {schema}.queue_limits q set version = q.version + 1 where q.queue = queue;
+  perform {schema}.check_limited(queue, true, group_name);
+  delete from {schema}.group_limits g where g.queue = queue and g.group_name = group_name;
+  if num_nonnulls(running, rate) > 0 then
+    insert into {schema}.group_limits values (queue, group_name, running, rate, checked.period_us, checked.max_burst);
+  end if;
+  return found;
+end
+{quote};
+comment on function {schema}.set_group_limit(text, text, int, int, interval, int) is
+  'Overrides the concurrency or rate limit of one group. With neither, deletes the override, and returns whether there was one.';
+
+create or replace function {schema}.pause_group(queue text, group_name text, duration interval default null) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+begin
+  perform {schema}.check_limited(queue, true, group_name);
+  if extract(epoch from duration) * 1000000 not between 1 and {DELAY_MAX_US} then
+    raise exception 'duration is %; it must be positive and at most a century', duration using errcode = '22023';
+  end if;
+  perform {schema}.append_group_pause(queue, group_name, coalesce(clock_timestamp() + duration, 'infinity'));
+end
+{quote};
+comment on function {schema}.pause_group(text, text, interval) is
+  'Stops a group''s jobs from starting for this long, or until resume_group. The longest pause holds.';
+
+-- Also deletes the queue's expired pauses, without waiting for any.
+create or replace function {schema}.append_group_pause(queue text, group_name text, until timestamptz) returns void
+language sql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+  delete from {schema}.group_pauses p
+   where p.ctid = any (array(select e.ctid from {schema}.group_pauses e
+                              where e.queue = $1 and e.until < now() for update skip locked));
+  insert into {schema}.group_pauses values ($1, $2, $3)
+{quote};
+
+create or replace function {schema}.resume_group(queue text, group_name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  was_paused boolean;
+begin
+  update {schema}.queue_limits q set version = q.version + 1 where q.queue = queue;
+  perform {schema}.check_limited(queue, true, group_name);
+  with ended as (delete from {schema}.group_pauses p where p.queue = queue and p.group_name = group_name returning p.until)
+  select exists (select from ended e where e.until > clock_timestamp()) into was_paused;
+  return was_paused;
+end
+{quote};
+comment on function {schema}.resume_group(text, text) is 'Ends the pause of a group. False if it was not paused.';

@@ -1,0 +1,24 @@
+-- Finds a page of a queue's parked jobs, and computes their keys anew.
+--
+-- $1 text: the queue. $2 and $3 text: the arguments to group and order by, or NULL. $4 bigint: only jobs after this one.
+-- $5 bigint: jobs at most. $6 bigint: bytes at most.
+-- Columns, by job: job_id bigint, lane_id bigint, group_name text, order_name text.
+with found as materialized (
+  select r.*, sum({weight}) over (order by r.job_id rows unbounded preceding) as bytes_so_far, {weight} as bytes
+    from (select r.*
+            from {schema}.queue_lanes l
+           cross join lateral (
+             select r.job_id, r.lane_id, r.args, r.payload
+               from {schema}.deferred_jobs r
+              where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $4::bigint
+              order by r.lane_id, r.run_at, r.job_id
+              limit (select $5::bigint)) as r
+           where l.queue = $1
+           order by r.job_id
+           limit (select $5::bigint)) as r
+)
+select r.job_id, r.lane_id, f.group_name, f.order_name
+  from (select r.* from found r where r.bytes_so_far <= $6::bigint or r.bytes_so_far = r.bytes offset 0) as r
+ cross join (select $2::text as group_by, $3::text as order_by) as k
+ cross join {flow_keys}
+ order by r.job_id

@@ -1,0 +1,37 @@
+-- Reads ordering keys, and for some searches the head and its successor.
+--
+-- A head that is not running is deferred, or back in a lane as a moved row. One snapshot covers both tables, so a job that is
+-- promoted meanwhile is never missed. A successor that is being cancelled is found, and not skipped: that may roll back.
+--
+-- $1 text: the queue. $2 and $3 text[]: groups and ordering keys. $4 bool[]: whether to search.
+-- Columns, by key: group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left bool;
+-- job_id bigint, lane_id bigint and flow_number bigint of the successor, or NULL.
+with lanes as materialized (select array(select l.lane_id from {schema}.queue_lanes l where l.queue = $1) as ids),
+found as materialized (
+  select o.*,
+         case when not k.searches then false
+              when (select d.lane_id from {schema}.deferred_jobs d
+                     where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
+              then false
+              else not exists (
+                select from (select r.ready_slot, r.lane_id, r.lane_seq from {schema}.ready_entries r
+                              where r.moved_job_id = o.head offset 0) as r
+                 where r.lane_id = any ((select ids from lanes)::bigint[])
+                   and not exists (select from {schema}.ready_claim_attempt_batches e
+                                    where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
+                                      and e.ranges @> r.lane_seq
+                                   offset 0))
+         end as head_has_left
+    from unnest((select $2::text[]), $3::text[], $4::boolean[]) as k (group_name, order_name, searches)
+   cross join lateral (select o.* from {schema}.flow_orders o
+                        where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
+                        order by o.revision desc limit 1) as o
+)
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number
+  from found o
+  left join lateral (select d.job_id, d.lane_id, d.flow_number
+                       from {schema}.deferred_jobs d
+                      where o.head_has_left and d.flow_queue = $1 and d.flow_group = o.group_name and d.flow_order = o.order_name
+                        and d.flow_priority is null and d.flow_number > o.after_number
+                      order by d.flow_number limit 1) as s on true
+ order by o.group_name, o.order_name

@@ -1,0 +1,12 @@
+-- Deletes those of the jobs $1 bigint[] that are parked, except one that is in the lane at its place in $2 bigint[]: `taken`.
+-- Waits for a row that another session is deleting.
+taken as (
+  delete from {schema}.deferred_jobs j
+   where j.ctid = any (array(select d.ctid
+                               from unnest((select $1::bigint[])) with ordinality as a (job_id, place)
+                              cross join lateral (select d.ctid, d.flow_queue, d.lane_id from {schema}.deferred_jobs d
+                                                   where d.job_id between a.job_id and a.job_id
+                                                   order by d.job_id limit 1) as d
+                              where d.flow_queue is not null and d.lane_id is distinct from ($2::bigint[])[a.place]))
+  returning j.*
+)

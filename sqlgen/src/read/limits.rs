@@ -1,0 +1,243 @@
+//! Reads the replies to the steps for limited queues.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use awa_core::flow::{
+    Arrival, Arrivals, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
+    LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate, RateBucket, Served,
+    ServedJob, Settings,
+};
+use awa_core::rules::BodyTraits;
+use awa_core::{
+    Attempt, BatchId, ClaimedJob, Instant, JobId, LaneId, LaneSeq, Place, ReadyRef, Receipt,
+    ReceiptId, Reply, RunLease, Slot, Step, UserError,
+};
+
+use super::{each, instant, queue_name, snapshot};
+use crate::row::{Misshapen, Row, Timestamptz};
+
+fn time<R: Row>(row: &R, name: &str) -> Result<Instant, Misshapen> {
+    Ok(row.get::<Timestamptz>(name)?.0)
+}
+
+pub(super) fn changed<R: Row>(step: &Step, row: &R) -> Result<Reply, Misshapen> {
+    let queue = match step {
+        Step::SetLimits { queue, .. }
+        | Step::SetGroupLimit { queue, .. }
+        | Step::PauseGroup { queue, .. }
+        | Step::ResumeGroup { queue, .. } => queue.to_string(),
+        other => return Err(Misshapen::new(format!("{} changes no limits", other.name()))),
+    };
+    Ok(Reply::LimitsChanged(match row.get("outcome")? {
+        "changed" => Ok(true),
+        "unchanged" => Ok(false),
+        "not_grouped" => Err(UserError::NotGrouped { queue }),
+        "ordered" => Err(UserError::HasOrderedJobs { queue }),
+        other => return Err(Misshapen::new(format!("the outcome {other:?} is unknown"))),
+    }))
+}
+
+/// Check constraints keep the numbers positive.
+fn limit<R: Row>(row: &R, [running, rate, period, burst]: [&str; 4]) -> Result<Limit, Misshapen> {
+    let rate = row.get::<Option<i32>>(rate)?.map(|count| {
+        let period = Duration::from_micros(row.get::<i64>(period)?.unsigned_abs());
+        Ok::<_, Misshapen>(
+            Rate::new(count.unsigned_abs(), period).burst(row.get::<i32>(burst)?.unsigned_abs()),
+        )
+    });
+    Ok(Limit::new(row.get::<Option<i32>>(running)?.map(i32::unsigned_abs), rate.transpose()?))
+}
+
+const OWN: [&str; 4] = ["running", "rate", "period_us", "burst"];
+
+fn limits<R: Row>(row: &R) -> Result<Option<Limits>, Misshapen> {
+    let each_group = limit(row, ["group_running", "group_rate", "group_period_us", "group_burst"])?;
+    let mut limits = Limits::new().total(limit(row, OWN)?).each_group(each_group);
+    if let Some(arg) = row.get("group_by")? {
+        limits = limits.group_by_arg(arg);
+    }
+    if let Some(arg) = row.get("order_by")? {
+        limits = limits.order_by_arg(arg);
+    }
+    Ok((!row.get::<bool>("is_removed")?).then_some(limits))
+}
+
+pub(super) fn limited_queue<R: Row>(row: &R) -> Result<LimitedQueue, Misshapen> {
+    Ok(LimitedQueue::new(queue_name(row)?, limits(row)?, instant(row, "active_at")?))
+}
+
+fn bucket<R: Row>(row: &R) -> Result<RateBucket, Misshapen> {
+    Ok(RateBucket::new(row.get("level")?, row.get("level_at")?))
+}
+
+fn flow<R: Row>(row: &R, revision: i64) -> Result<Flow, Misshapen> {
+    Ok(Flow::new(
+        revision,
+        row.get("epoch")?,
+        row.get("version")?,
+        row.get("clock")?,
+        time(row, "read_at")?,
+        row.get("checked_at")?,
+        row.get("attempts")?,
+        bucket(row)?,
+        row.get("counter")?,
+        row.get("due_from")?,
+        row.get("expires_from")?,
+        ReceiptId(row.get("attempts_from")?),
+        row.get::<Option<i64>>("rekey_after")?.map(JobId),
+        row.get("review_from")?,
+        OrderKey::new(row.get("sweep_group")?, row.get("sweep_order")?),
+    ))
+}
+
+pub(super) fn flow_read<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    let settings = |epoch| {
+        Ok::<_, Misshapen>(Settings::new(limits(row)?, epoch, row.get("settings_version")?))
+    };
+    let settings = row.get::<Option<i64>>("settings_epoch")?.map(settings).transpose()?;
+    let flow =
+        row.get::<Option<i64>>("revision")?.map(|revision| flow(row, revision)).transpose()?;
+    let (now, position) = (time(row, "now")?, LaneSeq(row.get("position")?));
+    let read = FlowRead::new(now, position, row.get("paused")?, row.get("asked")?, settings, flow);
+    Ok(Reply::FlowRead(Box::new(read)))
+}
+
+pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
+    let (job, lane) = (JobId(row.get("job_id")?), LaneId(row.get("lane_id")?));
+    Ok(Arrival::new(job, lane, None, row.get("group_name")?, row.get("order_name")?))
+}
+
+pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let (head, jobs) =
+        rows.split_last().ok_or_else(|| Misshapen::new("a search without its last row"))?;
+    let jobs = each(jobs, |row| {
+        let mut job = parked(row)?;
+        let (slot, lane_seq) = (Slot(row.get("ready_slot")?), LaneSeq(row.get("lane_seq")?));
+        job.position = Some(ReadyRef { slot, lane: job.lane, lane_seq });
+        Ok(job)
+    })?;
+    let (seen, unreadable) =
+        (snapshot(head.get("seen")?)?, head.get::<Option<i64>>("lane_id")?.map(LaneId));
+    let (lanes, epoch, bounded) = (head.get("lanes")?, head.get("epoch")?, head.get("bounded")?);
+    Ok(Reply::ArrivalsFound(Arrivals::new(seen, lanes, epoch, bounded, unreadable, jobs)))
+}
+
+pub(super) fn attempt<R: Row>(row: &R) -> Result<(FlowAttempt, bool), Misshapen> {
+    let (receipt, job) = (ReceiptId(row.get("receipt_id")?), JobId(row.get("job_id")?));
+    Ok((
+        FlowAttempt::new(receipt, job, row.get("group_name")?, row.get("order_name")?),
+        row.get("is_open")?,
+    ))
+}
+
+pub(super) fn order_key<R: Row>(row: &R) -> Result<OrderKey, Misshapen> {
+    Ok(OrderKey::new(row.get("group_name")?, row.get("order_name")?))
+}
+
+fn group<R: Row>(row: &R, name: String) -> Result<GroupRead, Misshapen> {
+    let (mut group, lines) = (Group::default(), row.get::<Option<Vec<i64>>>("lines")?);
+    if let Some(lines) = &lines {
+        (group.running, group.bucket, group.due) =
+            (row.get("attempts")?, bucket(row)?, row.get("due")?);
+        group.expires = row.get("expires")?;
+        (group.turn, group.servings) = (row.get("turn")?, row.get("servings")?);
+        let lines = Vec::from_iter(lines.chunks_exact(2).map(|line| Line::new(line[0], line[1])));
+        group.lines = lines
+            .try_into()
+            .map_err(|_| Misshapen::new("a group without a line for each priority"))?;
+    }
+    group.name = name;
+    Ok(GroupRead::new(
+        group,
+        lines.is_some(),
+        row.get("is_listed")?,
+        limit(row, OWN)?,
+        instant(row, "paused_until")?,
+    ))
+}
+
+pub(super) fn groups<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let now = time(rows.first().ok_or_else(|| Misshapen::new("groups without the clock"))?, "now")?;
+    let groups = each(rows, |row| {
+        row.get::<Option<String>>("group_name")?.map(|name| group(row, name)).transpose()
+    })?;
+    Ok(Reply::GroupsRead { now, groups: groups.into_iter().flatten().collect() })
+}
+
+pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
+    let order = Order::new(
+        order_key(row)?,
+        JobId(row.get("head")?),
+        row.get("running")?,
+        row.get("after_number")?,
+    );
+    let successor = |job| {
+        Ok::<_, Misshapen>((JobId(job), LaneId(row.get("lane_id")?), row.get("flow_number")?))
+    };
+    let successor = row.get::<Option<i64>>("job_id")?.map(successor).transpose()?;
+    Ok(OrderRead::new(order, row.get("head_has_left")?, successor))
+}
+
+/// Reads by column number, as for a plain claim.
+fn claimed_job<R: Row>(row: &R) -> Result<ClaimedJob, Misshapen> {
+    let index = Place::new(row.at(7)?).map_err(|error| Misshapen::new(error.to_string()))?;
+    let (claim_slot, batch) = (Slot(row.at(5)?), BatchId(row.at(6)?));
+    let traits: i32 = row.at::<Option<_>>(14)?.unwrap_or(0);
+    Ok(ClaimedJob {
+        receipt: Receipt {
+            claim_slot,
+            batch,
+            index,
+            job: JobId(row.at(8)?),
+            run_lease: RunLease(row.at(9)?),
+        },
+        attempt: Attempt(row.at(10)?),
+        max_attempts: row.at(11)?,
+        run_at: row.at::<Timestamptz>(12)?.0,
+        created_at: row.at::<Timestamptz>(13)?.0,
+        traits: BodyTraits {
+            tags: traits & 2 != 0,
+            errors: traits & 4 != 0,
+            custom_metadata: traits & 8 != 0,
+        },
+        kind: row.at(15)?,
+        args: row.at(16)?,
+        payload: row.at(17)?,
+    })
+}
+
+pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
+    let Step::ServeJobs { takes, .. } = step else {
+        return Err(Misshapen::new("jobs that no step served"));
+    };
+    let unknown = || Misshapen::new("a job of a line that was not requested");
+    let lines: BTreeMap<_, _> =
+        takes.iter().map(|take| (&*take.group, take.priority.0)).zip(0..).collect();
+    let (mut found, mut jobs) = (vec![0; takes.len()], Vec::with_capacity(rows.len()));
+    for row in rows {
+        if let Some(of_lines) = row.at::<Option<Vec<i64>>>(0)? {
+            for line in of_lines {
+                *found.get_mut((line - 1) as usize).ok_or_else(unknown)? += 1;
+            }
+        } else {
+            let take = *lines.get(&(row.at(1)?, row.at(2)?)).ok_or_else(unknown)?;
+            jobs.push(ServedJob::new(take, row.at(3)?, row.at(4)?, claimed_job(row)?));
+        }
+    }
+    jobs.sort_unstable_by_key(|job| job.number);
+    Ok(Reply::JobsServed(Served::new(found, jobs)))
+}
+
+pub(super) fn group_status<R: Row>(row: &R) -> Result<GroupStatus, Misshapen> {
+    let (name, until) = (row.get("group_name")?, instant(row, "paused_until")?);
+    Ok(GroupStatus::new(name, row.get("waiting")?, row.get("attempts")?, limit(row, OWN)?, until))
+}
+
+pub(super) fn parked_job<R: Row>(row: &R) -> Result<ParkedJob, Misshapen> {
+    Ok(ParkedJob::new(
+        queue_name(row)?,
+        row.get("group_name")?,
+        row.get::<Option<i64>>("head")?.map(JobId),
+    ))
+}

@@ -1,0 +1,199 @@
+//! Renders the steps for limited queues.
+
+use awa_core::flow::{
+    FlowChanges, Limit, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
+};
+use awa_core::limits::CLAIM_BYTES_MAX;
+use awa_core::{Instant, JobId, LaneId, LaneSeq, QueueName, ReceiptId, Span, Window, WorkerId};
+
+use super::{Texts, sql, values};
+use crate::Statement;
+use crate::encode::Values;
+
+/// Limits have been checked, so their numbers fit.
+fn limit(values: Values, limit: Limit) -> Values {
+    let rate = limit.max_rate();
+    values
+        .one(limit.max_running().map(u32::cast_signed))
+        .one(rate.map(|rate| rate.count().cast_signed()))
+        .one(rate.map(|rate| Span::from(rate.period()).us()))
+        .one(rate.map(|rate| rate.max_burst().cast_signed()))
+}
+
+pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {
+    let values = values![queue.as_str()];
+    let Some(limits) = limits else {
+        return sql.plan_and_bind(sql!("SetLimits").part("remove"), values);
+    };
+    let values =
+        limit(limit(values, limits.queue_limit()).one(limits.group_arg()), limits.group_limit());
+    sql.plan_and_bind(sql!("SetLimits").part("set"), values.one(limits.order_arg()))
+}
+
+pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit) -> Statement {
+    sql.plan_and_bind(sql!("SetGroupLimit"), limit(values![queue.as_str(), group], own))
+}
+
+pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> Statement {
+    let values = values![].many(attempts.iter().map(|(receipt, _)| receipt.0));
+    sql.plan_and_bind(
+        sql!("PauseGroupsOf"),
+        values.many(attempts.iter().map(|(_, span)| span.us())),
+    )
+}
+
+pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> Statement {
+    let seen = window.seen.as_ref().map(ToString::to_string);
+    let values =
+        values![queue.as_str(), seen.as_deref(), window.frontier.map(|frontier| frontier.0)]
+            .many(window.samples.iter().map(|sample| sample.position.0))
+            .many(window.samples.iter().map(|sample| sample.xid.0.cast_signed()));
+    sql.bind(sql!("FindArrivals"), values.one(PAGE).one(PARKED_BYTES_MAX))
+}
+
+pub(super) fn check(
+    sql: &Texts,
+    queue: &QueueName,
+    receipts: &[ReceiptId],
+    from: Option<ReceiptId>,
+) -> Statement {
+    let values = values![queue.as_str()].many(receipts.iter().map(|receipt| receipt.0));
+    sql.bind(sql!("CheckAttempts"), values.one(from.map(|receipt| receipt.0)))
+}
+
+pub(super) fn find_running(sql: &Texts, queue: &QueueName, keys: &Limits) -> Statement {
+    sql.plan_and_bind(
+        sql!("FindRunning"),
+        values![queue.as_str(), keys.group_arg(), keys.order_arg()],
+    )
+}
+
+pub(super) fn find_parked(
+    sql: &Texts,
+    queue: &QueueName,
+    keys: &Limits,
+    after: JobId,
+) -> Statement {
+    let values = values![
+        queue.as_str(),
+        keys.group_arg(),
+        keys.order_arg(),
+        after.0,
+        PAGE,
+        PARKED_BYTES_MAX
+    ];
+    sql.plan_and_bind(sql!("FindParked"), values)
+}
+
+pub(super) fn read_groups(
+    sql: &Texts,
+    queue: &QueueName,
+    names: &[String],
+    ((from, to), listed): ((i64, i64), i64),
+) -> Statement {
+    let values = values![queue.as_str()].many(names.iter().map(String::as_str));
+    sql.bind(sql!("ReadGroups"), values.one(from).one(listed).one(to))
+}
+
+fn keys<'a>(values: Values, keys: impl Iterator<Item = &'a OrderKey> + Clone) -> Values {
+    values.many(keys.clone().map(|key| &*key.group)).many(keys.map(|key| &*key.name))
+}
+
+pub(super) fn read_orders(sql: &Texts, queue: &QueueName, asked: &[(OrderKey, bool)]) -> Statement {
+    let values = keys(values![queue.as_str()], asked.iter().map(|(key, _)| key));
+    sql.bind(sql!("ReadOrders"), values.many(asked.iter().map(|(_, searches)| *searches)))
+}
+
+fn places(values: Values, jobs: &[Placement]) -> Values {
+    values
+        .many(jobs.iter().map(|job| &*job.arrival.group))
+        .many(jobs.iter().map(|job| job.arrival.order.as_deref()))
+        .many(jobs.iter().map(|job| job.priority.map(|priority| priority.0)))
+        .many(jobs.iter().map(|job| job.number))
+}
+
+pub(super) fn park(
+    sql: &Texts,
+    queue: &QueueName,
+    jobs: &[Placement],
+    spent_to: LaneSeq,
+) -> Statement {
+    let values = values![queue.as_str(), spent_to.0]
+        .many(jobs.iter().map(|job| job.arrival.position.map(|at| at.slot.0)))
+        .many(jobs.iter().map(|job| job.arrival.lane.0))
+        .many(jobs.iter().map(|job| job.arrival.position.map(|at| at.lane_seq.0)));
+    sql.bind(sql!("ParkJobs"), places(values, jobs))
+}
+
+pub(super) fn repark(sql: &Texts, jobs: &[Placement]) -> Statement {
+    let values = values![].many(jobs.iter().map(|job| job.arrival.job.0)).many::<i64>([]);
+    sql.bind(sql!("ReparkJobs"), places(values, jobs))
+}
+
+pub(super) fn move_parked(sql: &Texts, jobs: &[(JobId, LaneId)]) -> Statement {
+    let values =
+        values![].many(jobs.iter().map(|(job, _)| job.0)).many(jobs.iter().map(|(_, lane)| lane.0));
+    sql.plan_and_bind(sql!("MoveParked"), values)
+}
+
+pub(super) fn serve(
+    sql: &Texts,
+    (queue, takes, spent_to): (&QueueName, &[Take], LaneSeq),
+    (at, deadline, worker): (Instant, Option<Span>, Option<WorkerId>),
+) -> Statement {
+    let values = values![queue.as_str()]
+        .many(takes.iter().map(|take| &*take.group))
+        .many(takes.iter().map(|take| take.priority.0))
+        .many(takes.iter().map(|take| take.after))
+        .many(takes.iter().map(|take| take.jobs))
+        .one(CLAIM_BYTES_MAX)
+        .one(spent_to.0)
+        .one(at)
+        .one(deadline.map(|span| at.after(span)))
+        .one(worker.map(|worker| worker.0));
+    sql.bind(sql!("ServeJobs"), values)
+}
+
+pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
+    let FlowChanges { queue, flow, groups, orders, attempts, .. } = changes;
+    let values =
+        values![queue.as_str(), flow.revision, flow.epoch, flow.version, flow.clock, flow.read_at]
+            .one(flow.checked_at)
+            .one(flow.running)
+            .one(flow.bucket.level)
+            .one(flow.bucket.at)
+            .one(flow.counter)
+            .one(flow.due_from)
+            .one(flow.attempts_from.0)
+            .one(flow.rekey_after.map(|job| job.0))
+            .one(flow.review_from.as_deref())
+            .one(&*flow.sweep_from.group)
+            .one(&*flow.sweep_from.name)
+            .many(changes.idle_groups.iter().map(String::as_str))
+            .many(groups.iter().map(|group| &*group.name))
+            .many(groups.iter().map(|group| group.running))
+            .many(groups.iter().map(|group| group.bucket.level))
+            .many(groups.iter().map(|group| group.bucket.at))
+            .many(groups.iter().map(|group| group.due))
+            .many(groups.iter().map(|group| group.turn))
+            .many(groups.iter().map(|group| group.servings))
+            .many(
+                groups
+                    .iter()
+                    .flat_map(|group| group.lines)
+                    .flat_map(|line| [line.waiting, line.cursor]),
+            );
+    let values =
+        keys(keys(values, changes.ended_orders.iter()), orders.iter().map(|order| &order.key))
+            .many(orders.iter().map(|order| order.head.0))
+            .many(orders.iter().map(|order| order.running))
+            .many(orders.iter().map(|order| order.cursor))
+            .many(changes.released.iter().map(|receipt| receipt.0))
+            .many(attempts.iter().map(|attempt| attempt.receipt.0))
+            .many(attempts.iter().map(|attempt| attempt.job.0))
+            .many(attempts.iter().map(|attempt| &*attempt.group))
+            .many(attempts.iter().map(|attempt| attempt.order.as_deref()))
+            .one(flow.expires_from)
+            .many(groups.iter().map(|group| group.expires));
+    sql.bind(sql!("StoreFlow"), values)
+}
