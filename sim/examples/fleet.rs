@@ -19,6 +19,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     };
     let (begun, mut simulated, mut jobs) = (Instant::now(), Duration::ZERO, 0);
     let (mut faults, mut violations) = (BTreeMap::<_, u64>::new(), 0);
+    let mut limits = BTreeMap::<_, u64>::new();
     for seed in first.parse()?..=last.parse()? {
         let mut fleet = Fleet::new(seed);
         if let Some(minutes) = options.first() {
@@ -31,6 +32,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             Ok(report) => {
                 (simulated, jobs) = (simulated + report.simulated, jobs + report.jobs);
                 report.faults.iter().for_each(|(fault, n)| *faults.entry(*fault).or_default() += n);
+                report.limits.iter().for_each(|(what, n)| *limits.entry(*what).or_default() += n);
             }
             Err(violation) => {
                 println!("{violation}");
@@ -44,5 +46,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         "{violations} violations; {jobs} jobs in {hours:.1} hours, at {speed:.0} times real time"
     );
     println!("{faults:?}");
+    if !limits.is_empty() {
+        println!("{limits:?}");
+    }
     Ok(if violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -16,6 +16,7 @@ mod audit;
 mod errors;
 mod faults;
 mod handler;
+mod limits;
 mod network;
 mod operator;
 mod oracle;
@@ -31,6 +32,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa_model_tests::world::Mutation;
 pub use faults::Fault;
 use random::Random;
 use stage::Stage;
@@ -49,11 +51,14 @@ pub struct Fleet {
     is_pooled: bool,
     /// Whether tracked jobs, signals, steps, dependencies, hooks and batches join the workload.
     has_workflows: bool,
+    /// The queue on which an operator sets limits, if any.
+    limited_queue: Option<&'static str>,
+    mutation: Mutation,
 }
 
 impl Fleet {
     /// Two to five workers for five minutes, with about half of the kinds of fault. Seeds from
-    /// 1,000,000 add workflows to the workload.
+    /// 1,000,000 add workflows to the workload, and those from 2,000,000 also add limits.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let random = Random::new(seed);
@@ -65,6 +70,8 @@ impl Fleet {
             enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
             is_pooled: random.percent(30),
             has_workflows: seed >= 1_000_000,
+            limited_queue: (seed >= 2_000_000).then(|| random.pick(&stage::QUEUES)),
+            mutation: Mutation::None,
         }
     }
 
@@ -84,6 +91,12 @@ impl Fleet {
     #[must_use]
     pub fn faults(self, faults: impl IntoIterator<Item = Fault>) -> Self {
         Self { faults: faults.into_iter().collect(), ..self }
+    }
+
+    /// Plants a bug in the database, to test that the simulation finds it.
+    #[must_use]
+    pub fn mutation(self, mutation: Mutation) -> Self {
+        Self { mutation, ..self }
     }
 
     /// Runs the simulation on the current thread.
@@ -111,6 +124,7 @@ impl Fleet {
                     attempts: oracle.attempts,
                     faults: std::mem::take(&mut oracle.faults),
                     workflows: std::mem::take(&mut oracle.workflows.coverage),
+                    limits: std::mem::take(&mut oracle.limited.coverage),
                     digest: oracle.trace.digest(),
                 }),
             }
@@ -132,6 +146,8 @@ pub struct Report {
     pub faults: BTreeMap<Fault, u64>,
     /// How often each feature of workflows was checked, by name.
     pub workflows: BTreeMap<&'static str, u64>,
+    /// How often each guarantee of limits was put to the test, by name.
+    pub limits: BTreeMap<&'static str, u64>,
     /// A hash of all events and their times. Equal settings give equal digests.
     pub digest: u64,
 }

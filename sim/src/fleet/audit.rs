@@ -79,7 +79,7 @@ impl Oracle {
         copies.flat_map(|stored| &stored.changes).map(|(_, state, _)| *state).collect()
     }
 
-    fn is_known_completed(&self, id: JobId) -> bool {
+    pub(super) fn is_known_completed(&self, id: JobId) -> bool {
         self.stored.get(&id).is_some_and(|stored| stored.state() == JobState::Completed)
     }
 

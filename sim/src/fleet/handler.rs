@@ -27,6 +27,12 @@ pub(super) struct Task {
     pub(super) script: Script,
     /// The unique key, and whether it forbids concurrent attempts.
     pub(super) key: Option<(u64, bool)>,
+    /// Its group, if its queue has groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) tenant: Option<usize>,
+    /// Its ordering key, if its queue is ordered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) topic: Option<u64>,
 }
 
 /// What the handler does after its time has passed.
@@ -50,7 +56,7 @@ pub(super) enum Script {
 
 impl Task {
     pub(super) const fn plain(number: u64) -> Self {
-        Self { number, ms: 0, script: Script::Succeed, key: None }
+        Self { number, ms: 0, script: Script::Succeed, key: None, tenant: None, topic: None }
     }
 
     pub(super) fn job(&self, queue: &str) -> Job {
@@ -118,6 +124,12 @@ async fn handle(
     let start = |world: &mut _| stage.oracle.lock().started(world, &attempt, task, process.id);
     let running = stage.memory.with_world(start);
     let mut observed = Observed { stage: &stage, running, ending: Ending::Aborted };
+    if let Some(queue) = stage.fleet.limited_queue {
+        let (id, process) = (attempt.job(), process.id);
+        stage
+            .memory
+            .with_world(|world| stage.oracle.lock().check_limits(world, queue, id, process));
+    }
     follow_plan(&stage, &client, &attempt, &running).await?;
     if task.script == Script::Checkpoint {
         attempt.progress(&task.number)?;
@@ -147,7 +159,8 @@ async fn handle(
         | Script::HangOnce => Ok(()),
     };
     observed.ending = if result.is_ok() { Ending::Succeeded } else { Ending::Failed };
-    result
+    let pauses_group = task.tenant.is_some() && task.number.is_multiple_of(4);
+    result.map_err(|failure| if pauses_group { failure.for_group() } else { failure })
 }
 
 async fn commit(stage: &Stage, attempt: &Attempt, running: &Running) -> Result<(), Failure> {

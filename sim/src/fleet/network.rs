@@ -49,7 +49,7 @@ impl Network {
     async fn open(&self) -> Result<Box<dyn Connection>, Error> {
         self.reach().await?;
         let server = self.stage.memory.connect(Duration::ZERO).await?;
-        Ok(Box::new(Wire { network: self.clone(), server, is_lost: false }))
+        Ok(Box::new(Wire { network: self.clone(), server, is_lost: false, begun: 0 }))
     }
 }
 
@@ -89,6 +89,8 @@ struct Wire {
     network: Network,
     server: Box<dyn Connection>,
     is_lost: bool,
+    /// The tick at which the current transaction began.
+    begun: usize,
 }
 
 impl Wire {
@@ -118,12 +120,26 @@ impl Wire {
         if let [Step::Beat { process }] = flush.steps() {
             stage.oracle.lock().workers.insert(process.process, process.worker);
         }
+        if flush.begins() {
+            self.begun = stage.oracle.lock().trace.tick();
+        }
+        self.note_reading();
         let flushed = self.server.flush(flush).await;
+        self.note_reading();
         if !is_request_slow {
             sleep(latency).await;
         }
         self.pass(&flush).await?;
         flushed
+    }
+
+    /// Lets the oracle tell from an attempt's start time when its claim began.
+    fn note_reading(&self) {
+        let stage = &self.network.stage;
+        if stage.fleet.limited_queue.is_some() {
+            let now = stage.memory.with_world(|world| world.now);
+            stage.oracle.lock().limited.note_reading(now, self.begun);
+        }
     }
 
     /// Lets one message through, unless it is lost. The client then sees a reset, or nothing at all.

@@ -85,12 +85,14 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
     match stage.random.within(1..=3) {
         _ if state == JobState::Failed => {
             note("retries");
+            stage.oracle.lock().limited.displaced.insert(task.number);
             // The failure has effects that outlast it, such as a hook.
             stage.audit();
             client.retry(id).await?;
         }
         1 => {
             note("moves");
+            stage.oracle.lock().limited.displaced.insert(task.number);
             client.move_job(id, Some(queue), Some(1)).await?;
         }
         2 if state == JobState::Scheduled => {

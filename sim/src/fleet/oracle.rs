@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::audit::{Stored, task_of};
 use super::faults::Fault;
 use super::handler::{DEADLINE, Task};
+use super::limits::Limited;
 use super::locked;
 use super::producer::sees_changes;
 use super::trace::{Subject, Trace};
@@ -43,6 +44,7 @@ impl SharedOracle {
             active: BTreeMap::new(),
             workers: BTreeMap::new(),
             workflows: Workflows::default(),
+            limited: Limited::default(),
         }))
     }
 
@@ -73,6 +75,7 @@ pub(super) struct Oracle {
     /// The worker of each process.
     pub(super) workers: BTreeMap<i64, WorkerId>,
     pub(super) workflows: Workflows,
+    pub(super) limited: Limited,
     /// The tick and time of each failover.
     failovers: Vec<(usize, Instant)>,
     /// Running handlers that nothing excuses from the guarantees, by the tick of their start.
@@ -142,6 +145,11 @@ impl Oracle {
         self.trace.tick()
     }
 
+    /// The number of failovers so far.
+    pub(super) fn era(&self) -> usize {
+        self.failovers.len()
+    }
+
     pub(super) fn count(&mut self, fault: Fault) {
         *self.faults.entry(fault).or_default() += 1;
     }
@@ -185,6 +193,7 @@ impl Oracle {
         self.stored.retain(|_, stored| stored.rewind(tick));
         self.unseen.values_mut().for_each(|changes| changes.retain(|at| *at <= tick));
         self.workflows.rewind(tick);
+        self.limited.rewind(tick);
         self.active.clear();
         let now = (self.mark(), Instant::now());
         self.failovers.push(now);
@@ -196,7 +205,9 @@ impl Oracle {
         let (planned_at, fate) = (Instant::now(), Fate::Unknown);
         self.jobs
             .insert(number, Known { planned_at, fate, has_succeeded: false, committed_at: None });
-        task(number)
+        let task = task(number);
+        self.limited.note_plan(&task, self.trace.tick());
+        task
     }
 
     /// A call that began at `sent_at` has returned.

@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::faults::Fault;
 use super::handler::{Script, Task};
+use super::limits::TENANTS;
 use super::scheduler::Process;
 use super::stage::{QUEUES, Stage};
 
@@ -122,7 +123,12 @@ pub(super) fn plan(stage: &Stage, key: Option<u64>) -> (Task, Job) {
     };
     let ms = random.within(0..=random.pick(&[0, 5, 100, 2_000, 10_000]));
     let key = until.map(|(key, until)| (key, until != Until::Started));
-    let task = stage.oracle.lock().plan(|number| Task { number, ms, script, key });
+    let draw = |chance, values| {
+        let has_value = stage.fleet.limited_queue.is_some() && random.percent(chance);
+        has_value.then(|| random.within(0..=values - 1))
+    };
+    let (tenant, topic) = (draw(85, TENANTS as u64).map(|tenant| tenant as usize), draw(50, 2));
+    let task = stage.oracle.lock().plan(|number| Task { number, ms, script, key, tenant, topic });
     let mut job = task.job(random.pick(&QUEUES)).priority(random.within(1..=3) as i64);
     if let Some((key, until)) = until {
         // A change must be seen even if deaths use up attempts.
@@ -130,6 +136,7 @@ pub(super) fn plan(stage: &Stage, key: Option<u64>) -> (Task, Job) {
     }
     if random.percent(15) {
         job = job.run_in(random.millis(1..=15_000));
+        stage.oracle.lock().limited.delayed.insert(task.number);
     }
     (task, job)
 }

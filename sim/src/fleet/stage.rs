@@ -9,6 +9,7 @@ use awa::{Client, Error};
 use tokio::time::{Instant, sleep};
 
 use super::faults::{Fault, Nemesis};
+use super::limits::operator::Operator;
 use super::network::Network;
 use super::oracle::SharedOracle;
 use super::random::Random;
@@ -34,9 +35,11 @@ pub(super) struct Stage {
 impl Stage {
     pub(super) fn new(fleet: Fleet) -> Arc<Self> {
         let random = Random::new(!fleet.seed);
+        // Small rings wrap around sooner, and cost fewer locks.
+        let mut world = World::new(6, 2, 4);
+        world.mutation = fleet.mutation;
         Arc::new(Self {
-            // Small rings wrap around sooner, and cost fewer locks.
-            memory: awa::testing::driver(World::new(6, 2, 4)),
+            memory: awa::testing::driver(world),
             scheduler: Scheduler::new(random.next()),
             oracle: Arc::new(SharedOracle::new()),
             is_calm: AtomicBool::new(false),
@@ -102,6 +105,11 @@ impl Stage {
             let client = self.client(&process, Network::new(&self)).await?;
             users.push(process.spawn(workflows::producer::produce(stage, client, process.clone())));
         }
+        if let Some(queue) = self.fleet.limited_queue {
+            let (stage, process) = (Arc::clone(&self), self.scheduler.start_process());
+            let client = self.client(&process, Network::new(&self)).await?;
+            users.push(process.spawn(Operator { stage, client, queue }.operate()));
+        }
         let end = Instant::now() + self.fleet.duration;
         while Instant::now() < end && self.is_sound() {
             nemesis.step().await;
@@ -114,6 +122,14 @@ impl Stage {
         }
         for queue in QUEUES {
             admin.resume(Some(queue)).await?;
+        }
+        if let Some(queue) = self.fleet.limited_queue {
+            let operator = Operator { stage: Arc::clone(&self), client: admin.clone(), queue };
+            operator.relax().await?;
+            self.settle(&mut nemesis).await;
+            if self.is_sound() {
+                operator.conclude(&mut nemesis).await?;
+            }
         }
         self.settle(&mut nemesis).await;
         nemesis.stop_workers().await;

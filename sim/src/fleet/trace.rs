@@ -14,6 +14,8 @@ pub(super) enum Subject {
     /// A job, by the number in its args. Ids can repeat after a failover.
     Job(u64),
     Key(u64),
+    /// A change to the limits of a queue.
+    Limits,
     /// A fault, or anything else that can affect every job.
     Fleet,
 }

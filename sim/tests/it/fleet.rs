@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use awa_model_tests::world::Mutation;
 use awa_sim::fleet::{Fault, Fleet, Report};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -29,6 +30,35 @@ mod slow {
         for fault in Fault::ALL {
             assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
         }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn guarantees_hold_under_limits() {
+        let run = |seed| passes(&Fleet::new(seed).duration(MINUTE));
+        let reports: Vec<_> = (2_000_000..2_000_003).map(run).collect();
+        for check in ["full queues", "full groups", "ordered pairs", "pauses"] {
+            assert!(reports.iter().any(|report| report.limits.contains_key(check)), "no {check}");
+        }
+    }
+
+    /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.
+    fn finds(mutation: Mutation, expected: &str) {
+        let run = |seed| Fleet::new(seed).duration(MINUTE).mutation(mutation).run().err();
+        let violation = (2_000_000..2_000_020).find_map(run).expect("the bug is found");
+        assert!(violation.summary().contains(expected), "{violation}");
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn claims_that_ignore_limits_are_caught() {
+        finds(Mutation::LimitsUnseen, "limit of");
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn an_overtaken_head_is_caught() {
+        finds(Mutation::ReturningHeadUnseen, "out of order");
     }
 
     #[test]

@@ -68,6 +68,7 @@ impl User {
         if !relations.parents.is_empty() || relations.after_batch.is_some() {
             // It cannot have a run time.
             job = task.job(random.pick(&QUEUES));
+            stage.oracle.lock().limited.delayed.insert(task.number);
         }
         if random.percent(40) {
             let (hook, on_cancel) = (stage.oracle.lock().plan(Task::plain), random.percent(50));
@@ -77,13 +78,13 @@ impl User {
             job = if on_cancel { job.on_failure_or_cancel(hook) } else { job.on_failure(hook) };
         }
         for _ in 0..random.pick(&[0, 0, 1, 2, 3]) {
-            relations.actions.extend(self.action(relations.member_of));
+            relations.actions.extend(self.action(&task, relations.member_of));
         }
         stage.oracle.lock().workflows.plans.insert(task.number, relations);
         (task, job)
     }
 
-    fn action(&self, member_of: Option<u64>) -> Option<Action> {
+    fn action(&self, task: &Task, member_of: Option<u64>) -> Option<Action> {
         let random = &self.stage.random;
         let timeout = if random.percent(40) { NEVER } else { random.millis(0..=6_000) };
         let member = |_| {
@@ -97,7 +98,12 @@ impl User {
             2 => Action::Transaction(self.stage.oracle.lock().plan(Task::plain)),
             3 => Action::Sleep(random.millis(0..=8_000)),
             4..=5 => Action::Signal(timeout),
-            6 => self.recent(false).map(|(job, handle)| Action::WaitFor(job, handle, timeout))?,
+            6 => {
+                // The other job may need one that is behind this job in its ordering key.
+                let may_deadlock = task.topic.is_some() && timeout == NEVER;
+                let timeout = if may_deadlock { Duration::from_secs(5) } else { timeout };
+                self.recent(false).map(|(job, handle)| Action::WaitFor(job, handle, timeout))?
+            }
             _ => Action::AddMembers((0..random.within(1..=2)).map(member).collect()),
         })
     }
@@ -227,7 +233,10 @@ impl User {
         let id = handle.id();
         match what {
             "promotes" => drop(self.client.reschedule(id, None).await?),
-            "moves" => drop(self.client.move_job(id, Some(random.pick(&QUEUES)), Some(1)).await?),
+            "moves" => {
+                self.stage.oracle.lock().limited.displaced.insert(number);
+                self.client.move_job(id, Some(random.pick(&QUEUES)), Some(1)).await?;
+            }
             "cancels" => {
                 self.stage.oracle.lock().cancelled.insert(id);
                 self.client.cancel(&[id], grace).await?;
