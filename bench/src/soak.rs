@@ -16,6 +16,7 @@ mod events;
 mod faults;
 mod features;
 mod journal;
+mod limits;
 mod load;
 mod pgoutput;
 mod plan;
@@ -108,6 +109,7 @@ impl Soak {
             auditor: Auditor::new(FAILED_RETENTION),
             witness: Witness::default(),
             workflows: workflows::audit::Audit::default(),
+            limits: limits::Audit::default(),
             register: Register::default(),
             events: Arc::clone(&events),
             journal,
@@ -121,6 +123,7 @@ impl Soak {
         for queue in QUEUES {
             client.declare_queue(queue, load::SHARDS).await?;
         }
+        limits::install(&client).await?;
         let proxy = Proxy::to(&server)?;
         let crew = Crew::start(&proxy.url(), WORKERS, events.file.try_clone()?)?;
         let ground = Arc::new(Ground { url: url.clone(), proxy, crew });
@@ -221,6 +224,7 @@ struct Audit {
     auditor: Auditor,
     witness: Witness,
     workflows: workflows::audit::Audit,
+    limits: limits::Audit,
     register: Register,
     events: Arc<Events>,
     journal: Journal,
@@ -238,6 +242,7 @@ impl Audit {
                 let mut audited = self.auditor.commit(commit);
                 audited.violations.extend(self.witness.commit(commit));
                 audited.violations.extend(self.workflows.commit(commit));
+                audited.violations.extend(self.limits.commit(commit));
                 self.register.note(*xid, commit, &audited);
                 self.journal.note(commit, &audited)?;
                 for violation in &audited.violations {
@@ -278,6 +283,9 @@ impl Audit {
         let (violations, workflows) = self.workflows.finish(had_load);
         println!("observed in workflows: {workflows}");
         self.violations.extend(violations);
+        let (untested, limits) = self.limits.finish(had_load);
+        println!("observed under limits: {limits}");
+        self.violations.extend(untested);
         if had_load && coverage.has_gaps() {
             self.violations.push(Violation { job: None, wrong: Wrong::Untested });
         }

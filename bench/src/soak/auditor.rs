@@ -1,8 +1,9 @@
 //! Judges the queue by what committed transactions did to its tables, and by nothing that Awa says of itself.
 //!
 //! Each job is in one place at the end of each transaction: waiting in a lane, waiting for a time, running,
-//! or ended. It leaves when it is dropped with a slot past its retention, and is counted then, or when an
-//! operator deletes it. Memory follows what the queue retains, plus about 8 bytes for each job that is gone.
+//! or ended. A parked job counts as waiting for a time. A job leaves when it is dropped with a slot past its
+//! retention, and is counted then, or when an operator deletes it. Memory follows what the queue retains, plus
+//! about 8 bytes for each job that is gone.
 
 mod job;
 mod wrong;
@@ -177,6 +178,7 @@ impl Auditor {
                 }
             }
             Change::Undeferred { .. }
+            | Change::Parked { .. }
             | Change::Claimed { .. }
             | Change::Carried { .. }
             | Change::Closed { .. }
@@ -278,6 +280,7 @@ impl Auditor {
             Change::Lane { .. }
             | Change::Ready { .. }
             | Change::Deferred { .. }
+            | Change::Parked { .. }
             | Change::Ended { .. }
             | Change::Emptied { .. }
             | Change::Pruned { .. }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use awa::tokio_postgres::types::{FromSql, Type};
 
 use crate::soak::clock::At;
+use crate::soak::limits::Keys;
 use crate::soak::pgoutput::{Raw, Row, Table};
 use crate::soak::workflows::audit::Event;
 
@@ -37,6 +38,8 @@ pub(crate) enum Change {
     Ready { job: i64, lane: i64, slot: i32, seq: i64, moved: bool, kind: String },
     /// A job waits for a time; one that had been tried before is `retried`, and the last error says why.
     Deferred { job: i64, lane: i64, retried: bool, kind: String, error: Option<String> },
+    /// The deferred row of this job is a parked one: it waits for a limited claim.
+    Parked { job: i64, keys: Keys },
     /// A job no longer waits for a time.
     Undeferred { job: i64 },
     /// An attempt began. Its receipt lies in slot `claim_slot` of the claim ring.
@@ -67,7 +70,7 @@ pub(crate) enum Change {
     },
     /// A job's end is no longer in the history.
     Removed { slot: i32, seq: i64 },
-    /// A job that waited was cancelled.
+    /// A job left its lane unclaimed: it was cancelled, moved or parked.
     Withdrawn { job: i64, slot: i32, seq: i64 },
     /// An operator deleted a success.
     Hidden { job: i64, slot: i32, seq: i64 },
@@ -103,13 +106,7 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
                 kind: row.get("kind")?,
             }]
         }
-        "deferred_jobs" => vec![Change::Deferred {
-            job: row.get("job_id")?,
-            lane: row.get("lane_id")?,
-            retried: row.get::<String>("state")? == "retryable",
-            kind: row.get("kind")?,
-            error: last_error(row)?,
-        }],
+        "deferred_jobs" => deferred(row)?,
         "lease_claim_batches" => claimed(row)?,
         "lease_claims" => vec![carried(row)?],
         "lease_claim_closure_batches" => {
@@ -200,6 +197,24 @@ fn parent_and_slot(table: &str) -> (&str, Option<i32>) {
 
 fn carried(row: &Row) -> Result<Change> {
     Ok(Change::Carried { job: row.get("job_id")?, claim_slot: row.get("claim_slot")? })
+}
+
+fn deferred(row: &Row) -> Result<Vec<Change>> {
+    let job = row.get("job_id")?;
+    let mut changes = vec![Change::Deferred {
+        job,
+        lane: row.get("lane_id")?,
+        retried: row.get::<String>("state")? == "retryable",
+        kind: row.get("kind")?,
+        error: last_error(row)?,
+    }];
+    if row.get::<Option<&str>>("flow_queue")?.is_some() {
+        // The keys come from the args, so the audit does not rely on those that Awa derived.
+        let Raw(args) = row.get("args")?;
+        let keys = serde_json::from_slice(args.get(1..).unwrap_or_default())?;
+        changes.push(Change::Parked { job, keys });
+    }
+    Ok(changes)
 }
 
 fn claimed(row: &Row) -> Result<Vec<Change>> {

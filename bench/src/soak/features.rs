@@ -20,7 +20,7 @@ use crate::soak::chance::Chance;
 use crate::soak::clock::At;
 use crate::soak::events::{Event, Events};
 use crate::soak::load::Told;
-use crate::soak::{FEATURES_QUEUE, SCHEMA};
+use crate::soak::{SCHEMA, limits};
 
 pub(crate) const KIND: &str = "feature";
 /// The kind of [`Task::Transact`], which the audit must recognise in the tables.
@@ -34,7 +34,7 @@ const POISON_EVERY: Duration = Duration::from_secs(240);
 const BYSTANDERS: usize = 12;
 
 /// The args of these jobs: what the handler does.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Reads the key's row, and then takes `ms`.
     Refresh { key: i64, in_turn: bool, ms: u64 },
@@ -54,7 +54,12 @@ pub(crate) enum Task {
 impl Task {
     fn job(self) -> Job {
         let kind = if matches!(self, Self::Transact { .. }) { TRANSACTS } else { KIND };
-        Job::new(kind, &self).queue(FEATURES_QUEUE)
+        let is_ordered = match self {
+            Self::Refresh { ms, .. } | Self::Transact { ms, .. } | Self::Wait { ms } => ms % 2 == 1,
+            Self::Once { .. } => true,
+            Self::Kill | Self::Extend => false,
+        };
+        limits::job(kind, self, is_ordered)
     }
 }
 

@@ -96,6 +96,7 @@ impl Witness {
                     touched.insert(*job);
                 }
                 Change::Lane { .. }
+                | Change::Parked { .. }
                 | Change::Undeferred { .. }
                 | Change::Carried { .. }
                 | Change::Closed { .. }

@@ -11,6 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::soak::features::{self, Task};
+use crate::soak::limits::Keyed;
 use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA, workflows};
 
 /// Jobs of a queue that a worker runs at a time.
@@ -69,14 +70,14 @@ async fn start(url: &str) -> Result<awa::RunningWorker> {
     }
     for kind in [features::KIND, features::TRANSACTS] {
         let notes = Arc::clone(&notes);
-        worker = worker.handler_of(kind, move |attempt, task: Task| {
+        worker = worker.handler_of(kind, move |attempt, args: Keyed<Task>| {
             let notes = Arc::clone(&notes);
-            async move { features::handlers::handle(&attempt, task, &notes).await }
+            async move { features::handlers::handle(&attempt, args.task, &notes).await }
         });
     }
-    worker = worker.handler_of(workflows::KIND, move |attempt, task: workflows::Task| {
+    worker = worker.handler_of(workflows::KIND, move |attempt, args: Keyed<workflows::Task>| {
         let notes = Arc::clone(&notes);
-        async move { workflows::handle(&attempt, task, &notes).await }
+        async move { workflows::handle(&attempt, args.task, &notes).await }
     });
     Ok(worker.start().await?)
 }

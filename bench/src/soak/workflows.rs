@@ -19,14 +19,14 @@ use crate::soak::chance::Chance;
 use crate::soak::clock::At;
 use crate::soak::load::Told;
 use crate::soak::worker::Notes;
-use crate::soak::{FEATURES_QUEUE, SCHEMA};
+use crate::soak::{SCHEMA, limits};
 
 pub(crate) const KIND: &str = "workflow";
 const OBSERVE: &str = "insert into soak.observed values ($1, $2) returning job";
 const SIGNAL: &str = "paid";
 
 /// The args of these jobs: what the handler does.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Task {
     Succeed,
     Fail,
@@ -45,7 +45,15 @@ pub(crate) enum Task {
 
 impl Task {
     fn job(&self) -> Job {
-        Job::new(KIND, self).queue(FEATURES_QUEUE)
+        let is_ordered = match self {
+            // A suspended job holds up its key, so only short ones have one.
+            Self::Order { ms } => *ms < 1_500 && ms % 2 == 1,
+            Self::After(_) | Self::Split | Self::FollowUp => true,
+            // It would deadlock if the other job were behind it in its key.
+            Self::WaitFor(_) => false,
+            Self::Succeed | Self::Fail | Self::Hook => false,
+        };
+        limits::job(KIND, self, is_ordered)
     }
 }
 

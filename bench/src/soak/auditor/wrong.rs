@@ -59,6 +59,8 @@ pub(crate) enum Wrong {
     Unexplained { error: String },
     /// A result, signal, step, dependency, hook or batch broke its guarantee.
     Workflow(String),
+    /// A claim exceeded a concurrency limit, or broke the order of a key.
+    Limits(String),
     /// A restored dump is incomplete or inconsistent.
     Restored(String),
     /// Routine maintenance more than doubled the rows read per job.
@@ -125,7 +127,7 @@ impl Display for Wrong {
             Self::Unexplained { error } => {
                 write!(f, "killed its worker, but failed with {error:?}")
             }
-            Self::Workflow(what) | Self::Restored(what) => write!(f, "{what}"),
+            Self::Workflow(what) | Self::Limits(what) | Self::Restored(what) => write!(f, "{what}"),
             Self::ReadsMore => write!(f, "maintenance more than doubled the rows read per job"),
             Self::Untested => write!(f, "the load did not exercise every feature"),
         }
