@@ -7,6 +7,7 @@ mod backups;
 mod failures;
 mod finding;
 mod jobs;
+mod limits;
 mod looks;
 mod pins;
 mod retention;

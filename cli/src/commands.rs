@@ -7,6 +7,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod doctor;
 mod enqueue;
 pub(crate) mod hold;
+mod limits;
 mod moves;
 mod pause;
 mod queues;
@@ -128,6 +129,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Retention(options) => retention::retention(&place, &options).await,
         Command::Pause(options) => pause::pause(&place, &options).await,
         Command::Resume(options) => pause::resume(&place, &options).await,
+        Command::Limit(action) => limits::run(&place, action).await,
         Command::AcceptCopy { in_advance } => copies::accept(&place, in_advance).await,
         Command::Deactivate => activation::deactivate(&place).await,
         Command::Schedules => schedules::list(&place).await,

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod documented;
 mod jobs;
+pub(crate) mod limits;
 #[cfg(test)]
 mod reference;
 pub(crate) mod schedules;
@@ -12,7 +13,8 @@ pub(crate) mod workflows;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use awa::engine::{Ring, limits};
+use awa::engine::Ring;
+use awa::engine::limits::{self as bounds, CONNECTIONS_MAX};
 use awa::{Access, ClientOptions, Instant, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
@@ -46,7 +48,7 @@ pub(crate) struct Options {
     /// Maximum size of the connection pool. A worker opens up to three more connections.
     #[arg(long, global = true, value_name = "N", help_heading = COMMON)]
     #[arg(default_value_t = ClientOptions::default().connections as u32)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(limits::CONNECTIONS_MAX)))]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(CONNECTIONS_MAX)))]
     pub(crate) connections: u32,
     /// Print the result as one JSON value on standard output.
     #[arg(long, global = true, help_heading = COMMON)]
@@ -181,6 +183,9 @@ pub(crate) enum Command {
     Pause(PauseQueue),
     /// Resume a paused queue.
     Resume(Paused),
+    /// Show or change concurrency limits, rate limits, groups and ordering.
+    #[command(subcommand)]
+    Limit(limits::Action),
     /// Allow a copied or restored database to run its jobs.
     ///
     /// Workers do not claim jobs from a copy until it is accepted.
@@ -331,7 +336,7 @@ pub(crate) struct Work {
     pub(crate) retention: Retention,
 }
 
-const SHARDS_MAX: i64 = limits::SHARDS_MAX as i64;
+const SHARDS_MAX: i64 = bounds::SHARDS_MAX as i64;
 
 const WORK_HELP: &str = include_str!("work_help.txt");
 

@@ -8,12 +8,13 @@ use std::time::Duration;
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::{
     Client, DiagnoseOptions, Error, Finding, JobId, JobRow, JobState, ListFilter, QueueStatus,
-    Severity, StoredRetention, UnreadableJob, WorkerStatus, Workflow,
+    Severity, StoredRetention, UnreadableJob, WaitReason, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
 
 use crate::flow::{Flow, Flows};
+use crate::limited::{self, Groups, Limited};
 
 /// A reading, or why there is none.
 pub(crate) type Reading<T> = Result<Arc<T>, Arc<Error>>;
@@ -100,6 +101,7 @@ pub(crate) struct Queues {
     pub(crate) all: Vec<QueueStatus>,
     /// Jobs that enter and leave each queue, once that is known.
     pub(crate) flows: BTreeMap<String, Flow>,
+    pub(crate) limited: BTreeMap<String, Limited>,
 }
 
 impl Queues {
@@ -143,6 +145,7 @@ pub(crate) struct OneJob {
     pub(crate) now: awa::Instant,
     pub(crate) job: Option<JobRow>,
     pub(crate) workflow: Workflow,
+    pub(crate) wait_reason: Option<WaitReason>,
 }
 
 /// A page of a list.
@@ -152,6 +155,7 @@ pub(crate) type Jobs = Vec<Result<JobRow, UnreadableJob>>;
 pub(crate) struct Feed {
     queues: Shared<(), Queues>,
     flows: Arc<Mutex<Flows>>,
+    groups: Shared<(), Groups>,
     slots: Shared<(), Slots>,
     retention: Shared<(), StoredRetention>,
     findings: Shared<(), Findings>,
@@ -166,6 +170,7 @@ impl Default for Feed {
         Self {
             queues: Shared::new(second),
             flows: Arc::default(),
+            groups: Shared::new(seconds),
             slots: Shared::new(seconds),
             retention: Shared::new(seconds),
             findings: Shared::new(10 * second),
@@ -183,9 +188,16 @@ impl Feed {
             let (read_at, now) = (Instant::now(), client.database_time().await?);
             let all = client.queues().await?;
             let flows = flows.lock().await.add(&all, now);
-            Ok(Queues { now, read_at, all, flows })
+            let limited = limited::read(&client, &all).await?;
+            Ok(Queues { now, read_at, all, flows, limited })
         };
         self.queues.get((), read).await
+    }
+
+    pub(crate) async fn groups(&self, client: &Client, queues: &Queues) -> Reading<Groups> {
+        let grouped = queues.limited.iter().filter(|(_, of)| of.limits.group_arg().is_some());
+        let grouped = grouped.map(|(queue, _)| queue.clone()).collect();
+        self.groups.get((), limited::read_groups(client.clone(), grouped)).await
     }
 
     pub(crate) async fn retention(&self, client: &Client) -> Reading<StoredRetention> {
@@ -251,11 +263,10 @@ impl Feed {
     pub(crate) async fn job(&self, client: &Client, job: JobId) -> Reading<OneJob> {
         let client = client.clone();
         let read = async move {
-            Ok(OneJob {
-                now: client.database_time().await?,
-                job: client.load(job).await?,
-                workflow: client.workflow(job).await?,
-            })
+            let (now, row) = (client.database_time().await?, client.load(job).await?);
+            let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
+            let wait_reason = if is_available { client.wait_reason(job).await? } else { None };
+            Ok(OneJob { now, job: row, workflow: client.workflow(job).await?, wait_reason })
         };
         self.jobs.get(job, read).await
     }

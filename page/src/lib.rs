@@ -25,6 +25,7 @@ mod feed;
 mod flow;
 mod guard;
 mod layout;
+mod limited;
 mod live;
 mod searches;
 mod secrets;

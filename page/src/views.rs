@@ -3,6 +3,7 @@
 mod failures;
 mod job;
 mod jobs;
+mod limits;
 mod now;
 mod queues;
 mod ring;

@@ -67,6 +67,10 @@ pub enum Inspection {
     IncompleteCopy,
     /// Schedules that may not fire. The time after which a worker is unresponsive, in microseconds.
     Schedules(i64),
+    /// Heads of ordering keys that await their own successors.
+    Orders,
+    /// Parked jobs whose queue has lost its limits.
+    Stranded,
 }
 
 impl From<Look> for Inspection {
@@ -81,6 +85,8 @@ impl Display for Inspection {
             Self::Look(look) => look.fmt(f),
             Self::Retention => f.write_str("the stored retention"),
             Self::OlderLeader => f.write_str("the leader's version"),
+            Self::Orders => f.write_str("ordered jobs"),
+            Self::Stranded => f.write_str("jobs held back by limits"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -165,6 +171,8 @@ impl Sql {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
+            Inspection::Orders => template!("doctor/Orders"),
+            Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::Publications => template!("doctor/Publications"),
             Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
             Inspection::Schedules(silent_us) => {

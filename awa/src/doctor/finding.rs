@@ -101,6 +101,10 @@ problems! {
     ScheduleInvalid = "schedule_invalid",
     /// No live worker can fire a schedule, or the schedule is overdue. Subject: the schedule.
     ScheduleNotFired = "schedule_not_fired",
+    /// The first job of an ordering key is waiting for a later job of that key. Subject: the queue.
+    OrderBlocked = "order_blocked",
+    /// A queue's stored limits were deleted by hand, so the jobs that they held back cannot run. Subject: the queue.
+    LimitsMissing = "limits_missing",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
+use super::limits::Throttle;
 use super::scene::Scene;
 use super::words::{Command, counted, one_line};
 
@@ -34,6 +35,7 @@ pub(super) struct Queue {
     reason: Option<String>,
     paused_us: Option<i64>,
     all_paused: Option<bool>,
+    throttle: Option<Throttle>,
 }
 
 /// Reports queues whose oldest job has waited for longer than the limit.
@@ -66,6 +68,9 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         );
         found(Severity::Urgent, sentence)
             .mended_by(Command::new(scene.schema, "counts").name(queue))
+    } else if let Some(throttle) = of.throttle {
+        found(Severity::Note, format!("{waits}, because {}.", throttle.cause()))
+            .mended_by(Command::new(scene.schema, &format!("show {job}")))
     } else {
         let processes = if *workers == 1 { "process" } else { "processes" };
         let but = format!("although the queue has {workers} worker {processes}");

@@ -13,7 +13,8 @@ use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 use super::{
-    DiagnoseOptions, backups, failures, jobs, pins, retention, ring, schedules, server, workers,
+    DiagnoseOptions, backups, failures, jobs, limits, pins, retention, ring, schedules, server,
+    workers,
 };
 
 /// The clock and the role.
@@ -120,6 +121,8 @@ impl Examination<'_> {
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
         self.judge(Look::Kinds, jobs::unknown).await?;
+        self.judge(Inspection::Orders, limits::blocked).await?;
+        self.judge(Inspection::Stranded, limits::stranded).await?;
         self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;

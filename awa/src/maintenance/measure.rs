@@ -1,6 +1,8 @@
 //! Reports queues and rings through the facade `metrics`, with the feature of that name. Only the process that does the maintenance
 //! does so: sums over all processes are right then.
 
+mod limits;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -64,12 +66,18 @@ impl Drop for Gauges {
 
 /// Reports queues and rings whenever this process leads, for as long as it is awaited.
 pub(super) async fn report(client: Client, mut stats: watch::Receiver<MaintenanceStats>) {
+    let mut names = limits::Names::default();
     // The rings are looked at as soon as this process leads. An error: maintenance has ended.
     while stats.wait_for(|stats| stats.leading && !stats.rings.is_empty()).await.is_ok() {
-        let mut gauges = Gauges::default();
+        let (mut gauges, mut limits) = (Gauges::default(), limits::LimitGauges::default());
         loop {
             match client.queues().await {
-                Ok(queues) => queues.iter().for_each(|status| gauges.queue(status)),
+                Ok(queues) => {
+                    queues.iter().for_each(|status| gauges.queue(status));
+                    if let Err(error) = limits.report(&client, &queues, &mut names).await {
+                        client.log_failed("reading limits for metrics", &error);
+                    }
+                }
                 Err(error) => client.log_failed("listing queues for metrics", &error),
             }
             let done = stats.borrow().clone();

@@ -2,6 +2,7 @@
 
 mod jobs;
 mod late;
+mod limits;
 mod ring;
 mod server;
 

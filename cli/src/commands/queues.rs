@@ -4,9 +4,10 @@ use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use awa::{Histogram, JobTimes, QueueStatus, UnsupportedKind};
+use awa::{Histogram, JobTimes, LimitedQueue, QueueStatus, UnsupportedKind};
 use serde_json::{Map, Value, json};
 
+use super::limits::report::{self, Groups};
 use super::{Done, Place, counts_told, pause, shown, wrong_counts_told};
 use crate::draw::thousands;
 use crate::output::Failed;
@@ -16,7 +17,7 @@ use crate::wording::counted;
 const COLUMNS: [&str; 5] = ["available", "scheduled", "retryable", "running", "failed"];
 /// Interval at which `--watch` lists them again.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
-/// `--watch` reads the kinds that workers could not run again after this many times as long as it took: all jobs that are due soon are read.
+/// `--watch` rereads unsupported kinds and groups after this many times as long as it took, because both scan jobs.
 const REST_FACTOR: u32 = 25;
 /// Clears a terminal and goes to its first line.
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
@@ -24,17 +25,18 @@ const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 /// Lists all queues once or, to watch them, each second until the command is interrupted.
 pub(super) async fn queues(place: &Place, watch: bool) -> Done {
     let client = place.client().await?;
-    let (mut unsupported, mut due) = (None, Instant::now());
+    let (mut unsupported, mut groups, mut due) = (None, None, Instant::now());
     loop {
-        let queues = client.queues().await?;
+        let (queues, limited) = (client.queues().await?, client.limited_queues().await?);
         let begun = Instant::now();
         if begun >= due {
             // The counts are wanted most when the server is too slow for this.
-            let read = client.unsupported_kinds().await;
-            unsupported = read.map_err(|error| eprintln!("awa: {}", Failed::from(error))).ok();
+            let warn = |error: awa::Error| eprintln!("awa: {}", Failed::from(error));
+            unsupported = client.unsupported_kinds().await.map_err(warn).ok();
+            groups = report::read_groups(&client, &limited).await.map_err(warn).ok();
             due = begun + begun.elapsed() * REST_FACTOR;
         }
-        let (text, all) = told(&queues, unsupported.as_deref());
+        let (text, all) = told(&queues, unsupported.as_deref(), &limited, groups.as_ref());
         let clear = if watch && std::io::stdout().is_terminal() { CLEAR } else { "" };
         place.say(&format!("{clear}{text}"), &Value::Object(all))?;
         if !watch {
@@ -49,6 +51,8 @@ pub(super) async fn queues(place: &Place, watch: bool) -> Done {
 fn told(
     queues: &[QueueStatus],
     unsupported: Option<&[UnsupportedKind]>,
+    limited: &[LimitedQueue],
+    groups: Option<&Groups>,
 ) -> (String, Map<String, Value>) {
     let width = queues.iter().map(|status| shown(status.queue.as_str()).chars().count()).max();
     let line = |name: &str, cells: Vec<String>| {
@@ -75,6 +79,7 @@ fn told(
             text.push(format!("  counted {} ago (large backlog)", brief(status.counts_age)));
         }
         text.extend(status.pauses.iter().map(|held| format!("  {}", pause::pause_text(held))));
+        text.extend(report::of_queue(status.queue.as_str(), limited, groups, &mut fields));
         let kinds =
             || unsupported.into_iter().flatten().filter(|of| of.queue == status.queue.as_str());
         text.extend(kinds().map(|of| {

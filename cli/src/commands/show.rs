@@ -6,6 +6,7 @@ use awa::{BatchProgress, Handle, JobId, JobState, Promise, PromiseKind, PromiseO
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use super::limits::report::{reason_json, reason_text};
 use super::{Done, Place, not_found};
 use crate::draw::{self, Style, thousands};
 use crate::output::{Failed, JobView, instant, job_text, json_shown};
@@ -25,6 +26,9 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         /// Absent for a plain job.
         #[serde(skip_serializing_if = "Option::is_none")]
         workflow: Option<WorkflowView<'a>>,
+        /// Absent unless the job is available in a limited queue.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        wait_reason: Option<serde_json::Value>,
     }
     let client = place.client().await?;
     let (row, mut workflow) = (client.load(job).await?, client.workflow(job).await?);
@@ -43,6 +47,11 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         }
         (None, None) => return not_found(place, job),
     };
+    let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
+    let reason = if is_available { client.wait_reason(job).await? } else { None };
+    if let Some(reason) = &reason {
+        text += &format!("\n{:<13} {}", "wait_reason", reason_text(reason));
+    }
     for (label, lines) in sections(&workflow, style) {
         for (index, line) in lines.iter().enumerate() {
             text += &format!("\n{:<13} {line}", if index == 0 { label } else { "" });
@@ -51,6 +60,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     let view = View {
         job: row.as_ref().map(JobView::whole).transpose()?,
         workflow: workflow.own.as_ref().map(|own| WorkflowView::of(own, &workflow)).transpose()?,
+        wait_reason: reason.as_ref().map(reason_json),
     };
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)

@@ -124,7 +124,7 @@ pub(crate) struct Jobs {
     pub(crate) on_cancel: bool,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let wrong = "expected a duration such as 90s, 30m, 2h or 7d, of at most 100 years";
     let read = super::jobs::duration(text).filter(|read| *read <= awa::engine::limits::DELAY_MAX);
     read.ok_or_else(|| wrong.to_owned())

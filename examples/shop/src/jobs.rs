@@ -40,6 +40,8 @@ pub fn worker(shop: &Shop) -> Worker {
     Worker::new(shop.jobs.clone())
         .queue("orders", 16)
         .queue("exports", 2)
+        .queue("webhooks", 64)
+        .handler(crate::webhooks::send)
         .state(shop.clone())
         .handler(charge_card)
         .handler(send_receipt)

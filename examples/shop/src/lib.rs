@@ -1,8 +1,9 @@
 //! A web shop: an order and its jobs are stored in one transaction, exports take long and can be watched and cancelled,
-//! and a job waits for each bank transfer.
+//! a job waits for each bank transfer, and partners receive webhooks in order.
 
 mod jobs;
 mod transfers;
+mod webhooks;
 
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use sqlx::PgPool;
 
 pub use jobs::{ChargeCard, Export, SendReceipt, worker};
 pub use transfers::CollectTransfer;
+pub use webhooks::Webhook;
 
 /// All that requests and handlers share.
 #[derive(Clone)]
@@ -45,6 +47,7 @@ impl Shop {
         let jobs = Client::with_driver(awa_sqlx::driver(pool.clone()), "awa").await?;
         jobs.declare_queue("orders", 1).await?;
         jobs.declare_queue("exports", 1).await?;
+        webhooks::declare(&jobs).await?;
         sqlx::raw_sql(include_str!("tables.sql")).execute(&pool).await?;
         Ok(Self { pool, jobs })
     }

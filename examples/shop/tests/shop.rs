@@ -1,6 +1,9 @@
 //! Tests of the shop: with a database of its own each, and handlers that run when the test says so.
 #![allow(clippy::unwrap_used)]
 
+#[path = "shop/webhooks.rs"]
+mod webhooks;
+
 use std::time::Duration;
 
 use awa::testing::{self, Database};

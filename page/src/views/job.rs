@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{query, workflow};
+use super::{limits, query, workflow};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, indented, shown, span, stamped, start_of, time};
 use crate::{App, Retention};
@@ -68,6 +68,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         p.lede {
             @if let Some(awaited) = waits { (workflow::outlook(viewer, flow, awaited, now)) }
             @else { (outlook(retention, job, now)) }
+            @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
         @if app.settings.may_write { (actions(viewer, job)) }
         (facts(job, now))

@@ -83,7 +83,10 @@ fn one(app: &App, viewer: &Viewer, finding: &Finding, now: awa::Instant) -> Mark
 fn see(finding: &Finding) -> Option<(&'static str, String)> {
     let jobs = |state, by| format!("jobs{}", query(&[("state", state), (by, &finding.subject)]));
     match finding.problem {
-        Problem::OldestJobWaits => Some(("View jobs", jobs("available", "queue"))),
+        Problem::OldestJobWaits | Problem::LimitsMissing => {
+            Some(("View jobs", jobs("available", "queue")))
+        }
+        Problem::OrderBlocked => Some(("View jobs", jobs("waiting_external", "queue"))),
         Problem::UnknownKind => Some(("View jobs", jobs("scheduled", "kind"))),
         Problem::FailuresExpire | Problem::FailuresCopied => {
             Some(("View failed jobs", jobs("failed", "queue")))

@@ -2,16 +2,17 @@
 
 use std::num::NonZeroUsize;
 
-use awa::{DiagnoseOptions, Histogram, Pause, QueueStatus};
+use awa::{Histogram, Pause, QueueStatus};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::query;
+use super::{limits, query};
 use crate::App;
 use crate::conditions::{Fields, text};
 use crate::feed::Queues;
 use crate::flow::Rates;
 use crate::layout::{self, Page, Section, Viewer};
+use crate::limited::{self, Groups};
 use crate::words::{counted, rate, shown, span, stamped, thousands};
 
 /// Queues on one page. An open page is rendered again each second.
@@ -29,17 +30,20 @@ enum Health {
     /// No worker takes its jobs, which have not waited for long yet.
     Unworked,
     Paused,
+    /// Its oldest job is late because of a limit.
+    Throttled,
     KeepsUp,
 }
 
 impl Health {
-    fn of(queue: &QueueStatus) -> Self {
-        let waits = queue.oldest_waiting.unwrap_or_default();
-        let is_late = waits > DiagnoseOptions::default().waiting;
+    fn of(queue: &QueueStatus, read: &Queues) -> Self {
+        let is_late = limited::is_late(queue);
+        let is_throttled = read.limited.get(queue.queue.as_str()).is_some_and(|of| of.is_throttled);
         match queue {
             _ if queue.counts.is_err() => Self::Miscounted,
             _ if !queue.pauses.is_empty() => Self::Paused,
             _ if queue.workers == 0 && is_late => Self::Deserted,
+            _ if is_throttled => Self::Throttled,
             _ if is_late => Self::Late,
             _ if queue.workers == 0 && queue.oldest_waiting.is_some() => Self::Unworked,
             _ => Self::KeepsUp,
@@ -49,7 +53,7 @@ impl Health {
     const fn needs_a_hand(self) -> bool {
         match self {
             Self::Miscounted | Self::Deserted | Self::Late => true,
-            Self::Unworked | Self::Paused | Self::KeepsUp => false,
+            Self::Unworked | Self::Paused | Self::Throttled | Self::KeepsUp => false,
         }
     }
 }
@@ -77,12 +81,15 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
         let why = format!("The list of queues has {}.", counted(pages as i64, "page"));
         return layout::failed(section, StatusCode::NOT_FOUND, "No such page", &why);
     }
-    let title = finding(&read.all);
+    let title = finding(&read);
+    // The counts are still wanted if the groups cannot be read.
+    let groups = app.feed.groups(&app.client, &read).await;
     let link = |number: usize| format!("{}queues?page={number}", viewer.root);
     let main = html! {
         h1 { (title) }
         @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { "awa declare-queue NAME" } "." } }
-        @else { (table(viewer, &read, (number - 1) * PER_PAGE)) }
+        @else { (table(app, viewer, &read, groups.as_deref().ok(), (number - 1) * PER_PAGE)) }
+        @if let Err(error) = &groups { p.soft { "Could not read the groups: " (shown(&format!("{error:#}"))) } }
         @if pages > 1 {
             p.below {
                 @if number > 1 { a href=(link(number - 1)) { "Previous" } " " }
@@ -95,8 +102,11 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
 }
 
 /// The heading: queues that need a hand by name, and how many others do well.
-fn finding(all: &[QueueStatus]) -> String {
-    let of = |wanted: fn(Health) -> bool| all.iter().filter(move |queue| wanted(Health::of(queue)));
+fn finding(read: &Queues) -> String {
+    let all = &read.all;
+    let of = |wanted: fn(Health) -> bool| {
+        all.iter().filter(move |queue| wanted(Health::of(queue, read)))
+    };
     let bad: Vec<_> = of(Health::needs_a_hand).map(|queue| shown(queue.queue.as_str())).collect();
     let (paused, well) =
         (of(|h| h == Health::Paused).count(), of(|h| h == Health::KeepsUp).count());
@@ -126,7 +136,12 @@ fn finding(all: &[QueueStatus]) -> String {
         1 => Some("1 has no workers".to_owned()),
         some => Some(format!("{some} have no workers")),
     };
-    let rest: Vec<_> = [well, unworked, paused].into_iter().flatten().collect();
+    let throttled = match of(|h| h == Health::Throttled).count() {
+        0 => None,
+        1 => Some("1 is held back by limits".to_owned()),
+        some => Some(format!("{some} are held back by limits")),
+    };
+    let rest: Vec<_> = [well, unworked, paused, throttled].into_iter().flatten().collect();
     [needs.into_iter().collect(), rest.join(", ")]
         .into_iter()
         .filter(|part: &String| !part.is_empty())
@@ -135,9 +150,9 @@ fn finding(all: &[QueueStatus]) -> String {
 }
 
 /// Queues that need a hand come first, then by name.
-fn urgent_first(all: &[QueueStatus]) -> Vec<&QueueStatus> {
-    let mut all: Vec<_> = all.iter().collect();
-    all.sort_by_key(|queue| Health::of(queue));
+fn urgent_first(read: &Queues) -> Vec<&QueueStatus> {
+    let mut all: Vec<_> = read.all.iter().collect();
+    all.sort_by_key(|queue| Health::of(queue, read));
     all
 }
 
@@ -152,7 +167,13 @@ fn count(queue: &QueueStatus, name: &str) -> Option<i64> {
 }
 
 /// One page of queues, after the first `skipped`, with the totals of all queues.
-fn table(viewer: &Viewer, read: &Queues, skipped: usize) -> Markup {
+fn table(
+    app: &App,
+    viewer: &Viewer,
+    read: &Queues,
+    groups: Option<&Groups>,
+    skipped: usize,
+) -> Markup {
     let sum = |name| read.all.iter().filter_map(|queue| count(queue, name)).sum::<i64>();
     let total = |of: fn(&Rates) -> f64| match read
         .flows
@@ -169,7 +190,7 @@ fn table(viewer: &Viewer, read: &Queues, skipped: usize) -> Markup {
                 th { "Queue" } th.n { "Oldest" } th.n { "Available" } th.n { "Scheduled" } th.n { "Retryable" } th.n { "Running" } th.n { "Failed" }
                 th.n { "Workers" } th.n { span.enter { "In/s" } } th.n { span.leave { "Out/s" } } th {} th.n { "Wait p50" } th.n { "p99" } th.n { "Run p50" } th.n { "p99" }
             } }
-            tbody { @for queue in urgent_first(&read.all).into_iter().skip(skipped).take(PER_PAGE) { (row(viewer, queue, read)) } }
+            tbody { @for queue in urgent_first(read).into_iter().skip(skipped).take(PER_PAGE) { (row(app, viewer, queue, read, groups)) } }
             @if read.all.len() > 1 {
                 tfoot { tr {
                     td { "All" } td.n {}
@@ -191,12 +212,21 @@ fn table(viewer: &Viewer, read: &Queues, skipped: usize) -> Markup {
     }
 }
 
-fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
+fn row(
+    app: &App,
+    viewer: &Viewer,
+    queue: &QueueStatus,
+    read: &Queues,
+    groups: Option<&Groups>,
+) -> Markup {
     let name = queue.queue.as_str();
+    let groups = groups.and_then(|groups| groups.get(name)).map_or(&[][..], Vec::as_slice);
+    // A group can hold jobs of any kind.
+    let hides_names = !app.settings.hidden_kinds.is_empty();
     let jobs =
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
     let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
-    let (health, times) = (Health::of(queue), queue.all_times());
+    let (health, times) = (Health::of(queue, read), queue.all_times());
     let flow = read.flows.get(name);
     let percentile =
         |times: &Histogram, percent| times.percentile(percent).map_or("–".to_owned(), span);
@@ -205,6 +235,7 @@ fn row(viewer: &Viewer, queue: &QueueStatus, read: &Queues) -> Markup {
             td.wide {
                 a href=(jobs("available")) { b { (shown(name)) } }
                 @for pause in &queue.pauses { small { (pause_told(pause, read.now)) } }
+                @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, hides_names, read.now)) }
                 @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }

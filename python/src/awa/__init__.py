@@ -14,7 +14,7 @@ They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL an
 from ._run import Busy, Error, NotReady, Refused
 from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
-from ._work import Attempt, FailedJob, GiveUp, work
+from ._work import Attempt, FailedJob, GiveUp, RetryAfter, work
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 __all__ = [
@@ -31,6 +31,7 @@ __all__ = [
     "NotReady",
     "Refused",
     "Result",
+    "RetryAfter",
     "Schedule",
     "ScheduleState",
     "Schema",

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Any, Literal, TextIO
 
 from ._complete import EventLoop, complete
@@ -56,6 +57,22 @@ class GiveUp(Exception):
     """Raise from a handler to fail the job permanently, even if it has attempts left."""
 
 
+class RetryAfter(Exception):
+    """Raise from a handler to retry the job after ``delay``, if it has attempts left.
+
+    With ``pause_group``, no other job of its group starts during the delay, as an HTTP 429 may require.
+    """
+
+    def __init__(self, delay: timedelta, message: str = "the handler requested a retry", *, pause_group: bool = False) -> None:
+        if delay < timedelta(0):
+            raise ValueError(f"the delay must not be negative: {delay!r}")
+        super().__init__(delay, message)
+        self.delay, self.message, self.pause_group = delay, message, pause_group
+
+    def __str__(self) -> str:
+        return str(self.message)
+
+
 def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
     """Run jobs one at a time for ``awa work QUEUE --exec 'python3 PROGRAM' --reuse``.
 
@@ -74,7 +91,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
             failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
             attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"], failed)
             _refresh_django(loop, check=True)
-            code, error = _run(handlers, attempt, loop)
+            code, error, retry = _run(handlers, attempt, loop)
             _flush_output()
             if os.getpid() != process:
                 # The handler forked, and its child returned too. Only the parent may respond.
@@ -84,7 +101,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
             _refresh_django(loop, check=False)
             # Unpaired surrogates, as in undecodable file names, are not valid in JSON.
             error = error.encode(errors="backslashreplace").decode()
-            responses.write(json.dumps({"job": attempt.job, "exit": code, "error": error}) + "\n")
+            responses.write(json.dumps({"job": attempt.job, "exit": code, "error": error, **retry}) + "\n")
             responses.flush()
 
 
@@ -115,19 +132,23 @@ def _take_responses() -> TextIO:
     return os.fdopen(descriptor, "w", encoding="utf-8")
 
 
-def _run(handlers: Mapping[str, Callable[[Attempt], object]], attempt: Attempt, loop: EventLoop) -> tuple[int, str]:
-    """Return an exit code, as `awa work --help` lists them, and the error."""
+def _run(
+    handlers: Mapping[str, Callable[[Attempt], object]], attempt: Attempt, loop: EventLoop
+) -> tuple[int, str, dict[str, object]]:
+    """Return an exit code, as `awa work --help` lists them, the error, and the response's fields for a retry."""
     handler = handlers.get(attempt.kind)
     if handler is None:
-        return 127, f"this worker has no handler for {attempt.kind}"
+        return 127, f"this worker has no handler for {attempt.kind}", {}
     try:
         complete(handler(attempt), loop)
     except GiveUp as error:
-        return 198, str(error)
+        return 198, str(error), {}
+    except RetryAfter as error:
+        return 1, str(error), {"retry_after_s": error.delay.total_seconds(), "pause_group": bool(error.pause_group)}
     except (Exception, asyncio.CancelledError) as error:
         _print_traceback()
-        return 1, "".join(traceback.format_exception_only(error)).strip()
-    return 0, ""
+        return 1, "".join(traceback.format_exception_only(error)).strip(), {}
+    return 0, "", {}
 
 
 def _store_result(path: str | None, result: bytes) -> tuple[int, str]:

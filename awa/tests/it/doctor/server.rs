@@ -131,6 +131,10 @@ async fn a_role_that_lacks_rights_is_reported() {
     let command =
         format!("{}grants maintainer --to='{role}' | psql \"$DATABASE_URL\"", awa_on(&bench));
     assert_eq!(found.mend, Some(command));
+    common::grant(&bench.sql, &bench.schema, &role, Access::Worker).await;
+    bench.execute(&format!("revoke insert on S.flow_attempts from \"{role}\"")).await;
+    let found = finding(&bench.client, Problem::GrantMissing).await;
+    reads(&found, Severity::Warning, "Role ", "insert on flow_attempts.");
     bench.execute(&format!("drop owned by \"{role}\"; drop role \"{role}\"")).await;
 }
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::{Attempt, Failure, Worker};
+use awa::engine::ops::ClaimLimited;
+use awa::engine::{QueueName, Window};
+use awa::{Attempt, Failure, Limits, Rate, Worker};
 use metrics::{
     Counter, CounterFn, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
     SharedString, Unit,
@@ -109,9 +111,23 @@ impl Kept {
     }
 }
 
+/// Adds the queue `hooks`, with one running job and a backlog in the group `acme`.
+async fn add_limited_queue(client: &awa::Client) {
+    client.declare_queue("hooks", 1).await.unwrap();
+    let limits = Limits::new().running(4).rate(Rate::per_minute(30)).group_by_arg("tenant");
+    client.set_limits("hooks", limits).await.unwrap();
+    let job = awa::Job::new("k", &serde_json::json!({ "tenant": "acme" })).queue("hooks");
+    client.enqueue_many(vec![job; 151]).await.unwrap();
+    while client.counts("hooks").await.unwrap().running == 0 {
+        let claim = ClaimLimited::new(QueueName::new("hooks").unwrap(), Window::default(), 1, None);
+        client.run(claim.unwrap()).await.unwrap().unwrap();
+    }
+}
+
 /// Metrics of a worker that ran jobs with each outcome that a handler has, and of its maintenance.
 async fn recorded(kept: &Kept) {
     let bench = Bench::new().await;
+    add_limited_queue(&bench.client).await;
     let strange = awa::Job::new("strange", &1).queue("q");
     let jobs = (1..=4).map(job).chain([strange]);
     bench.client.enqueue_many(jobs).await.unwrap();
@@ -133,6 +149,16 @@ async fn recorded(kept: &Kept) {
     })
     .await;
     assert_eq!(kept.last("awa_workers queue=q"), Some(1.0));
+    for (name, value) in [
+        ("awa_limited queue=q", None),
+        ("awa_limited queue=hooks", Some(1.0)),
+        ("awa_limit_running queue=hooks", Some(4.0)),
+        ("awa_limit_utilization queue=hooks", Some(0.25)),
+        ("awa_limit_rate queue=hooks", Some(0.5)),
+        ("awa_group_waiting queue=hooks group=acme", Some(150.0)),
+    ] {
+        assert_eq!(kept.last(name), value, "{name}");
+    }
     assert_eq!(kept.last("awa_ring_slots ring=queue state=open"), Some(1.0));
     worker.shutdown(Duration::from_secs(5)).await.unwrap();
 }

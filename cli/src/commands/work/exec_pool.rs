@@ -60,6 +60,13 @@ impl ExecPool {
             None => self.hand_back(&attempt, AT_ONCE).await,
             Some(Verdict::Completed) => Ok(()),
             Some(Verdict::TryAgain(why)) => Err(Failure::retry(why)),
+            Some(Verdict::RetryLater { why, delay, pauses_group }) => {
+                let failure = match delay {
+                    Some(delay) => Failure::retry_after(why, delay),
+                    None => Failure::retry(why),
+                };
+                Err(if pauses_group { failure.for_group() } else { failure })
+            }
             Some(Verdict::Signalled(why)) => {
                 if !attempt.is_cancelled() && self.is_stopping(&attempt).await {
                     return self.hand_back(&attempt, WITH_THE_WORKER).await;

@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 14] = [
+const PROGRAMS: [(&str, &str); 16] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
@@ -26,6 +26,8 @@ const PROGRAMS: [(&str, &str); 14] = [
     ("steps", env!("CARGO_BIN_EXE_steps")),
     ("signal", env!("CARGO_BIN_EXE_signal")),
     ("depend", env!("CARGO_BIN_EXE_depend")),
+    ("limit", env!("CARGO_BIN_EXE_limit")),
+    ("order", env!("CARGO_BIN_EXE_order")),
     ("deploy", env!("CARGO_BIN_EXE_deploy")),
     ("watch", env!("CARGO_BIN_EXE_watch")),
     ("repair", env!("CARGO_BIN_EXE_repair")),

@@ -1,8 +1,9 @@
 //! Parses the line with which a reused process reports a job's outcome.
 
 use std::fmt;
+use std::time::Duration;
 
-use serde::de::Visitor;
+use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -15,6 +16,14 @@ pub(super) struct Response {
     job: Value,
     exit: i32,
     error: Option<AnyText>,
+    #[serde(default, rename = "retry_after_s", deserialize_with = "seconds")]
+    delay: Option<Duration>,
+    pause_group: Option<bool>,
+}
+
+fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    let delay = Option::<f64>::deserialize(deserializer)?.map(Duration::try_from_secs_f64);
+    delay.transpose().map_err(|_| D::Error::custom("\"retry_after_s\" is negative or too large"))
 }
 
 impl Response {
@@ -36,7 +45,12 @@ impl Response {
 
     /// Without an error text, the end of standard error is stored, as for any other command.
     pub(super) fn verdict(self, stderr: &Said) -> Verdict {
-        exec::verdict_of(self.exit, self.error.map_or_else(|| stderr.text(), |error| error.0))
+        let (delay, pauses_group) = (self.delay, self.pause_group == Some(true));
+        let why = self.error.map_or_else(|| stderr.text(), |error| error.0);
+        match exec::verdict_of(self.exit, why) {
+            Verdict::TryAgain(why) => Verdict::RetryLater { why, delay, pauses_group },
+            verdict => verdict,
+        }
     }
 }
 
@@ -60,5 +74,27 @@ impl<'de> Deserialize<'de> for AnyText {
         }
 
         deserializer.deserialize_bytes(Lossy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delay_and_a_pause_apply_only_to_retries() {
+        let verdict = |fields: &str| {
+            let response = Response::parse(format!("{{{fields}}}").as_bytes());
+            response.map(|response| response.verdict(&Said::default()))
+        };
+        let later = |delay, pauses_group| {
+            Ok(Verdict::RetryLater { why: String::new(), delay, pauses_group })
+        };
+        let delay = Some(Duration::from_millis(1_500));
+        assert_eq!(verdict(r#""exit":1,"retry_after_s":null"#), later(None, false));
+        assert_eq!(verdict(r#""exit":1,"retry_after_s":1.5"#), later(delay, false));
+        assert_eq!(verdict(r#""exit":1,"pause_group":true"#), later(None, true));
+        assert_eq!(verdict(r#""exit":0,"retry_after_s":1"#), Ok(Verdict::Completed));
+        assert!(verdict(r#""exit":1,"retry_after_s":-1"#).unwrap_err().contains("negative"));
     }
 }

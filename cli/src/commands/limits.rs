@@ -1,0 +1,137 @@
+//! `awa limit`: shows and changes the limits of queues and groups.
+
+mod merge;
+pub(super) mod report;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use awa::engine::ask::ReadGroups;
+use awa::{Client, Limit, Limits, QueueName};
+use serde_json::{Map, Value, json};
+
+use super::{Done, Place, shown};
+use crate::options::limits::{Action, Group, Override, Set};
+use crate::output::{Failed, NOT_ALLOWED};
+use report::{group_json, groups_table, limit_json, limits_json, limits_text, quoted};
+
+/// Groups that `awa limit show QUEUE` lists.
+const SHOWN_GROUPS: i64 = 10;
+
+pub(super) async fn run(place: &Place, action: Action) -> Done {
+    let client = &place.client().await?;
+    let (text, value, is_done) = match action {
+        Action::Show { queue: None } => show_all(client).await?,
+        Action::Show { queue: Some(queue) } => show(client, &queue).await?,
+        Action::Set(options) => set(client, &options).await?,
+        Action::Remove { queue } => {
+            let removed = client.remove_limits(&queue).await?;
+            let verb = if removed { "no longer has" } else { "has no" };
+            let text = format!("Queue {} {verb} limits.", shown(&queue));
+            (text, json!({ "queue": queue, "removed": removed }), removed)
+        }
+        Action::Groups { queue, limit } => {
+            let groups = client.list_groups(&queue, limit).await?;
+            (groups_table(&groups), groups.iter().map(group_json).collect(), true)
+        }
+        Action::Override(options) => set_override(client, &options).await?,
+        Action::Reset(of) => {
+            let reset = client.remove_group_limit(&of.queue, &of.group).await?;
+            let text = if reset { "override removed" } else { "no override" };
+            about(&of, text, json!({ "reset": reset }), reset)
+        }
+        Action::Pause { group, duration } => pause(client, &group, duration).await?,
+        Action::Resume(of) => {
+            let resumed = client.resume_group(&of.queue, &of.group).await?;
+            let text = if resumed { "resumed" } else { "not paused" };
+            about(&of, text, json!({ "resumed": resumed }), resumed)
+        }
+    };
+    client.flush_notifications().await;
+    place.say(&text, &value)?;
+    Ok(ExitCode::from(if is_done { 0 } else { NOT_ALLOWED }))
+}
+
+/// The output as text and as JSON, and whether the command had anything to do.
+type Output = (String, Value, bool);
+
+fn about(Group { queue, group }: &Group, text: &str, mut value: Value, is_done: bool) -> Output {
+    (value["queue"], value["group"]) = (json!(queue), json!(group));
+    (format!("Group {} of queue {}: {text}.", quoted(group), shown(queue)), value, is_done)
+}
+
+async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Failed> {
+    let mut all = client.limited_queues().await?.into_iter();
+    Ok(all.find(|limited| limited.queue.as_str() == queue).and_then(|limited| limited.limits))
+}
+
+fn queue_line(queue: &str, limits: Option<&Limits>) -> String {
+    format!("Queue {}: {}", shown(queue), limits.map_or("no limits".to_owned(), limits_text))
+}
+
+async fn show_all(client: &Client) -> Result<Output, Failed> {
+    let (mut lines, mut all) = (Vec::new(), Map::new());
+    for limited in client.limited_queues().await? {
+        if let Some(limits) = &limited.limits {
+            lines.push(queue_line(limited.queue.as_str(), Some(limits)));
+            all.insert(limited.queue.as_str().to_owned(), limits_json(limits));
+        }
+    }
+    let text = if lines.is_empty() { "No queue has limits.".to_owned() } else { lines.join("\n") };
+    Ok((text, Value::Object(all), true))
+}
+
+async fn show(client: &Client, queue: &str) -> Result<Output, Failed> {
+    let limits = limits_of(client, queue).await?;
+    let mut text = queue_line(queue, limits.as_ref());
+    // This also rejects an unknown queue.
+    let mut groups = client.list_groups(queue, SHOWN_GROUPS).await?;
+    if limits.as_ref().and_then(Limits::group_arg).is_some() {
+        text += &format!("\n{}", groups_table(&groups));
+    } else {
+        groups.clear();
+    }
+    let groups: Vec<_> = groups.iter().map(group_json).collect();
+    let limits = limits.as_ref().map(limits_json);
+    Ok((text, json!({ "queue": queue, "limits": limits, "groups": groups }), true))
+}
+
+async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
+    let queue = &options.queue;
+    let previous = limits_of(client, queue).await?;
+    let limits = merge::limits(previous.as_ref(), options).map_err(Failed::input)?;
+    client.set_limits(queue, limits.clone()).await?;
+    let mut text = queue_line(queue, Some(&limits));
+    if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
+        text += &format!("\nPreviously: {}", limits_text(previous));
+    }
+    let (limits, previous) = (limits_json(&limits), previous.as_ref().map(limits_json));
+    Ok((text, json!({ "queue": queue, "limits": limits, "previous": previous }), true))
+}
+
+/// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.
+async fn read_group(client: &Client, of: &Group) -> Result<(Limit, Option<awa::Instant>), Failed> {
+    let (queue, names) = (QueueName::existing(&of.queue)?, vec![of.group.clone()]);
+    let read = client.run(ReadGroups { queue, names, due: (0, 0), listed: 0 }).await?;
+    let (_, groups) = read.map_err(|refusal| Failed::other("read the group", refusal))?;
+    Ok(groups.first().map(|group| (group.limit, group.paused_until)).unwrap_or_default())
+}
+
+async fn set_override(client: &Client, options: &Override) -> Result<Output, Failed> {
+    let of = &options.group;
+    let inherited = limits_of(client, &of.queue).await?.unwrap_or_default().group_limit();
+    let (previous, _) = read_group(client, of).await?;
+    let limit = merge::own_limit(previous, inherited, options.parts).map_err(Failed::input)?;
+    client.set_group_limit(&of.queue, &of.group, limit).await?;
+    let effective = limit.or(inherited);
+    let value = json!({ "override": limit_json(limit), "effective": limit_json(effective) });
+    Ok(about(of, &effective.to_string(), value, true))
+}
+
+async fn pause(client: &Client, of: &Group, duration: Option<Duration>) -> Result<Output, Failed> {
+    client.pause_group(&of.queue, &of.group, duration).await?;
+    let (_, until) = read_group(client, of).await?;
+    let text = until.map_or("the pause has already ended".to_owned(), report::pause_text);
+    let value = json!({ "paused": until.is_some(), "paused_until": report::pause_end(until) });
+    Ok(about(of, &text, value, true))
+}

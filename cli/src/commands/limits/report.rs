@@ -1,0 +1,153 @@
+//! Limits, groups and wait reasons as text and JSON. Group names come from job args, so all text is escaped.
+
+use std::collections::BTreeMap;
+
+use awa::{Client, GroupStatus, Instant, Limit, LimitedQueue, Limits, WaitReason};
+use serde_json::{Value, json};
+
+use crate::commands::shown;
+use crate::draw::thousands;
+use crate::output::instant;
+
+/// Groups that `awa queues` lists for each queue.
+const LISTED_GROUPS: i64 = 3;
+
+/// The first groups of each queue that has groups.
+pub(crate) type Groups = BTreeMap<String, Vec<GroupStatus>>;
+
+pub(crate) async fn read_groups(
+    client: &Client,
+    queues: &[LimitedQueue],
+) -> Result<Groups, awa::Error> {
+    let mut groups = Groups::new();
+    for LimitedQueue { queue, limits, .. } in queues {
+        if limits.as_ref().and_then(Limits::group_arg).is_some() {
+            let listed = client.list_groups(queue.as_str(), LISTED_GROUPS).await?;
+            groups.insert(queue.as_str().to_owned(), listed);
+        }
+    }
+    Ok(groups)
+}
+
+/// A queue's lines in `awa queues`. Adds `limits` and `groups` to its JSON; groups that could not be read are null.
+pub(crate) fn of_queue(
+    queue: &str,
+    limited: &[LimitedQueue],
+    groups: Option<&Groups>,
+    fields: &mut Value,
+) -> Vec<String> {
+    let limited = limited.iter().find(|limited| limited.queue.as_str() == queue);
+    let limits = limited.and_then(|limited| limited.limits.as_ref());
+    let listed = || groups.and_then(|groups| groups.get(queue)).into_iter().flatten();
+    fields["limits"] = json!(limits.map(limits_json));
+    fields["groups"] = groups.map_or(Value::Null, |_| listed().map(group_json).collect());
+    let lines = listed().map(|group| {
+        let (waiting, running) = (thousands(group.waiting), thousands(group.running));
+        format!(
+            "  group {}: {waiting} waiting, {running} running{}",
+            quoted(&group.name),
+            notes(group)
+        )
+    });
+    limits
+        .map(|limits| format!("  limits: {}", limits_text(limits)))
+        .into_iter()
+        .chain(lines)
+        .collect()
+}
+
+/// Quotes make an empty or blank name visible.
+pub(super) fn quoted(group: &str) -> String {
+    shown(&format!("{group:?}"))
+}
+
+pub(super) fn limits_text(limits: &Limits) -> String {
+    shown(&limits.to_string())
+}
+
+pub(super) fn limit_json(limit: Limit) -> Value {
+    let rate = limit.max_rate().map(|rate| {
+        json!({ "count": rate.count(), "period_s": rate.period().as_secs_f64(), "burst": rate.max_burst() })
+    });
+    json!({ "running": limit.max_running(), "rate": rate })
+}
+
+pub(super) fn limits_json(limits: &Limits) -> Value {
+    let mut value = limit_json(limits.queue_limit());
+    value["group_by"] = json!(limits.group_arg());
+    value["each_group"] = limit_json(limits.group_limit());
+    value["order_by"] = json!(limits.order_arg());
+    value
+}
+
+/// When a pause ends, unless there is none or it has no end.
+pub(super) fn pause_end(until: Option<Instant>) -> Option<String> {
+    until.filter(|until| *until != Instant::LAST).map(instant)
+}
+
+pub(super) fn pause_text(until: Instant) -> String {
+    format!("paused until {}", pause_end(Some(until)).as_deref().unwrap_or("resumed"))
+}
+
+fn own_limit(group: &GroupStatus) -> Option<Limit> {
+    Some(group.limit).filter(|limit| *limit != Limit::default())
+}
+
+fn notes(group: &GroupStatus) -> String {
+    let limit = own_limit(group).map(|limit| format!("override: {limit}"));
+    let notes = limit.into_iter().chain(group.paused_until.map(pause_text));
+    notes.map(|note| format!("; {note}")).collect()
+}
+
+pub(super) fn groups_table(groups: &[GroupStatus]) -> String {
+    if groups.is_empty() {
+        return "No groups. A job counts once a worker has assigned it to its group.".to_owned();
+    }
+    let mut text = format!("{:>11} {:>11}  group", "waiting", "running");
+    for group in groups {
+        let (waiting, running) = (thousands(group.waiting), thousands(group.running));
+        text += &format!("\n{waiting:>11} {running:>11}  {}{}", quoted(&group.name), notes(group));
+    }
+    text
+}
+
+pub(super) fn group_json(group: &GroupStatus) -> Value {
+    json!({
+        "group": group.name,
+        "waiting": group.waiting,
+        "running": group.running,
+        "override": own_limit(group).map(limit_json),
+        "paused": group.paused_until.is_some(),
+        "paused_until": pause_end(group.paused_until),
+    })
+}
+
+fn message(reason: &WaitReason) -> String {
+    match reason {
+        WaitReason::GroupPaused { group, until } => {
+            format!("group {group:?} is {}", pause_text(until.unwrap_or(Instant::LAST)))
+        }
+        _ => reason.to_string(),
+    }
+}
+
+pub(crate) fn reason_text(reason: &WaitReason) -> String {
+    shown(&message(reason))
+}
+
+pub(crate) fn reason_json(reason: &WaitReason) -> Value {
+    let mut value = match reason {
+        WaitReason::Behind { head } => json!({ "reason": "behind", "head": head.0 }),
+        WaitReason::GroupPaused { group, until } => {
+            json!({ "reason": "group_paused", "group": group, "until": until.map(instant) })
+        }
+        WaitReason::GroupFull { group, .. } => json!({ "reason": "group_full", "group": group }),
+        WaitReason::GroupRate { group, .. } => json!({ "reason": "group_rate", "group": group }),
+        WaitReason::QueueFull { .. } => json!({ "reason": "queue_full" }),
+        WaitReason::QueueRate { .. } => json!({ "reason": "queue_rate" }),
+        WaitReason::Turn => json!({ "reason": "turn" }),
+        _ => json!({ "reason": "other" }),
+    };
+    value["message"] = json!(message(reason));
+    value
+}

@@ -1,0 +1,167 @@
+//! Options of `awa limit`.
+
+use std::time::Duration;
+
+use awa::Rate;
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+
+const SET_HELP: &str = "\
+A rate is COUNT/PERIOD, such as 50/s, 1000/h or 100/5m. The units are ms, s, m, h and d.
+A new rate keeps a custom burst; a default burst follows the rate.
+
+  awa limit set hooks --running 200 --group-by tenant --group-running 5
+  awa limit set hooks --rate 50/s --unset running";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Action {
+    /// Show the limits of all queues, or one queue's limits and largest groups.
+    Show {
+        /// Queue name.
+        queue: Option<String>,
+    },
+    /// Set or change a queue's limits. Settings that you don't name stay as they are.
+    #[command(after_help = SET_HELP)]
+    Set(Set),
+    /// Remove a queue's limits, groups and ordering, with all overrides and group pauses.
+    ///
+    /// Exits with 3 if the queue has no limits.
+    Remove {
+        /// Queue name.
+        queue: String,
+    },
+    /// List a queue's groups: paused groups first, then those with the most waiting jobs.
+    Groups {
+        /// Queue name.
+        queue: String,
+        /// Number of groups to list, 1 to 100000.
+        #[arg(long, value_name = "N", default_value_t = 20)]
+        #[arg(value_parser = clap::value_parser!(i64).range(1..=100_000))]
+        limit: i64,
+    },
+    /// Give one group its own limits. Settings that you don't name stay as they are.
+    Override(Override),
+    /// Remove a group's override. Exits with 3 if it has none.
+    Reset(Group),
+    /// Pause a group. Running jobs continue, and a longer existing pause stays.
+    Pause {
+        #[command(flatten)]
+        group: Group,
+        /// Resume automatically after this long, such as 90s, 30m, 2h or 7d. Default: never.
+        #[arg(long = "for", value_name = "DURATION", value_parser = super::workflows::duration)]
+        duration: Option<Duration>,
+    },
+    /// End a group's pause, including one set by a handler. Exits with 3 if it is not paused.
+    Resume(Group),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Group {
+    /// Queue name.
+    pub(crate) queue: String,
+    /// Value of the argument that the queue is grouped by; '' for jobs without it.
+    #[arg(allow_negative_numbers = true)]
+    pub(crate) group: String,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("changes").required(true).multiple(true))]
+pub(crate) struct Set {
+    /// Queue name.
+    pub(crate) queue: String,
+    #[command(flatten)]
+    pub(crate) total: Parts,
+    /// Group jobs by this top-level argument, and serve the groups round robin.
+    #[arg(long, value_name = "ARG", group = "changes")]
+    pub(crate) group_by: Option<String>,
+    /// Maximum running jobs in each group.
+    #[arg(long, value_name = "JOBS", group = "changes")]
+    pub(crate) group_running: Option<u32>,
+    /// Maximum rate at which each group's jobs start.
+    #[arg(long, value_name = "RATE", value_parser = rate, group = "changes")]
+    pub(crate) group_rate: Option<Rate>,
+    /// Burst of each group's rate.
+    #[arg(long, value_name = "JOBS", group = "changes")]
+    pub(crate) group_burst: Option<u32>,
+    /// Run jobs with the same value of this top-level argument one at a time, in order.
+    #[arg(long, value_name = "ARG", group = "changes")]
+    pub(crate) order_by: Option<String>,
+    /// Settings to clear before the others apply, separated by commas. Clearing group-by also
+    /// clears the limits of each group.
+    #[arg(long, value_name = "SETTING", value_enum, value_delimiter = ',', group = "changes")]
+    pub(crate) unset: Vec<Setting>,
+    /// Clear all settings that you don't name, as `Client::set_limits` does.
+    #[arg(long)]
+    pub(crate) replace: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("changes").required(true).multiple(true))]
+pub(crate) struct Override {
+    #[command(flatten)]
+    pub(crate) group: Group,
+    #[command(flatten)]
+    pub(crate) parts: Parts,
+}
+
+/// The parts of a limit that a command changes.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct Parts {
+    /// Maximum running jobs, across all workers.
+    #[arg(long, value_name = "JOBS", group = "changes")]
+    pub(crate) running: Option<u32>,
+    /// Maximum rate at which jobs start, across all workers, such as 50/s or 100/5m.
+    #[arg(long, value_name = "RATE", value_parser = rate, group = "changes")]
+    pub(crate) rate: Option<Rate>,
+    /// Jobs that may start at once after an idle period. Default: one, plus a tenth of a second's
+    /// share of the rate.
+    #[arg(long, value_name = "JOBS", group = "changes")]
+    pub(crate) burst: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Setting {
+    Running,
+    Rate,
+    Burst,
+    GroupBy,
+    GroupRunning,
+    GroupRate,
+    GroupBurst,
+    OrderBy,
+}
+
+/// Parses `COUNT/PERIOD`. The library checks the ranges.
+fn rate(text: &str) -> Result<Rate, String> {
+    let parse = || {
+        let (count, period) = text.split_once('/')?;
+        let (units, unit) = period.split_at(period.find(|c: char| !c.is_ascii_digit())?);
+        let unit_ms: u64 = match unit {
+            "ms" => 1,
+            "s" => 1_000,
+            "m" | "min" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            _ => return None,
+        };
+        let units = if units.is_empty() { 1 } else { units.parse().ok()? };
+        Some(Rate::new(count.parse().ok()?, Duration::from_millis(unit_ms.checked_mul(units)?)))
+    };
+    parse().ok_or_else(|| "expected a whole number per period, such as 50/s or 100/5m".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_is_a_count_per_period() {
+        for (text, count, ms) in
+            [("50/s", 50, 1_000), ("100/5m", 100, 300_000), ("7/min", 7, 60_000), ("1/20ms", 1, 20)]
+        {
+            assert_eq!(rate(text), Ok(Rate::new(count, Duration::from_millis(ms))));
+        }
+        for text in ["50", "50/", "/s", "50/5", "0.5/s", "-1/s", "5/é", "1/9999999999999999d"] {
+            assert!(rate(text).is_err(), "{text}");
+        }
+    }
+}

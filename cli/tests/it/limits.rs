@@ -1,0 +1,89 @@
+//! `awa limit`, and what `awa show`, `awa queues` and `awa work` do with limits.
+
+use serde_json::{Value, json};
+
+use crate::common::commands::ended;
+use crate::common::{Bench, Ended, signal, until};
+
+fn run(bench: &Bench, line: &str) -> Ended {
+    bench.run(&Vec::from_iter(line.split(' ')))
+}
+
+fn answer(bench: &Bench, line: &str) -> Value {
+    run(bench, &format!("{line} --json")).done().json()
+}
+
+#[test]
+fn limits_are_set_changed_and_removed() {
+    let bench = Bench::new();
+    assert_eq!(run(&bench, "limit show").done().out, "No queue has limits.\n");
+    run(&bench, "limit set q --running 9 --group-by tenant --group-rate 100/5m").done();
+    let changed = run(&bench, "limit set q --running 4").done().out;
+    let rest = "running; each \"tenant\": 100/300s (burst 1)";
+    assert_eq!(changed, format!("Queue q: 4 {rest}\nPreviously: 9 {rest}\n"));
+    let each = json!({ "running": null, "rate": { "count": 100, "period_s": 300.0, "burst": 1 } });
+    let stored = json!({ "running": 4, "rate": null, "group_by": "tenant", "each_group": each, "order_by": null });
+
+    for (line, code, error) in [
+        ("set q", 2, "--running"),
+        ("set q --rate 50", 2, "50/s"),
+        ("set q --running 0", 65, "running"),
+        ("set q --running 1 --rate 1/999d", 65, "period"),
+        ("set q --burst 3", 65, "--burst needs a rate"),
+        ("set q --unset running,group-by", 65, "remove"),
+        ("set q --replace --group-running 1", 65, "group by"),
+        ("set nowhere --running 1", 65, "nowhere"),
+        ("show nowhere", 65, "nowhere"),
+        ("override q a --running 0", 65, "running"),
+        ("pause default a", 65, "no groups"),
+        ("pause q a --for 0s", 65, "duration"),
+    ] {
+        run(&bench, &format!("limit {line}")).fails(code, &[error]);
+    }
+    assert_eq!(answer(&bench, "limit show"), json!({ "q": stored }));
+    assert_eq!(answer(&bench, "limit groups q"), json!([]));
+
+    run(&bench, "limit override q -7 --running 2").done();
+    let both = run(&bench, "limit override q -7 --burst 5").done().out;
+    assert_eq!(both, "Group \"-7\" of queue q: 2 running, 100/300s (burst 5).\n");
+    assert!(answer(&bench, "limit pause q -7 --for 1h")["paused_until"].is_string());
+    let group = &answer(&bench, "limit show q")["groups"][0];
+    assert_eq!((&group["override"]["running"], &group["paused"]), (&json!(2), &json!(true)));
+    for line in ["limit resume q -7", "limit reset q -7", "limit remove q"] {
+        assert_eq!([(); 2].map(|()| run(&bench, line).code), [Some(0), Some(3)], "{line}");
+    }
+    assert_eq!(run(&bench, "limit show q").done().out, "Queue q: no limits\n");
+}
+
+#[test]
+fn a_reused_command_pauses_its_group_and_the_waits_are_explained() {
+    let bench = Bench::new();
+    let tenant = "a\u{1b}[2J\u{202e}";
+    run(&bench, "limit set q --group-by tenant --group-running 1 --order-by key").done();
+    let line =
+        |key| format!("{}\n", json!({ "kind": "k", "args": { "tenant": tenant, "key": key } }));
+    let jobs = bench.enqueue(&[1, 1, 2].map(line).concat());
+    let response = r#"{"exit":1,"error":"429","retry_after_s":3600,"pause_group":true}"#;
+    let script = format!("while read -r job; do echo '{response}'; done");
+    let worker = bench.start(&["work", "q", "--reuse", "--exec", &script]);
+    until("the first job is retryable", || bench.count("retryable") == 1);
+    signal(&worker, "TERM");
+    ended(worker).done();
+
+    let reason = |job: i64| answer(&bench, &format!("show {job}"))["wait_reason"].clone();
+    assert_eq!(reason(jobs[0]), Value::Null);
+    assert_eq!(reason(jobs[1])["head"], jobs[0]);
+    let paused = reason(jobs[2]);
+    assert_eq!((&paused["reason"], &paused["group"]), (&json!("group_paused"), &json!(tenant)));
+    let queue = &answer(&bench, "queues")["q"];
+    assert_eq!(
+        (&queue["limits"]["order_by"], &queue["groups"][0]["waiting"]),
+        (&json!("key"), &json!(2))
+    );
+    let until = format!("paused until {}", paused["until"].as_str().unwrap());
+    for line in [&format!("show {}", jobs[2]), "queues", "limit show q", "limit groups q"] {
+        let out = run(&bench, line).done().out;
+        assert!(out.contains(r#""a\u{1b}[2J\u{202e}""#) && out.contains(&until), "{out}");
+        assert!(!out.contains(['\u{1b}', '\u{202e}']), "{out:?}");
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads the limits of queues and their largest groups.
+
+use std::collections::BTreeMap;
+
+use awa::{Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueStatus, WaitReason};
+
+/// Groups shown for each queue.
+const GROUPS: i64 = 3;
+
+/// A queue that has limits.
+pub(crate) struct Limited {
+    pub(crate) limits: Limits,
+    /// Whether its oldest job is late because of a limit, and not for lack of workers.
+    pub(crate) is_throttled: bool,
+}
+
+/// The first groups of each queue that has groups.
+pub(crate) type Groups = BTreeMap<String, Vec<GroupStatus>>;
+
+pub(crate) fn is_late(queue: &QueueStatus) -> bool {
+    queue.oldest_waiting.unwrap_or_default() > DiagnoseOptions::default().waiting
+}
+
+pub(crate) async fn read(
+    client: &Client,
+    queues: &[QueueStatus],
+) -> Result<BTreeMap<String, Limited>, Error> {
+    let mut all = BTreeMap::new();
+    for limited in client.limited_queues().await? {
+        let Some(limits) = limited.limits else { continue };
+        let status = queues.iter().find(|status| status.queue == limited.queue);
+        let late = status.filter(|status| is_late(status)).and_then(|status| status.oldest_job);
+        let reason = match late {
+            Some(job) => client.wait_reason(job).await?,
+            None => None,
+        };
+        let is_throttled = reason.is_some_and(|reason| reason != WaitReason::Turn);
+        all.insert(limited.queue.as_str().to_owned(), Limited { limits, is_throttled });
+    }
+    Ok(all)
+}
+
+/// Counts all parked jobs of these queues.
+pub(crate) async fn read_groups(client: Client, queues: Vec<String>) -> Result<Groups, Error> {
+    let mut all = Groups::new();
+    for queue in queues {
+        let groups = client.list_groups(&queue, GROUPS).await?;
+        all.insert(queue, groups);
+    }
+    Ok(all)
+}
