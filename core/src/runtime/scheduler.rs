@@ -322,6 +322,8 @@ pub struct Scheduler {
     lanes: Vec<Lane>,
     claims: u64,
     claims_in_flight: u32,
+    /// Limited claims have their own allowance, because a busy limited queue always has one in flight.
+    limited_in_flight: u32,
     polling: Polling,
     drain: Option<Drain>,
 }
@@ -339,6 +341,7 @@ impl Scheduler {
             lanes: Vec::new(),
             claims: 0,
             claims_in_flight: 0,
+            limited_in_flight: 0,
             polling: Polling {
                 in_flight: false,
                 covers_all: false,

@@ -25,6 +25,8 @@ pub(super) struct Limited {
     queues: BTreeMap<QueueNo, Queue>,
     /// Whether the limits are being read, and whether to read them once more.
     reading: Option<bool>,
+    /// The queue whose claim began last.
+    last: Option<QueueNo>,
 }
 
 impl Limited {
@@ -129,18 +131,19 @@ impl Claimer {
         self.limited.queues.iter().filter_map(wake).min()
     }
 
-    /// Begins the limited claims that are due.
+    /// Begins the limited claims that are due. The queues take turns if not all can be claimed at once.
     pub(super) fn claim_limited(&mut self) {
-        let mut due = Vec::new();
-        for (no, queue) in &mut self.limited.queues {
-            if let Some(rows) = self.scheduler.limited_room(*no)
+        let mut queues = Vec::from_iter(self.limited.queues.keys().copied());
+        queues.sort_by_key(|no| Some(*no) <= self.limited.last);
+        for no in queues {
+            if let Some(rows) = self.scheduler.limited_room(no)
+                && let Some(queue) = self.limited.queues.get_mut(&no)
                 && let Some(closed) = queue.claims.poll(self.clock.now(), rows > 0)
             {
-                due.push((*no, rows, closed, queue.window.clone()));
+                let window = queue.window.clone();
+                self.limited.last = Some(no);
+                self.send_limited(no, rows, closed, window);
             }
-        }
-        for (queue, rows, closed, window) in due {
-            self.send_limited(queue, rows, closed, window);
         }
     }
 

@@ -38,7 +38,9 @@ impl Scheduler {
     }
 
     fn is_drained(&self) -> bool {
-        self.in_hand() == 0 && self.claims_in_flight == 0 && !self.polling.in_flight
+        self.in_hand() == 0
+            && self.claims_in_flight + self.limited_in_flight == 0
+            && !self.polling.in_flight
     }
 
     fn poll_drain(&mut self, now: Tick) -> Option<SchedulerAction> {

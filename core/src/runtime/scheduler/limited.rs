@@ -12,15 +12,18 @@ impl Scheduler {
         self.handle_wake(Wake::Queue(queue));
     }
 
-    /// How many jobs of a limited queue could start now; `None` once the worker drains.
+    /// How many jobs of a limited queue could start now; `None` if no limited claim may begin, because enough are in
+    /// flight or the worker drains.
     #[must_use]
     pub fn limited_room(&self, queue: QueueNo) -> Option<u16> {
-        self.drain.is_none().then(|| self.rows(queue.0) as u16)
+        let may_claim =
+            self.drain.is_none() && self.limited_in_flight < self.config.claims_in_flight_max;
+        may_claim.then(|| self.rows(queue.0) as u16)
     }
 
     /// Reserves `rows` places for a limited claim, until [`Scheduler::handle_limited_claimed`].
     pub fn begin_limited_claim(&mut self, queue: QueueNo, rows: u16) {
-        self.claims_in_flight += 1;
+        self.limited_in_flight += 1;
         self.queues[queue.0].asked += u32::from(rows);
     }
 
@@ -35,7 +38,7 @@ impl Scheduler {
         rows: u16,
         now: Tick,
     ) -> Result<(), Fault> {
-        self.claims_in_flight -= 1;
+        self.limited_in_flight -= 1;
         let queue = &mut self.queues[queue.0];
         queue.asked -= u32::from(asked);
         queue.waits_since = queue.waits_since.or((rows > 0).then_some(now));
@@ -48,5 +51,31 @@ impl Scheduler {
             });
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{LaneSpec, QueueSpec, SchedulerAction, SchedulerConfig};
+    use super::*;
+    use crate::ids::{LaneId, Priority, Shard};
+
+    #[test]
+    fn limited_claims_are_bounded_and_leave_plain_queues_their_claims() {
+        let lane = |id| LaneSpec { lane: LaneId(id), priority: Priority(1), shard: Shard(0) };
+        let queues = (0..6).map(|id| QueueSpec { limit: 3, lanes: alloc::vec![lane(id)] });
+        let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), queues.collect());
+        (0..5).for_each(|no| scheduler.set_limited(QueueNo(no), true));
+        (0..4).for_each(|no| scheduler.begin_limited_claim(QueueNo(no), 3));
+        (0..6).for_each(|id| scheduler.handle_wake(Wake::Lane(LaneId(id))));
+        assert!(matches!(
+            scheduler.poll(Tick(0)),
+            Some(SchedulerAction::Claim { queue: QueueNo(5), .. })
+        ));
+        assert_eq!((scheduler.poll(Tick(0)), scheduler.limited_room(QueueNo(4))), (None, None));
+        scheduler
+            .handle_limited_claimed(QueueNo(0), 3, 1, Tick(1))
+            .expect("one of three is within the claim");
+        assert_eq!([0, 4].map(|no| scheduler.limited_room(QueueNo(no))), [Some(2), Some(3)]);
     }
 }

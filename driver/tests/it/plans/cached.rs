@@ -34,6 +34,10 @@ const LARGE: &[&str] = &[
     "cancel_requests",
     "requests",
     "request_outcomes",
+    "flow_groups",
+    "flow_orders",
+    "flow_attempts",
+    "group_limits",
 ];
 
 /// Steps that may scan a large table: to count its rows, to stop at the first, or because it has no index.
