@@ -116,9 +116,12 @@ impl Plan {
         self.limits.as_ref().map_or_else(Limit::default, Limits::queue_limit)
     }
 
-    /// A group's limit, and when its pause ends on the queue's clock.
+    /// A group's limit, and when its pause ends on the queue's clock. Neither applies while the queue has no groups.
     fn rules(&self, read: &GroupRead) -> (Limit, i64) {
-        let Some(limits) = &self.limits else { return (Limit::default(), 0) };
+        let Some(limits) = self.limits.as_ref().filter(|limits| limits.group_arg().is_some())
+        else {
+            return (Limit::default(), 0);
+        };
         let left = read.paused_until.map_or(Span::ZERO, |until| until.since(self.flow.read_at));
         (read.limit.or(limits.group_limit()), self.flow.clock.saturating_add(left.us()))
     }

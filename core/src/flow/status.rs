@@ -71,7 +71,9 @@ impl WaitReason {
     #[must_use]
     pub fn of(limits: Option<&Limits>, flow: &Flow, group: &GroupRead, now: Instant) -> Self {
         let Some(limits) = limits else { return Self::Turn };
-        let (own, all) = (group.limit.or(limits.group_limit()), limits.queue_limit());
+        let is_grouped = limits.group_arg().is_some();
+        let own = if is_grouped { group.limit.or(limits.group_limit()) } else { Limit::default() };
+        let all = limits.queue_limit();
         let (clock, name) = (flow.clock_at(now), group.group.name.clone());
         let full =
             |limit: Limit, running| limit.max_running().filter(|max| running >= i64::from(*max));
@@ -79,7 +81,7 @@ impl WaitReason {
         let spent = |limit: Limit, bucket: super::RateBucket| {
             limit.max_rate().filter(|rate| bucket.empties_at(Some(*rate)) > clock)
         };
-        if let Some(until) = group.paused_until.filter(|until| *until > now) {
+        if let Some(until) = group.paused_until.filter(|until| is_grouped && *until > now) {
             Self::GroupPaused { group: name, until: (until != Instant::LAST).then_some(until) }
         } else if let Some(limit) = full(own, group.group.running) {
             Self::GroupFull { group: name, limit }
@@ -101,7 +103,7 @@ impl fmt::Display for WaitReason {
             }
             Self::GroupPaused { group, until: None } => write!(f, "group {group:?} is paused"),
             Self::GroupPaused { group, until: Some(until) } => {
-                write!(f, "group {group:?} is paused until {until}")
+                write!(f, "group {group:?} is paused until {}", until.rfc3339())
             }
             Self::GroupFull { group, limit } => {
                 write!(f, "group {group:?} is at its limit of {limit} running")

@@ -223,6 +223,11 @@ impl World {
             job_id = l.job.0, run_lease = l.run_lease.0, receipt_id = l.receipt.0,
             lane_seq = l.seq.0, state = l.state, heartbeat_at = "set", deadline_at = set(l.deadline_at) }
         }
+        self.dump_workers(out);
+    }
+
+    fn dump_workers(&self, out: &mut Vec<String>) {
+        let (t, view) = (&self.tables, self.committed());
         for w in t.workers.seen(&view) {
             let p = &w.process;
             row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",

@@ -157,3 +157,20 @@ async fn a_carried_attempt_counts_until_it_ends() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn the_default_groups_pause_and_override_lapse_with_the_groups() {
+    on_both(async |client| {
+        client.set_limits("q", grouped()).await.unwrap();
+        client.pause_group("q", "", None).await.unwrap();
+        client.set_group_limit("q", "", Limit::running(1)).await.unwrap();
+        client.set_limits("q", Limits::new().running(2)).await.unwrap();
+        let ids = enqueue(client, "a1 a2 a3").await;
+        assert_eq!(names(&claim(client, 9).await), "a1 a2");
+        assert_eq!(
+            client.wait_reason(ids[2]).await.unwrap(),
+            Some(WaitReason::QueueFull { limit: 2 })
+        );
+    })
+    .await;
+}

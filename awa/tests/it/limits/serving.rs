@@ -109,7 +109,7 @@ async fn a_handler_pauses_its_group_even_on_its_last_attempt() {
             }
         };
         assert_eq!(kinds(&testing::drain(worker(client, throttled)).await.unwrap()), "a1 b1 b2");
-        assert!(reason(client, ids[0]).await.starts_with("group \"a\" is paused until "));
+        assert!(reason(client, ids[0]).await.starts_with("group \"a\" is paused until 20"));
         testing::advance(client, HOUR).await.unwrap();
         assert_eq!(drain(client).await, "a2");
     })
