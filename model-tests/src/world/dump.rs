@@ -189,10 +189,14 @@ impl World {
     fn dump_attempts(&self, out: &mut Vec<String>) {
         let (t, view) = (&self.tables, self.committed());
         for d in t.deferred.seen(&view) {
+            let at = d.parked.as_deref();
             row! { out, "deferred_jobs", body(Some(&d.body)); job_id = d.job.0, lane_id = d.lane.0,
             attempted_at = set(d.attempted_at), run_lease = d.run_lease.0,
             attempt = d.attempt.0, state = d.state, kind = d.body.kind,
-            payload = payload(d.body.payload.as_ref()) }
+            payload = payload(d.body.payload.as_ref()), due_at = set(at),
+            flow_queue = or_null(at.map(|at| &at.queue)), flow_group = or_null(at.map(|at| &at.group)),
+            flow_order = or_null(at.and_then(|at| at.order.as_ref())), flow_number = or_null(at.map(|at| at.number)),
+            flow_priority = or_null(at.and_then(|at| Some(at.priority?.0))) }
         }
         for c in t.claims.seen(&view) {
             if let Some(r) = c.carried {
