@@ -28,6 +28,8 @@ enum Gone {
     /// From the commit on the row is gone for every snapshot, older ones included (law 16). Until
     /// then only the truncating transaction can look.
     Truncated(Xid),
+    /// Deleted by the first, kept for an older snapshot, and being truncated by the second.
+    Both(Xid, Xid),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -53,6 +55,7 @@ impl<R: Clone + Ord> Table<R> {
         let gone = |gone| match gone {
             Gone::No => false,
             Gone::Deleted(by) | Gone::Truncated(by) => view.sees(by),
+            Gone::Both(deleter, by) => view.sees(deleter) || view.sees(by),
         };
         self.0.iter().filter(move |v| view.sees(v.made) && !gone(v.gone)).map(|v| &v.row)
     }
@@ -92,7 +95,16 @@ impl<R: Clone + Ord> Table<R> {
     pub(crate) fn truncate(&mut self, by: Xid, fits: impl Fn(&R) -> bool) {
         if self.0.iter().any(|v| fits(&v.row)) {
             let all = Arc::make_mut(&mut self.0);
-            all.iter_mut().filter(|v| fits(&v.row)).for_each(|v| v.gone = Gone::Truncated(by));
+            all.iter_mut().filter(|v| fits(&v.row)).for_each(|v| {
+                v.gone = match v.gone {
+                    Gone::Deleted(deleter) | Gone::Both(deleter, _) if deleter != by => {
+                        Gone::Both(deleter, by)
+                    }
+                    Gone::No | Gone::Deleted(_) | Gone::Truncated(_) | Gone::Both(..) => {
+                        Gone::Truncated(by)
+                    }
+                };
+            });
         }
     }
 
@@ -103,6 +115,20 @@ impl<R: Clone + Ord> Table<R> {
             return;
         }
         let all = Arc::make_mut(&mut self.0);
+        for v in all.iter_mut() {
+            match v.gone {
+                Gone::Both(_, truncater) if truncater == by && committed => {
+                    v.gone = Gone::Truncated(by)
+                }
+                Gone::Both(deleter, truncater) if truncater == by => {
+                    v.gone = Gone::Deleted(deleter)
+                }
+                Gone::Both(deleter, truncater) if deleter == by && !committed => {
+                    v.gone = Gone::Truncated(truncater)
+                }
+                Gone::No | Gone::Deleted(_) | Gone::Truncated(_) | Gone::Both(..) => {}
+            }
+        }
         let ended = [Gone::Deleted(by), Gone::Truncated(by)];
         if committed {
             all.retain(|v| v.gone != Gone::Truncated(by));
@@ -151,5 +177,32 @@ impl fmt::Display for Ranges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown: Vec<_> = self.0.iter().map(|(from, to)| format!("[{from},{to})")).collect();
         write!(f, "{{{}}}", shown.join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_truncation_revives_no_deleted_row() {
+        let view = |xmax| View {
+            snapshot: Snapshot { xmin: Xid(xmax), xmax: Xid(xmax), open: Vec::new() },
+            own: None,
+        };
+        for commits in [false, true] {
+            let mut table = Table::default();
+            table.insert(SETTLED, "row");
+            table.take(&view(1), Xid(1), |_| true);
+            table.end(Xid(1), true, None);
+            table.truncate(Xid(2), |_| true);
+            assert_eq!(table.seen(&view(2)).count(), 0);
+            table.end(Xid(2), commits, None);
+            // Only a commit takes the row from a snapshot that is older than the deletion.
+            assert_eq!(
+                [1, 3].map(|xmax| table.seen(&view(xmax)).count()),
+                [usize::from(!commits), 0]
+            );
+        }
     }
 }
