@@ -96,6 +96,12 @@ begin
     raise exception '%', wrong using errcode = '22023';
   end if;
   perform {schema}.activate();
+  -- Overrides and pauses name values of the old argument.
+  perform from {schema}.queue_limits q where q.queue = queue and q.group_by is distinct from group_by for update;
+  if found then
+    delete from {schema}.group_limits g where g.queue = queue;
+    delete from {schema}.group_pauses g where g.queue = queue;
+  end if;
   insert into {schema}.queue_limits as q
   values (queue, 1, 1, false, running, rate, of_queue.period_us, of_queue.max_burst,
           group_by, group_running, group_rate, of_group.period_us, of_group.max_burst, order_by)

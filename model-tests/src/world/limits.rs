@@ -92,18 +92,23 @@ impl World {
         let has_heads = self.flow_rows(&view, queue).any(|row| matches!(row, FlowRow::Order(_)));
         match new {
             None if old.limits.is_none() => return Ok(Reply::LimitsChanged(Ok(false))),
-            None => drop(self.replace_rows(
-                s,
-                queue,
-                |row| matches!(row, FlowRow::Override(..) | FlowRow::Pause(..)),
-                [],
-            )),
+            None => {}
             Some(_) if has_new_keys && was_ordered && has_heads => {
                 return Ok(Reply::LimitsChanged(Err(UserError::HasOrderedJobs {
                     queue: queue.to_string(),
                 })));
             }
             Some(_) => self.activate(s)?,
+        }
+        if new.is_none()
+            || new.and_then(Limits::group_arg) != old.limits.as_ref().and_then(Limits::group_arg)
+        {
+            self.replace_rows(
+                s,
+                queue,
+                |row| matches!(row, FlowRow::Override(..) | FlowRow::Pause(..)),
+                [],
+            );
         }
         self.store_settings(
             s,

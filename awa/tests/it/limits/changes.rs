@@ -159,12 +159,13 @@ async fn a_carried_attempt_counts_until_it_ends() {
 }
 
 #[tokio::test]
-async fn the_default_groups_pause_and_override_lapse_with_the_groups() {
+async fn pauses_and_overrides_end_with_their_group_argument() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
         client.pause_group("q", "", None).await.unwrap();
         client.set_group_limit("q", "", Limit::running(1)).await.unwrap();
         client.set_limits("q", Limits::new().running(2)).await.unwrap();
+        assert_eq!(client.list_groups("q", 9).await.unwrap(), []);
         let ids = enqueue(client, "a1 a2 a3").await;
         assert_eq!(names(&claim(client, 9).await), "a1 a2");
         assert_eq!(
