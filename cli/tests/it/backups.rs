@@ -198,7 +198,8 @@ mod slow {
             r#"pg_dump -a -Fd --jobs 2 -f shop "$DATABASE_URL"; pg_restore -f - shop"#,
             r#"pg_dump -a --serializable-deferrable "$DATABASE_URL""#,
             &format!(r#"pg_dump -a --snapshot {snapshot} "$DATABASE_URL""#),
-            r#"pg_dumpall -a -d "$DATABASE_URL""#,
+            // Nobody reads the pipe yet, and the earlier databases would fill it.
+            r#"pg_dumpall -a -d "$DATABASE_URL" -f all.sql; cat all.sql"#,
         ] {
             let (prune, dump) = shop.prune_during(script).await;
             assert_yielded(&prune, "dump");
@@ -291,7 +292,10 @@ mod slow {
         until_true(&replay, waits).await;
         assert_yielded(&shop.bench.run(&["prune", "--json"]), "hold");
         assert!(!shop.directory.join("shop.dump").exists());
-        replay.batch_execute("select pg_wal_replay_resume()").await.unwrap();
+        // The replay that this resumes can cancel the statement itself.
+        if let Err(error) = replay.batch_execute("select pg_wal_replay_resume()").await {
+            assert_eq!(error.code().map(|code| code.code()), Some("40001"), "{error:?}");
+        }
         ended(dump.unwrap()).done();
         let carried =
             shop.run_on(&standby, "pg_restore -a -t done_entries_1 -f - shop.dump").done();
