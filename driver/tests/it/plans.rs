@@ -44,7 +44,6 @@ const READ_WHOLE: &[(&str, &str, &str)] = &[
     ("ReadCounts", "lease_claim_batches_*", "a row a claim, until its slot is pruned"),
     ("ReadCounts", "lease_claim_closure_batches_*", "a row a flush, until its slot is pruned"),
     ("ReadCounts", "lease_claim_closures_*", "a row a failure, until its slot is pruned"),
-    ("ReadCounts", "deferred_jobs", "counted, as the backlog is"),
 ];
 
 /// Steps that are planned each time: `Mode::PlanAndBind` in awa-sqlgen says why.
