@@ -81,6 +81,12 @@ impl Sql {
     /// disables sequential scans where it is redundant.
     #[must_use]
     pub fn begin_for(steps: &[Step]) -> Cow<'static, str> {
+        // A promotion never runs in parallel, so that setting makes way for the one that it needs.
+        if let Some(Step::PromoteDue { .. }) = steps.first() {
+            let avoid_scans = template!("session/AvoidScans").spell_alone(&[]);
+            let no_workers = "set local max_parallel_workers_per_gather = 0";
+            return begin(0, false).replace(no_workers, avoid_scans.trim_end()).into();
+        }
         let sets_it_itself = matches!(
             steps.first(),
             Some(
