@@ -1,4 +1,4 @@
--- Finds a page of a queue's parked jobs, and computes their keys anew.
+-- Finds a page of a queue's parked jobs, and recomputes their keys.
 --
 -- $1 text: the queue. $2 and $3 text: the arguments to group and order by, or NULL. $4 bigint: only jobs after this one.
 -- $5 bigint: jobs at most. $6 bigint: bytes at most.
