@@ -167,6 +167,7 @@ mod compat;
 mod cron;
 mod doctor;
 pub mod engine;
+mod error_summary;
 mod failure;
 mod handler;
 mod job;
@@ -207,6 +208,7 @@ pub use compat::*;
 #[cfg(feature = "cron")]
 pub use cron::definition::NewSchedule;
 pub use doctor::{DiagnoseOptions, Finding, Problem, Severity, UnsupportedKind, diagnose};
+pub use error_summary::error_summary;
 pub use failure::{Failure, IntoFailure, Reason};
 pub use handler::Attempt;
 pub use handler::layer::Next;
