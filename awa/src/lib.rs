@@ -142,6 +142,7 @@
 //! |---|---|
 //! | `cron` | `Worker::cron` and `Client::set_schedule`; workers fire all stored schedules |
 //! | `metrics` | reporting through the `metrics` crate |
+//! | `parse` | the `parse` module: times and durations as people type them |
 //! | `testing` | the `testing` module: an in-memory queue and per-test databases |
 //! | `tls` | TLS connections from a connection string |
 //!
@@ -172,6 +173,8 @@ mod failure;
 mod handler;
 mod job;
 mod maintenance;
+#[cfg(feature = "parse")]
+pub mod parse;
 mod process;
 #[cfg(feature = "testing")]
 pub mod testing;

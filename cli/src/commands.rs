@@ -288,8 +288,9 @@ fn not_found(place: &Place, job: JobId) -> Done {
     Ok(ExitCode::from(NOT_FOUND))
 }
 
-async fn reschedule(place: &Place, job: JobId, at: Option<awa::Instant>) -> Done {
+async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> Done {
     let client = place.client().await?;
+    let at = crate::options::times::resolve(at, &client).await?;
     // Another time would not end its wait, and could only postpone its timeout.
     if let Some(awaited) = client.workflow(job).await?.awaited {
         let text = format!(

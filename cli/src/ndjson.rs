@@ -1,21 +1,6 @@
 //! Reads jobs from NDJSON: one JSON object a line, all of them or none.
 //!
-//! | key | value | if absent or `null` |
-//! |---|---|---|
-//! | `kind` | text, 1 to 200 bytes | refused |
-//! | `args` | any JSON, at most 16 MiB; handed on as it stands in the file (`null` is a value) | `{}` |
-//! | `queue` | text, 1 to 200 bytes | the command's queue |
-//! | `priority` | 1 (most urgent) to 4 | 2 |
-//! | `shard` | 0 to 63 | 0 |
-//! | `max_attempts` | 1 to 32,767 | 25 |
-//! | `run_at` | an instant as RFC 3339 text, at most the end of 9999 | now |
-//! | `in_s` | seconds from now, 0 to 3155760000, at most six decimals; not beside `run_at` | now |
-//! | `key` | a unique key: text, 1 to 1,000 bytes | none |
-//! | `until` | how long the key is held: `done`, `started`, `in_turn`, `replaced`, `period` or `forever` | `done` |
-//! | `period_s` | with `until` `period`: its length in seconds, 1 to 3155760000 | refused then |
-//! | `deadline_s` | the time for one attempt in seconds, 0.001 to 3155760000 | the worker's |
-//! | `tags` | an array of texts, each 1 to 200 bytes | none |
-//! | `metadata` | an object, at most 16 MiB | none |
+//! [`HELP`] lists the keys.
 //!
 //! Any other key is refused, so that typos are found; so is a key given twice. Blank lines, CRLF
 //! and a byte order mark at the start are fine.
@@ -29,12 +14,10 @@ use std::io::{self, BufRead, Read};
 use std::time::Duration;
 
 use awa::engine::{JsonReason, Priority, Shard, limits};
+use awa::parse::ParseError;
 use awa::{Instant, Kind, QueueName, Until, UserError};
 
 mod fields;
-mod rfc3339;
-
-pub(crate) use rfc3339::parse as rfc3339_read;
 #[cfg(test)]
 mod tests;
 
@@ -54,11 +37,11 @@ has an error, nothing is enqueued; the message gives its line, column and path.
   priority      integer, 1 (highest) to 4; default 2
   shard         integer, 0 to 63 and below the queue's shard count; default 0
   max_attempts  integer, 1 to 32767; default 25
-  run_at        text: the earliest start, in RFC 3339, for example
-                \"2026-11-30T08:15:00+01:00\", up to the end of 9999 UTC;
-                default: now
+  run_at        text: the earliest start, with a time zone, for example
+                \"2026-11-30T08:15:00+01:00\", up to the end of 9999 UTC; or a delay
+                such as \"10m\"; default: now
   in_s          number: the earliest start, in seconds from now, 0 to 3155760000 (100
-                years), at most six decimals; conflicts with run_at; default 0
+                years), rounded up to six decimals; conflicts with run_at; default 0
   key           text, 1 to 1000 bytes: a unique key; while it is held, no other job of
                 this kind is enqueued with it; default: none
   until         text: how long the job holds its key. \"done\": until it finishes;
@@ -73,6 +56,7 @@ has an error, nothing is enqueued; the message gives its line, column and path.
   metadata      object, at most 255 levels deep, otherwise limited and stored like args;
                 default: none
 
+in_s, period_s and deadline_s also accept a duration such as \"1h30m\".
 null selects a field's default, except for kind, and for args, where null is a value.
 Unknown or repeated fields are rejected. A line can be at most 17825792 bytes.";
 
@@ -154,6 +138,8 @@ pub(crate) enum Flaw {
     TwoTimes,
     /// A key that means nothing without this other one.
     Needs(&'static str),
+    /// Not a time or a duration.
+    Time(ParseError),
     /// A value out of its bounds.
     Bounds(UserError),
 }
@@ -245,6 +231,7 @@ impl fmt::Display for Flaw {
             Self::MissingKey(key) => write!(f, "key {key:?} is missing"),
             Self::TwoTimes => f.write_str("give either \"run_at\" or \"in_s\", not both"),
             Self::Needs(other) => write!(f, "needs {other}, too"),
+            Self::Time(error) => write!(f, "{error}"),
             Self::Bounds(error) => write!(f, "{error}"),
         }
     }
@@ -255,6 +242,7 @@ impl Error for NdjsonError {
         match &self.flaw {
             Flaw::Unreadable(error) => Some(error),
             Flaw::Bounds(error) => Some(error),
+            Flaw::Time(error) => Some(error),
             Flaw::LineTooLong
             | Flaw::NotUtf8 { .. }
             | Flaw::Json(_)

@@ -8,6 +8,7 @@ pub(crate) mod limits;
 mod reference;
 pub(crate) mod schedules;
 pub(crate) mod serve;
+pub(crate) mod times;
 pub(crate) mod workflows;
 
 use std::path::PathBuf;
@@ -15,7 +16,8 @@ use std::time::Duration;
 
 use awa::engine::Ring;
 use awa::engine::limits::{self as bounds, CONNECTIONS_MAX};
-use awa::{Access, ClientOptions, Instant, JobState};
+use awa::parse::When;
+use awa::{Access, ClientOptions, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
 pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
@@ -144,9 +146,9 @@ pub(crate) enum Command {
     Reschedule {
         /// Job id.
         job: i64,
-        /// New run time, such as 2026-11-30T08:15:00+01:00. Default: now.
-        #[arg(long, value_name = "TIME", value_parser = instant)]
-        at: Option<Instant>,
+        /// New run time, such as 2026-11-30T08:15:00+01:00, or a delay such as 10m. Default: now.
+        #[arg(long, value_name = "TIME", value_parser = times::future)]
+        at: Option<When>,
     },
     /// Move waiting jobs to another queue or priority.
     Move(Move),
@@ -305,7 +307,7 @@ pub(crate) struct Work {
         long,
         value_name = "SECONDS",
         default_value_t = 900,
-        value_parser = clap::value_parser!(u64).range(1..=365 * 86_400)
+        value_parser = times::seconds_in(1..=365 * 86_400)
     )]
     pub(crate) deadline_s: u64,
     /// Grace period for shutdown, 0 to 31536000.
@@ -316,7 +318,7 @@ pub(crate) struct Work {
         long,
         value_name = "SECONDS",
         default_value_t = 8,
-        value_parser = clap::value_parser!(u64).range(0..=365 * 86_400)
+        value_parser = times::seconds_in(0..=365 * 86_400)
     )]
     pub(crate) grace_s: u64,
     /// Connection string for heartbeats and `LISTEN` that bypasses a transaction pooler. It must
@@ -375,9 +377,9 @@ pub(crate) struct PauseQueue {
     /// Reason for the pause, shown by `awa counts`.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,
-    /// When to resume automatically, such as 2026-11-30T08:15:00+01:00. Default: never.
-    #[arg(long, value_name = "TIME", value_parser = instant)]
-    pub(crate) until: Option<Instant>,
+    /// When to resume automatically, such as 2026-11-30T08:15:00+01:00 or 2h. Default: never.
+    #[arg(long, value_name = "TIME", value_parser = times::future)]
+    pub(crate) until: Option<When>,
     /// Who is pausing the queue. Default: `$USER`.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
@@ -393,11 +395,11 @@ pub(crate) struct Prune {
     pub(crate) slot: Option<i32>,
     /// Keep failed jobs for exactly this long, whatever is stored; 0 keeps none. Default: the
     /// stored retention, and at least 72 hours.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) failed_retention_s: Option<u64>,
     /// The same for dead letters and retained completed jobs. Default: the stored retention, and
     /// at least 14 days.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) dead_letter_retention_s: Option<u64>,
 }
 
@@ -405,10 +407,10 @@ pub(crate) struct Prune {
 pub(crate) struct Retention {
     /// Minimum retention of failed jobs; 0 disables it. Workers store a non-default value (see `awa
     /// retention`); other commands use it only if none is stored.
-    #[arg(long, default_value_t = 72 * 3600, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 72 * 3600, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) failed_retention_s: u64,
     /// Minimum retention of dead letters and retained completed jobs.
-    #[arg(long, default_value_t = 14 * 24 * 3600, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 14 * 24 * 3600, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) dead_letter_retention_s: u64,
 }
 
@@ -464,11 +466,6 @@ fn command(text: &str) -> Result<String, String> {
         return Err("the command is empty, so it would complete every job".to_owned());
     }
     Ok(text.to_owned())
-}
-
-fn instant(text: &str) -> Result<Instant, String> {
-    let wrong = "expected a date and time with an offset, such as 2026-11-30T08:15:00+01:00";
-    crate::ndjson::rfc3339_read(text).ok_or_else(|| wrong.to_owned())
 }
 
 fn state(word: &str) -> Result<JobState, String> {

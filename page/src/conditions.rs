@@ -1,15 +1,20 @@
 //! Conditions on jobs as addresses and forms have them: a list and the change of its jobs read the same ones.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
-use awa::engine::Span;
+use awa::parse::{TimeParser, When};
 use awa::{Instant, JobFilter, Kind, QueueName, UserError};
-use jiff::civil::{DateTime, Time};
-use jiff::fmt::temporal::Pieces;
-use jiff::tz::Offset;
+use axum::extract::{Query, Request, State};
+use axum::http::{Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Redirect, Response};
 
 use crate::App;
 use crate::words::shown;
+
+const FROM: TimeParser = TimeParser::past().assume_utc();
+const TO: TimeParser = FROM.end_of_period();
 
 /// The fields of an address or a form, by name.
 pub(crate) type Fields = HashMap<String, String>;
@@ -24,7 +29,7 @@ pub(crate) struct Conditions<'a> {
     pub(crate) queue: &'a str,
     pub(crate) kind: &'a str,
     pub(crate) error: &'a str,
-    /// Date and time in UTC, such as `2026-12-17T03:12`.
+    /// A time, in UTC unless it has a zone, such as `2026-12-17T03:12`.
     pub(crate) from: &'a str,
     pub(crate) to: &'a str,
 }
@@ -48,13 +53,18 @@ impl<'a> Conditions<'a> {
         let told = |error: UserError| error.to_string();
         let given = |text: &'a str| Some(text).filter(|text| !text.is_empty());
         app.check_search(self.kind, self.error)?;
+        let since = given(self.from).map(|text| instant(FROM, text)).transpose()?;
+        let until = given(self.to).map(|text| instant(TO, text)).transpose()?;
+        if since.zip(until).is_some_and(|(since, until)| until < since) {
+            return Err("The period ends before it begins.".to_owned());
+        }
         Ok(JobFilter {
             queue: given(self.queue).map(QueueName::existing).transpose().map_err(told)?,
             kind: given(self.kind).map(Kind::existing).transpose().map_err(told)?,
             // Forms turn each line feed of a hidden field into two characters.
             error: given(self.error).map(|error| error.replace("\r\n", "\n")),
-            since: given(self.from).map(instant).transpose()?,
-            until: given(self.to).map(last_instant).transpose()?,
+            since,
+            until,
         })
     }
 
@@ -67,29 +77,59 @@ impl<'a> Conditions<'a> {
         of(" of kind ", self.kind)
             + &of(" in ", self.queue)
             + &of(" with the error ", self.error)
-            + &of(" from ", &self.from.replace('T', " "))
-            + &of(" up to ", &self.to.replace('T', " "))
+            + &of(" from ", &spaced(self.from))
+            + &of(" up to ", &spaced(self.to))
     }
 }
 
-/// Reads a time, which is in UTC unless it has an offset.
-fn instant(text: &str) -> Result<Instant, String> {
-    let pieces = Pieces::parse(text).map_err(|_| {
-        format!("{text:?} is not a valid time. Use UTC, for example 2026-12-17T03:12.")
-    })?;
-    // Civil time, because `jiff::Timestamp` ends before the latest time at which a job can run.
-    let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
-    let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
-    let since_1970 = local.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0));
-    let s = since_1970.as_secs() - i64::from(offset.seconds());
-    Ok(Instant::from_unix_us(s * 1_000_000 + i64::from(since_1970.subsec_micros())))
+/// A timestamp with a space in place of the `T` after its date.
+fn spaced(time: &str) -> String {
+    match time.split_once('T') {
+        Some((date, rest)) if date.ends_with(|c: char| c.is_ascii_digit()) => {
+            format!("{date} {rest}")
+        }
+        Some(_) | None => time.to_owned(),
+    }
 }
 
-/// Reads the end of a period. A day or a minute, as the form writes it, belongs to the period as a whole.
-fn last_instant(text: &str) -> Result<Instant, String> {
-    let wholes = [("2026-12-17".len(), 86_400), ("2026-12-17T03:12".len(), 60)];
-    let whole = wholes.into_iter().find(|(len, _)| *len == text.len());
-    Ok(instant(text)?.after(Span::from_us(whole.map_or(0, |(_, s)| s * 1_000_000 - 1))))
+/// Reads an absolute time. [`pin_relative_times`] has replaced the relative times of an address.
+fn instant(parser: TimeParser, text: &str) -> Result<Instant, String> {
+    let when = parser.parse(text).map_err(|error| format!("{error}."))?;
+    when.absolute().ok_or_else(|| format!("{text:?} is relative. This request needs a timestamp."))
+}
+
+/// Redirects an address with a relative time, such as `from=2h`, to one with a timestamp. Searches,
+/// later pages and bulk actions then all see the same period.
+pub(crate) async fn pin_relative_times(
+    State(app): State<Arc<App>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let fields = Query::<Vec<(String, String)>>::try_from_uri(request.uri());
+    // The handler reports a malformed query.
+    let mut fields = fields.map(|Query(fields)| fields).unwrap_or_default();
+    let relative = |name: &str, value: &str| -> Option<When> {
+        let when = matches!(name, "from" | "to").then(|| FROM.parse(value).ok())??;
+        when.absolute().is_none().then_some(when)
+    };
+    let has_relative = fields.iter().any(|(name, value)| relative(name, value).is_some());
+    if request.method() != Method::GET || !has_relative {
+        return next.run(request).await;
+    }
+    let now = match app.client.database_time().await {
+        Ok(now) => now,
+        Err(error) => {
+            let why = format!("The database's time could not be read: {error:#}");
+            return crate::layout::plain(StatusCode::BAD_GATEWAY, &why);
+        }
+    };
+    for (name, value) in &mut fields {
+        if let Some(when) = relative(name, value) {
+            *value = when.resolve(now).utc();
+        }
+    }
+    let fields: Vec<_> = fields.iter().map(|(name, value)| (&**name, &**value)).collect();
+    Redirect::to(&crate::views::query(&fields)).into_response()
 }
 
 #[cfg(test)]
@@ -98,11 +138,11 @@ mod tests {
 
     #[test]
     fn times_are_in_utc_unless_they_say_otherwise() {
-        for text in ["1970-01-01T00:01", "1970-01-01T00:01:00Z", "1970-01-01T01:01+01:00"] {
-            assert_eq!(instant(text), Ok(Instant::from_unix_us(60_000_000)), "{text}");
+        for text in ["1970-01-01T00:01", "1970-01-01T00:01:00Z", "1970-01-01 01:01+01"] {
+            assert_eq!(instant(FROM, text), Ok(Instant::from_unix_us(60_000_000)), "{text}");
         }
-        assert_eq!(last_instant("1970-01-01T00:01"), Ok(Instant::from_unix_us(119_999_999)));
-        assert_eq!(last_instant("9999-12-31"), Ok(awa::engine::limits::RUN_AT_MAX));
-        assert!(instant("yesterday").is_err());
+        assert_eq!(instant(TO, "1970-01-01T00:01"), Ok(Instant::from_unix_us(119_999_999)));
+        assert_eq!(instant(TO, "9999-12-31"), Ok(awa::engine::limits::RUN_AT_MAX));
+        assert!(instant(FROM, "yesterday").is_err() && instant(FROM, "2h").is_err());
     }
 }

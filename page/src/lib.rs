@@ -266,6 +266,7 @@ pub fn router(client: Client, settings: Settings) -> Router {
             .route("/jobs/{job}/discard", post(act::discard));
     }
     let router = router.fallback(layout::not_found).method_not_allowed_fallback(layout::not_found);
+    let router = router.layer(from_fn_with_state(Arc::clone(&app), conditions::pin_relative_times));
     router.layer(from_fn_with_state(Arc::clone(&app), guard::guard)).with_state(app)
 }
 

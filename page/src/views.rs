@@ -76,7 +76,7 @@ pub(crate) async fn job(
 }
 
 /// A query string, such as `?state=failed&queue=mail`. Empty values are left out.
-fn query(of: &[(&str, &str)]) -> String {
+pub(crate) fn query(of: &[(&str, &str)]) -> String {
     let encoded = |text: &str| -> String {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
         let one = |byte: u8| {

@@ -25,10 +25,10 @@ const NOT_ASKED: u8 = Severity::Urgent as u8;
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Doctor {
     /// Report queues whose oldest available job has waited longer than this.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::options::times::seconds)]
     waiting_s: u64,
     /// Report transactions that have been open longer than this.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::options::times::seconds)]
     open_s: u64,
     /// The retention to assume if none is stored.
     #[command(flatten)]

@@ -26,7 +26,7 @@ pub(crate) struct HoldPruning {
     standby: Option<String>,
     /// End the hold after this long, even if the command is still running.
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = crate::options::times::seconds_in(1..))]
     limit_s: u64,
     /// The command and its arguments. No shell is involved.
     #[arg(last = true, required = true, value_name = "COMMAND")]

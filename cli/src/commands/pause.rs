@@ -7,7 +7,7 @@ use awa::{Pause, PauseOutcome};
 use serde_json::{Value, json};
 
 use super::{Done, Place, shown};
-use crate::options::{PauseQueue, Paused};
+use crate::options::{PauseQueue, Paused, times};
 use crate::output::{Failed, NOT_ALLOWED, instant};
 
 /// The queue of a pause as a sentence's subject.
@@ -25,7 +25,7 @@ pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
     let PauseQueue { paused, reason, until, by } = options;
     let by = user(by.clone())?;
     let client = place.client().await?;
-    let until = until.map(awa::system_time);
+    let until = times::resolve(*until, &client).await?.map(awa::system_time);
     let outcome = client.pause(paused.queue.as_deref(), &by, reason, until).await?;
     let (pause, is_stored) = (outcome.holds(), matches!(outcome, PauseOutcome::Paused(_)));
     let mut text = pause_text(pause);

@@ -12,10 +12,10 @@ use super::{Done, Place};
 #[derive(Debug, Args)]
 pub(crate) struct ChangeRetention {
     /// Store this retention for failed jobs, even if it is shorter.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = crate::options::times::seconds)]
     failed_retention_s: Option<u64>,
     /// Store this retention for dead letters and retained completed jobs, even if it is shorter.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = crate::options::times::seconds)]
     dead_letter_retention_s: Option<u64>,
     /// Remove the stored values, except those given by the other flags.
     #[arg(long)]

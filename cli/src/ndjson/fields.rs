@@ -4,11 +4,12 @@ use std::fmt;
 use std::time::Duration;
 
 use awa::engine::{Field, JsonReason, Priority, Shard, check_name, in_range, json, limits, run_at};
-use awa::{Instant, Kind, QueueName, Until, UserError};
+use awa::parse::{self, TimeParser, When};
+use awa::{Kind, QueueName, Until, UserError};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Due, Flaw, JobLine, NdjsonError, rfc3339};
+use super::{Due, Flaw, JobLine, NdjsonError};
 
 /// Every key that a job may have.
 pub(super) const KEYS: [&str; 14] = [
@@ -43,9 +44,9 @@ pub(super) fn job(number: usize, text: &str) -> Result<JobLine, NdjsonError> {
     let kind = stated("kind").ok_or_else(|| line.fails(Flaw::MissingKey("kind")))?;
     let due = match (given("run_at"), given("in_s")) {
         (None, None) => Due::Now,
-        (Some(at), None) => Due::At(at.instant()?),
+        (Some(at), None) => at.due()?,
         (None, Some(after)) => {
-            let wanted = "seconds from now: a number, 0 to 3155760000, with at most six decimals";
+            let wanted = "0 to 3155760000 seconds";
             Due::After(after.seconds_from(Duration::ZERO, wanted)?)
         }
         (Some(_), Some(after)) => return Err(after.fails(Flaw::TwoTimes)),
@@ -73,12 +74,7 @@ pub(super) fn job(number: usize, text: &str) -> Result<JobLine, NdjsonError> {
         due,
         key: unique_key(given)?,
         deadline: given("deadline_s")
-            .map(|v| {
-                v.seconds_from(
-                    limits::DEADLINE_MIN,
-                    "seconds: a number, 0.001 to 3155760000, with at most six decimals",
-                )
-            })
+            .map(|v| v.seconds_from(limits::DEADLINE_MIN, "0.001 to 3155760000 seconds"))
             .transpose()?,
         tags: given("tags").map_or(Ok(Vec::new()), Value::tags)?,
         metadata: given("metadata").map(Value::object).transpose()?,
@@ -99,10 +95,9 @@ fn unique_key<'a>(
     })?;
     let word = until.map(|v| v.string()).transpose()?;
     let until = match (until, word.as_deref(), period) {
-        (Some(_), Some("period"), Some(period)) => Until::For(period.seconds_from(
-            limits::KEY_PERIOD_MIN,
-            "seconds: a number, 1 to 3155760000, with at most six decimals",
-        )?),
+        (Some(_), Some("period"), Some(period)) => {
+            Until::For(period.seconds_from(limits::KEY_PERIOD_MIN, "1 to 3155760000 seconds")?)
+        }
         (Some(until), Some("period"), None) => return Err(until.fails(Flaw::Needs("\"period_s\""))),
         (_, _, Some(period)) => return Err(period.fails(Flaw::Needs("\"until\": \"period\""))),
         (None, _, None) | (_, Some("done"), None) => Until::Done,
@@ -240,20 +235,28 @@ impl<'a> Value<'a> {
         value.map(|v| v as i16).map_err(|error| self.fails(Flaw::Bounds(error)))
     }
 
-    fn instant(&self) -> Result<Instant, NdjsonError> {
-        let wanted = "an instant like \"2026-11-30T08:15:00+01:00\"";
-        let at = rfc3339::parse(&self.string()?);
-        let at = at.ok_or_else(|| self.fails(Flaw::NotA(wanted)))?;
-        // An offset can move the instant beyond the last year's end.
-        match u64::try_from(at.unix_us()) {
-            Ok(us) => run_at(Duration::from_micros(us)).map_err(|e| self.fails(Flaw::Bounds(e))),
-            Err(_) => Ok(at),
+    fn due(&self) -> Result<Due, NdjsonError> {
+        let when = TimeParser::future().parse(&self.string()?);
+        match when.map_err(|error| self.fails(Flaw::Time(error)))? {
+            // An offset can move the instant beyond the last year's end.
+            When::At(at) => match u64::try_from(at.unix_us()).map(Duration::from_micros) {
+                Ok(after) => run_at(after).map(Due::At).map_err(|e| self.fails(Flaw::Bounds(e))),
+                Err(_) => Ok(Due::At(at)),
+            },
+            When::In(delay) if delay <= limits::DELAY_MAX => Ok(Due::After(delay)),
+            When::Ago(_) => Ok(Due::Now),
+            _ => Err(self.fails(Flaw::NotA("a timestamp, or a delay of at most 100 years"))),
         }
     }
 
-    /// A number of seconds from `least` to a century.
+    /// A number of seconds, or a duration in quotes, from `least` to a century.
     fn seconds_from(&self, least: Duration, wanted: &'static str) -> Result<Duration, NdjsonError> {
-        let span = span(self.text).filter(|span| (least..=limits::DELAY_MAX).contains(span));
+        let span = if self.text.starts_with('"') {
+            Some(parse::seconds(&self.string()?).map_err(|error| self.fails(Flaw::Time(error)))?)
+        } else {
+            parse::seconds(self.text).ok()
+        };
+        let span = span.filter(|span| (least..=limits::DELAY_MAX).contains(span));
         span.ok_or_else(|| self.fails(Flaw::NotA(wanted)))
     }
 
@@ -283,18 +286,6 @@ fn tag(text: &str) -> Result<String, UserError> {
         _ if bytes > max => Err(UserError::TooLong { field, bytes, max }),
         _ => Ok(text.to_owned()),
     }
-}
-
-/// Parses a JSON number of seconds; `None` if it is not a number, is negative, finer than a
-/// microsecond or too large.
-fn span(text: &str) -> Option<Duration> {
-    let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    let digits_only = whole.bytes().chain(decimals.bytes()).all(|b| b.is_ascii_digit());
-    if !digits_only || decimals.len() > 6 {
-        return None;
-    }
-    let fraction_us = format!("{decimals:0<6}").parse::<u32>().ok()?;
-    Some(Duration::new(whole.parse().ok()?, fraction_us * 1_000))
 }
 
 /// The members of an object in the order of the text, with repeated ones, all as written.

@@ -220,17 +220,22 @@ fn texts_have_their_type_and_length() {
 
 #[test]
 fn a_time_is_given_once_and_well() {
-    let instant = "$.run_at: must be an instant like \"2026-11-30T08:15:00+01:00\"";
-    fails(r#"{"kind":"k","run_at":"tomorrow"}"#, 1, 22, instant);
+    let no_zone = refused(r#"{"kind":"k","run_at":"2026-11-30 08:15"}"#).to_string();
+    assert!(no_zone.starts_with("line 1, column 22: $.run_at: "), "{no_zone}");
+    assert!(no_zone.contains("no time zone"), "{no_zone}");
+    for field in [r#""run_at":"in 10 min""#, r#""in_s":"10m""#, r#""in_s":"600""#, r#""in_s":6e2"#]
+    {
+        let read = jobs(&format!(r#"{{"kind":"k",{field}}}"#));
+        assert_eq!(read[0].due, Due::After(Duration::from_secs(600)), "{field}");
+    }
     fails(r#"{"kind":"k","run_at":1796026530}"#, 1, 22, "$.run_at: must be text in quotes");
-    let seconds =
-        "$.in_s: must be seconds from now: a number, 0 to 3155760000, with at most six decimals";
+    let seconds = "$.in_s: must be 0 to 3155760000 seconds";
     let (late, uncounted) = ("3155760000.000001", "99999999999999999999");
-    for value in ["-1", "1e3", "0.0000001", "\"5\"", late, uncounted] {
+    for value in ["-1", "1e10", "true", "\"36526d\"", late, uncounted] {
         fails(format!(r#"{{"kind":"k","in_s":{value}}}"#), 1, 20, seconds);
     }
     let century = limits::DELAY_MAX.as_micros() as u64;
-    for (value, us) in [("0", 0), ("0.000001", 1), ("3155760000.000000", century)] {
+    for (value, us) in [("0", 0), ("0.000001", 1), ("1e-9", 1), ("3155760000.000000", century)] {
         let read = jobs(&format!(r#"{{"kind":"k","in_s":{value}}}"#));
         assert_eq!(read[0].due, Due::After(Duration::from_micros(us)));
     }
@@ -258,8 +263,8 @@ fn a_key_is_held_as_the_line_says() {
     }
     assert_eq!(jobs(r#"{"kind":"k","key":"a"}"#)[0].key, Some(("a".to_owned(), Until::Done)));
     let words = "must be done, started, in_turn, replaced, period or forever";
-    let seconds = "must be seconds: a number, 1 to 3155760000, with at most six decimals";
-    let limit = "must be seconds: a number, 0.001 to 3155760000, with at most six decimals";
+    let seconds = "must be 1 to 3155760000 seconds";
+    let limit = "must be 0.001 to 3155760000 seconds";
     for (keys, column, message) in [
         (r#""key":"""#, 19, "$.key: key must not be empty"),
         (r#""key":"a\nb""#, 19, "$.key: key holds a control character"),

@@ -1,11 +1,10 @@
 //! Options that select jobs: for lists, cancels, retries and discards.
 
-use std::time::Duration;
-
+use awa::parse::When;
 use awa::{Client, Instant, JobFilter, JobId, JobState, Kind, QueueName};
 use clap::{ArgGroup, Args};
 
-use super::{Retention, instant, state};
+use super::{Retention, state, times};
 use crate::output::Failed;
 
 /// Conditions that commands on jobs share.
@@ -21,37 +20,32 @@ pub(crate) struct Conditions {
     #[arg(long, value_name = "TEXT")]
     pub(crate) error: Option<String>,
     /// Only jobs that finished (or, if unfinished, were enqueued) at or after this time: a
-    /// timestamp such as 2026-11-30T08:15:00+01:00, or an age such as 90s, 30m, 2h or 7d.
-    #[arg(long, value_name = "TIME", value_parser = when)]
+    /// timestamp such as 2026-11-30T08:15:00+01:00, a date in UTC, or an age such as 30m or 7d.
+    #[arg(long, value_name = "TIME", value_parser = times::since)]
     pub(crate) since: Option<When>,
-    /// Like --since, but at or before this time.
-    #[arg(long, value_name = "TIME", value_parser = when)]
+    /// Like --since, but at or before this time. A date includes the whole day.
+    #[arg(long, value_name = "TIME", value_parser = times::until)]
     pub(crate) until: Option<When>,
-}
-
-/// A time, or how long ago it was on the database's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum When {
-    At(Instant),
-    Ago(Duration),
 }
 
 impl Conditions {
     /// The filter. Times that are given as ages are counted from the database's clock.
     pub(crate) async fn filter(&self, client: &Client) -> Result<JobFilter, Failed> {
         let Self { queue, kind, error, since, until } = self;
-        let ages = [since, until].into_iter().flatten().any(|when| matches!(when, When::Ago(_)));
-        let now = if ages { client.database_time().await? } else { Instant::FIRST };
-        let at = |when: &When| match when {
-            When::At(at) => *at,
-            When::Ago(ago) => now.before((*ago).into()),
-        };
+        let has_ages = [since, until].into_iter().flatten().any(|when| when.absolute().is_none());
+        let now = if has_ages { client.database_time().await? } else { Instant::FIRST };
+        let [since, until] = [since, until].map(|when| when.map(|when| when.resolve(now)));
+        if let Some((since, until)) = since.zip(until).filter(|(since, until)| until < since) {
+            let (since, until) = (since.rfc3339(), until.rfc3339());
+            let why = format!("the period is empty: --until ({until}) is before --since ({since})");
+            return Err(Failed::input(why));
+        }
         Ok(JobFilter {
             queue: queue.as_deref().map(QueueName::existing).transpose()?,
             kind: kind.as_deref().map(Kind::existing).transpose()?,
             error: error.clone(),
-            since: since.as_ref().map(at),
-            until: until.as_ref().map(at),
+            since,
+            until,
         })
     }
 }
@@ -178,29 +172,8 @@ pub(crate) struct Cancel {
     /// It starts when the worker learns of the cancellation; a command run by `awa work --exec`
     /// receives SIGTERM then. If the attempt has not ended 10 s after the grace period (and at
     /// least 21 s in total), the job is force-cancelled.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = times::seconds)]
     pub(crate) grace_s: u64,
-}
-
-/// Parses a duration such as `90s` or `7d`.
-pub(super) fn duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let seconds: u64 = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        "d" => 86_400,
-        _ => return None,
-    };
-    Some(Duration::from_secs(number.parse::<u64>().ok()?.checked_mul(seconds)?))
-}
-
-/// The time that `text` names.
-fn when(text: &str) -> Result<When, String> {
-    match duration(text) {
-        Some(ago) => Ok(When::Ago(ago)),
-        None => instant(text).map(When::At).map_err(|why| format!("{why}, or an age such as 30m")),
-    }
 }
 
 fn ended(word: &str) -> Result<JobState, String> {
@@ -218,20 +191,4 @@ fn one_of(word: &str, states: &[JobState]) -> Result<JobState, String> {
         let words: Vec<_> = states.iter().map(|state| state.as_str()).collect();
         format!("one of {}", words.join(", "))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A time is given as such, or by how long ago it was.
-    #[test]
-    fn times_are_read() {
-        assert_eq!(when("90s"), Ok(When::Ago(Duration::from_secs(90))));
-        assert_eq!(when("7d"), Ok(When::Ago(Duration::from_secs(7 * 86_400))));
-        assert_eq!(when("1970-01-01T00:00:01Z"), Ok(When::At(Instant::from_unix_us(1_000_000))));
-        for wrong in ["", "h", "-1h", "1w", "é", "99999999999999999999s", "yesterday"] {
-            assert!(when(wrong).unwrap_err().ends_with("or an age such as 30m"), "{wrong:?}");
-        }
-    }
 }

@@ -6,7 +6,7 @@ use awa::Rate;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 const SET_HELP: &str = "\
-A rate is COUNT/PERIOD, such as 50/s, 1000/h or 100/5m. The units are ms, s, m, h and d.
+A rate is COUNT/PERIOD, such as 50/s, 1000/h or 100/5m. The period is any duration.
 A new rate keeps a custom burst; a default burst follows the rate.
 
   awa limit set hooks --running 200 --group-by tenant --group-running 5
@@ -47,7 +47,7 @@ pub(crate) enum Action {
         #[command(flatten)]
         group: Group,
         /// Resume automatically after this long, such as 90s, 30m, 2h or 7d. Default: never.
-        #[arg(long = "for", value_name = "DURATION", value_parser = super::workflows::duration)]
+        #[arg(long = "for", value_name = "DURATION", value_parser = super::times::duration)]
         duration: Option<Duration>,
     },
     /// End a group's pause, including one set by a handler. Exits with 3 if it is not paused.
@@ -132,21 +132,13 @@ pub(crate) enum Setting {
 
 /// Parses `COUNT/PERIOD`. The library checks the ranges.
 fn rate(text: &str) -> Result<Rate, String> {
-    let parse = || {
-        let (count, period) = text.split_once('/')?;
-        let (units, unit) = period.split_at(period.find(|c: char| !c.is_ascii_digit())?);
-        let unit_ms: u64 = match unit {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" | "min" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return None,
-        };
-        let units = if units.is_empty() { 1 } else { units.parse().ok()? };
-        Some(Rate::new(count.parse().ok()?, Duration::from_millis(unit_ms.checked_mul(units)?)))
-    };
-    parse().ok_or_else(|| "expected a whole number per period, such as 50/s or 100/5m".to_owned())
+    let expected = "expected a whole number per period, such as 50/s or 100/5m";
+    let (count, period) = text.split_once('/').ok_or(expected)?;
+    let count = count.trim().parse().map_err(|_| expected)?;
+    let period = period.trim();
+    let one = if period.starts_with(|c: char| c.is_ascii_digit()) { "" } else { "1" };
+    let period = awa::parse::duration(&format!("{one}{period}"));
+    Ok(Rate::new(count, period.map_err(|error| format!("{expected}; {error}"))?))
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ pub(crate) enum Workflows {
         /// Handle of the job or batch.
         handle: String,
         /// Wait up to this long for it to finish, such as 90s, 30m, 2h or 7d.
-        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        #[arg(long, value_name = "DURATION", value_parser = super::times::duration)]
         wait: Option<Duration>,
     },
     /// Send a signal to the job that created a token.
@@ -101,7 +101,7 @@ pub(crate) enum Batch {
         /// Handle of the batch.
         handle: String,
         /// Grace period for running members to stop.
-        #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+        #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = super::times::seconds)]
         grace_s: u64,
     },
 }
@@ -122,10 +122,4 @@ pub(crate) struct Jobs {
     /// Also enqueue the --on-failure job for each input job that is cancelled.
     #[arg(long, requires = "on_failure")]
     pub(crate) on_cancel: bool,
-}
-
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = "expected a duration such as 90s, 30m, 2h or 7d, of at most 100 years";
-    let read = super::jobs::duration(text).filter(|read| *read <= awa::engine::limits::DELAY_MAX);
-    read.ok_or_else(|| wrong.to_owned())
 }

@@ -40,7 +40,7 @@ fn a_list_shows_errors_and_takes_filters() {
     bench
         .run(&["list", "--state", "failed", "--error", ""])
         .fails(65, &["error must not be empty"]);
-    run(&["list", "--state", "failed", "--since", "1w"]).fails(2, &["--since", "such as 30m"]);
+    run(&["list", "--state", "failed", "--since", "soon"]).fails(2, &["--since", "such as 30m"]);
 }
 
 /// A dry run says how many jobs match, and when it looked: with that time, the command takes no later ones.

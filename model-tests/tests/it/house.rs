@@ -80,10 +80,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres", "tokio"]),
-    (
-        "awa-page",
-        &["awa", "axum", "futures-util", "jiff", "maud", "serde", "serde_json", "sha2", "tokio"],
-    ),
+    ("awa-page", &["awa", "axum", "futures-util", "maud", "serde", "serde_json", "sha2", "tokio"]),
     (
         "awa-cli",
         &[

@@ -216,8 +216,8 @@ fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
             label { "Kind" input type="text" name="kind" value=(asked.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
             label { "Error contains" input type="text" name="error" value=(asked.jobs.error) spellcheck="false" autocapitalize="off"; }
             label { "Unique key" input type="text" name="key" value=(asked.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
-            label { (event) " from (UTC)" input type="datetime-local" name="from" value=(asked.jobs.from); }
-            label { "to" input type="datetime-local" name="to" value=(asked.jobs.to); }
+            label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
+            label { "to" input.when type="text" name="to" value=(asked.jobs.to) placeholder="any time" spellcheck="false"; }
             button { "Filter" }
         }
     }

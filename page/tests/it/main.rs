@@ -7,5 +7,6 @@ mod common;
 mod limits;
 mod many_queues;
 mod retention;
+mod times;
 mod views;
 mod workflows;
