@@ -223,8 +223,10 @@ impl Client {
         &self.process
     }
 
-    /// Runs operations in callers' transactions.
-    pub(crate) fn embedded(&self) -> &Embedded {
+    /// Runs operations in callers' transactions. Intended for the `awa` command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn embedded(&self) -> &Embedded {
         &self.shared.embedded
     }
 

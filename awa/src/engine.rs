@@ -28,6 +28,7 @@ pub use awa_driver::{
 
 pub use crate::client::{PruneReport, installations, lock_schema_name};
 pub use crate::doctor::{RingOutlook, SlotPin};
+pub use crate::job::digest::{JobsDigester, token_digest};
 pub use crate::process::{Host, TaskGate, gated};
 
 /// Returns the statement that gives a tool's own transaction the idle timeout of Awa's transactions,

@@ -107,7 +107,9 @@ pub(crate) async fn run(options: Options) -> Done {
             Ok(ExitCode::SUCCESS)
         }
         Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
-        Command::Enqueue { file, queue } => enqueue::enqueue(&place, &file, &queue).await,
+        Command::Enqueue { input, token } => {
+            enqueue::enqueue(&place, &input, token.as_deref()).await
+        }
         Command::Workflows(command) => workflows::run(&place, command).await,
         Command::Work(options) => work::work(&place, options).await,
         Command::Serve(options) => serve::serve(&place, options).await,

@@ -7,7 +7,7 @@ mod commands;
 mod demo;
 mod draw;
 mod init;
-mod ndjson;
+mod input;
 mod options;
 mod output;
 mod progress;

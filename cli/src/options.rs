@@ -11,7 +11,6 @@ pub(crate) mod serve;
 pub(crate) mod times;
 pub(crate) mod workflows;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use awa::engine::Ring;
@@ -97,15 +96,15 @@ pub(crate) enum Command {
         /// Queue name.
         queue: String,
     },
-    /// Enqueue jobs from NDJSON, atomically.
-    #[command(after_help = crate::ndjson::HELP)]
+    /// Enqueue jobs from JSON or NDJSON, atomically.
+    #[command(after_help = crate::input::HELP)]
     Enqueue {
-        /// Input file, or `-` for standard input.
-        #[arg(default_value = "-")]
-        file: PathBuf,
-        /// Queue for lines that do not specify one. It must be declared.
-        #[arg(long, default_value = "default")]
-        queue: String,
+        #[command(flatten)]
+        input: workflows::Input,
+        /// Idempotency token. For 24 hours, repeating the command with the same token and jobs
+        /// enqueues nothing and reports the original ids.
+        #[arg(long)]
+        token: Option<String>,
     },
     #[command(flatten)]
     Workflows(workflows::Workflows),

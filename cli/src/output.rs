@@ -51,6 +51,11 @@ impl Failed {
         Self { what: format!("{}. {also}", self.what), ..self }
     }
 
+    /// Whether the input is at fault.
+    pub(crate) fn is_input(&self) -> bool {
+        self.code == BAD_INPUT
+    }
+
     pub(crate) fn code(&self) -> ExitCode {
         ExitCode::from(self.code)
     }

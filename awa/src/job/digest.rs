@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
-use super::JobParts;
+use super::{Job, JobParts};
 
 /// Returns the stored form of a unique key, for [`ListFilter::key`](crate::ListFilter::key). The
 /// SQL function `enqueue_keyed` computes the same digest.
@@ -17,16 +17,42 @@ pub fn key_digest(kind: &Kind, key: &str) -> JobKey {
     JobKey(digest.finalize().into())
 }
 
-/// A token as it is stored. No kind is empty, so it is the key of no job.
-pub(crate) fn token_digest(token: &str) -> JobKey {
+/// Returns the stored form of an idempotency token. No kind is empty, so it is the key of no job.
+#[must_use]
+pub fn token_digest(token: &str) -> JobKey {
     JobKey(Sha256::new_with_prefix("\n").chain_update(token).finalize().into())
 }
 
 /// A digest of the jobs' kinds, queues, unique keys and args. Times are left out: they may count from the moment of the call.
 /// All releases must compute the same, since a process may be replaced before it repeats its call.
 pub(crate) fn jobs_digest(jobs: &[JobParts]) -> Result<JobsDigest, UserError> {
-    let mut digest = Sha256::new();
-    for job in jobs {
+    let mut digester = JobsDigester::default();
+    jobs.iter().try_for_each(|job| digester.add_parts(job))?;
+    Ok(digester.finish())
+}
+
+/// Computes, one job at a time, the digest that [`Client::enqueue_once`](crate::Client::enqueue_once)
+/// stores with its token.
+#[derive(Clone, Debug, Default)]
+pub struct JobsDigester(Sha256);
+
+impl JobsDigester {
+    /// Adds the next job.
+    ///
+    /// # Errors
+    /// Fails if the job is invalid.
+    pub fn add(&mut self, job: &Job) -> Result<(), UserError> {
+        self.add_parts(job.0.as_ref().map_err(Clone::clone)?)
+    }
+
+    /// Returns the digest of the jobs so far.
+    #[must_use]
+    pub fn finish(self) -> JobsDigest {
+        JobsDigest(self.0.finalize().into())
+    }
+
+    fn add_parts(&mut self, job: &JobParts) -> Result<(), UserError> {
+        let digest = &mut self.0;
         for name in [job.kind.as_str(), job.queue.as_str()] {
             digest.update(name);
             digest.update("\n");
@@ -34,10 +60,10 @@ pub(crate) fn jobs_digest(jobs: &[JobParts]) -> Result<JobsDigest, UserError> {
         if let Some((JobKey(key), _)) = job.held_key()? {
             digest.update(key);
         }
-        add_json(&mut digest, &job.args);
+        add_json(digest, &job.args);
         digest.update("\n");
+        Ok(())
     }
-    Ok(JobsDigest(digest.finalize().into()))
 }
 
 /// Adds a JSON document, with the members of each object by name: a `HashMap` gives them in another order each time.
@@ -65,7 +91,6 @@ fn add_json(digest: &mut Sha256, text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::Job;
 
     /// The same args in another spelling are the same, and a value at another place is not.
     #[test]

@@ -15,7 +15,7 @@ use super::scene::{QUEUES, Scene};
 use super::shipped::{Expected, JOBS};
 use super::work::{Version, run_jobs};
 use crate::draw::thousands;
-use crate::ndjson::read_jobs;
+use crate::input::read_jobs;
 use crate::output::{self, Failed};
 use crate::wording::counted;
 

@@ -52,7 +52,7 @@ impl Expected {
 mod tests {
     use super::*;
     use crate::demo::handlers;
-    use crate::ndjson::{JobLine, read_jobs};
+    use crate::input::{JobLine, read_jobs};
 
     fn outcome(job: &JobLine) -> Result<(), String> {
         match job.kind.as_str() {

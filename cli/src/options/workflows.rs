@@ -32,7 +32,7 @@ Exit codes:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workflows {
-    /// Enqueue tracked jobs from NDJSON, atomically, and print a handle for each.
+    /// Enqueue tracked jobs from JSON, atomically, and print a handle for each.
     ///
     /// A tracked job has a result, and can have dependencies and a failure hook.
     #[command(after_help = TRACK_HELP)]
@@ -70,7 +70,7 @@ pub(crate) enum Workflows {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Batch {
-    /// Enqueue up to 100,000 jobs from NDJSON as a batch, atomically.
+    /// Enqueue up to 100,000 jobs from JSON as a batch, atomically.
     ///
     /// The input is the same as for `awa enqueue`, without unique keys. Prints the handle of the
     /// batch and, on a second line, that of its follow-up.
@@ -106,15 +106,26 @@ pub(crate) enum Batch {
     },
 }
 
-/// The jobs to enqueue.
+/// Where jobs are read from.
 #[derive(Debug, Args)]
-pub(crate) struct Jobs {
+pub(crate) struct Input {
     /// Input file, or `-` for standard input.
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
     /// Queue for jobs that do not specify one. It must be declared.
     #[arg(long, default_value = "default")]
     pub(crate) queue: String,
+    /// Read only args: each input value, or each item of one array, is the args of a job of this
+    /// kind.
+    #[arg(long)]
+    pub(crate) kind: Option<String>,
+}
+
+/// The jobs to enqueue.
+#[derive(Debug, Args)]
+pub(crate) struct Jobs {
+    #[command(flatten)]
+    pub(crate) input: Input,
     /// Job to enqueue for each input job that fails permanently: a JSON object like an input line,
     /// without a key or a run time.
     #[arg(long, value_name = "JOB")]

@@ -12,6 +12,7 @@ mod demo;
 mod deprecated;
 mod doctor;
 mod guards;
+mod imports;
 mod limits;
 mod names;
 mod parsers;

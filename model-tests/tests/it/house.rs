@@ -99,6 +99,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "serde",
             "serde_json",
             "sha2",
+            "tempfile",
             "tokio",
             "tracing",
             "tracing-subscriber",

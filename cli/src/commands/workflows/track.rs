@@ -6,21 +6,20 @@ use awa::{Client, Connector, Handle, Job, Tracked, tokio_postgres};
 use serde_json::json;
 
 use super::looked_up;
-use crate::commands::enqueue::{self, Piece, Source};
+use crate::commands::enqueue::{self, Chunk, Source};
 use crate::commands::{Done, Place};
-use crate::ndjson::{JobLine, read_jobs};
+use crate::input::{JobLine, read_jobs};
 use crate::options::workflows::Jobs;
 use crate::output::Failed;
 use crate::progress::Unit;
 
 pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Done {
     let parents = after.iter().map(|text| text.parse()).collect::<Result<Vec<Handle>, _>>()?;
-    let (source, mut piece, largest) = read(place, options)?;
-    piece.jobs = piece.jobs.into_iter().map(|job| job.after(&parents)).collect();
+    let (source, mut chunk) = read(place, options)?;
+    chunk.jobs = chunk.jobs.into_iter().map(|job| job.after(&parents)).collect();
     let client = place.client().await?;
-    let store = async |connection: &mut _| {
-        Ok(store(place, connection, &client, &source, piece, largest).await)
-    };
+    let store =
+        async |connection: &mut _| Ok(store(place, connection, &client, &source, chunk).await);
     let tracked = Connector::from_text(&place.url())?.with(store).await??;
     client.flush_notifications().await;
     let handles: Vec<_> = tracked.iter().map(|job| job.handle().to_string()).collect();
@@ -34,8 +33,7 @@ async fn store(
     connection: &mut tokio_postgres::Client,
     client: &Client,
     source: &Source,
-    Piece { jobs, places, .. }: Piece,
-    largest: usize,
+    Chunk { jobs, places, largest, .. }: Chunk,
 ) -> Result<Vec<Tracked>, Failed> {
     let bar = place.progress.bar("Enqueuing", Some(jobs.len() as u64), Unit::Jobs);
     let transaction = enqueue::begin(connection, largest).await?;
@@ -55,8 +53,8 @@ async fn store(
 }
 
 pub(super) async fn batch(place: &Place, options: &Jobs, then: Option<&str>) -> Done {
-    let follow_up = then.map(|text| job_of("--then", text, &options.queue)).transpose()?;
-    let (source, Piece { jobs, places, .. }, _) = read(place, options)?;
+    let follow_up = then.map(|text| job_of("--then", text, &options.input.queue)).transpose()?;
+    let (source, Chunk { jobs, places, .. }) = read(place, options)?;
     let client = place.client().await?;
     let mut batch = client.batch(jobs);
     if let Some(follow_up) = follow_up {
@@ -76,18 +74,16 @@ pub(super) async fn batch(place: &Place, options: &Jobs, then: Option<&str>) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the jobs and attaches their failure hook. Also returns the size of the largest job.
-fn read(place: &Place, options: &Jobs) -> Result<(Source, Piece, usize), Failed> {
+/// Reads the jobs and attaches their failure hook.
+fn read(place: &Place, options: &Jobs) -> Result<(Source, Chunk), Failed> {
     let hook = options.on_failure.as_deref();
-    let hook = hook.map(|text| job_of("--on-failure", text, &options.queue)).transpose()?;
-    let (source, lines) = Source::read(place, &options.file, &options.queue)?;
-    let largest = lines.iter().map(JobLine::bytes).max().unwrap_or(0);
-    let mut piece = source.piece(lines)?;
+    let hook = hook.map(|text| job_of("--on-failure", text, &options.input.queue)).transpose()?;
+    let (source, mut chunk) = Source::read(place, &options.input)?;
     if let Some(hook) = hook {
         let attach = if options.on_cancel { Job::on_failure_or_cancel } else { Job::on_failure };
-        piece.jobs = piece.jobs.into_iter().map(|job| attach(job, hook.clone())).collect();
+        chunk.jobs = chunk.jobs.into_iter().map(|job| attach(job, hook.clone())).collect();
     }
-    Ok((source, piece, largest))
+    Ok((source, chunk))
 }
 
 /// The job that a flag describes.
@@ -96,6 +92,6 @@ pub(crate) fn job_of(flag: &str, text: &str, queue: &str) -> Result<Job, Failed>
         read_jobs(text.as_bytes()).map_err(|why| Failed::input(format!("{flag}: {why}")))?;
     match <[JobLine; 1]>::try_from(lines) {
         Ok([line]) => line.into_job(queue),
-        Err(_) => Err(Failed::input(format!("{flag}: expected one job, on one line"))),
+        Err(_) => Err(Failed::input(format!("{flag}: expected one job"))),
     }
 }

@@ -1,4 +1,6 @@
-//! Tests which NDJSON is accepted, and which is refused with the place of the flaw.
+//! Tests which input is accepted, and which is rejected with the position of the flaw.
+
+mod forms;
 
 use std::io::{BufReader, Cursor, Read};
 
@@ -8,7 +10,7 @@ fn jobs(text: &str) -> Vec<JobLine> {
     read_jobs(text.as_bytes()).unwrap_or_else(|error| panic!("{text:?}: {error}"))
 }
 
-fn refused(input: impl AsRef<[u8]>) -> NdjsonError {
+fn refused(input: impl AsRef<[u8]>) -> InputError {
     let input = input.as_ref();
     match read_jobs(input) {
         Ok(jobs) => panic!("{:?} was taken as {jobs:?}", String::from_utf8_lossy(input)),
@@ -106,11 +108,11 @@ fn malformed_json_has_its_place() {
         ("\n{\"kind\":\"k\",}", 2, 13, "$: not valid JSON"),
         (r#"{"kind":"é","args":{"a":[1,2,}]}}"#, 1, 30, "$.args.a[2]: not valid JSON"),
         (r#"{"kind":"k","args":01}"#, 1, 21, "$.args: not valid JSON"),
-        (r#"{"kind":"k"} {"kind":"l"}"#, 1, 14, "$: not valid JSON"),
+        ("{\"kind\":\"k\"\n{\"kind\":\"l\"}", 1, 12, "$: not valid JSON"),
+        ("[{\"kind\":\"k\",\n  \"args\":[1,\n    x]}]", 3, 5, "$.args[1]: not valid JSON"),
         (r#"{"kind":"k""#, 1, 12, "$: not valid JSON"),
-        ("{'kind':1}", 1, 2, "$: not valid JSON"),
-        ("kind: k", 1, 1, "$: not valid JSON"),
-        ("  [1]", 1, 3, "$: must be an object with a job's keys"),
+        ("kind", 1, 1, "$: not valid JSON"),
+        ("  [1]", 1, 4, "$: must be an object with a job's keys"),
         ("\"text\"", 1, 1, "$: must be an object with a job's keys"),
         ("{\"kind\":\"a\tb\"}", 1, 11, "$.kind: not valid JSON"),
     ];
@@ -286,17 +288,23 @@ fn a_key_is_held_as_the_line_says() {
 fn bytes_that_are_no_utf8_are_refused_with_their_place() {
     let mut input = b"{\"kind\":\"k\"}\n{\"kind\":\"\xc3\xa9".to_vec();
     input.extend(b"\xff\"}\n");
-    fails(input, 2, 11, "byte 12 of the line is not UTF-8");
-    fails(b"\xff\xfe{\0", 1, 1, "byte 1 of the line is not UTF-8");
-    fails(b"\xef\xbb\xbf{\xc3", 1, 2, "byte 5 of the line is not UTF-8");
-    fails("\u{feff}\u{feff}{}", 1, 1, "$: not valid JSON");
+    fails(input, 2, 11, "byte 12 of the line is not UTF-8; convert the input to UTF-8");
+    fails(
+        b"\xef\xbb\xbf{\xc3",
+        1,
+        2,
+        "byte 5 of the line is not UTF-8; convert the input to UTF-8",
+    );
+    let half = "the input begins as UTF-16, but is not valid UTF-16 here";
+    fails(b"\xff\xfe{\0\"\0\x00\xd8\"\0", 1, 3, half);
+    fails(b"\xff\xfe{\0}", 1, 2, half);
 }
 
 #[test]
 fn a_line_is_bounded_and_read_no_further() {
     let endless = std::io::repeat(b'x').take(u64::MAX);
     let error = read_jobs(BufReader::with_capacity(1 << 16, endless)).unwrap_err();
-    assert_eq!(error.to_string(), "line 1, column 1: the line is longer than 17825792 bytes");
+    assert_eq!(error.to_string(), "line 1, column 1: the job is longer than 17825792 bytes");
 }
 
 #[test]
@@ -357,6 +365,6 @@ fn the_help_tells_of_every_key() {
         assert!(facts.iter().all(|fact| told.contains(fact.as_str())), "{told}");
         assert!(told.contains("default") || key == "kind", "{told}");
     }
-    assert!(HELP.contains(&LINE_BYTES_MAX.to_string()));
+    assert!(HELP.contains(&JOB_BYTES_MAX.to_string()));
     assert!(HELP.lines().all(|line| line.chars().count() <= 88), "{HELP}");
 }

@@ -1,4 +1,4 @@
-//! Parses one line into one job.
+//! Parses one JSON value into one job.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use awa::{Kind, QueueName, Until, UserError};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Due, Flaw, JobLine, NdjsonError};
+use super::{Due, Flaw, InputError, JobLine, Position};
 
 /// Every key that a job may have.
 pub(super) const KEYS: [&str; 14] = [
@@ -29,9 +29,35 @@ pub(super) const KEYS: [&str; 14] = [
     "metadata",
 ];
 
-/// Parses `text`, the line of this `number`, into a job.
-pub(super) fn job(number: usize, text: &str) -> Result<JobLine, NdjsonError> {
-    let line = Line { number, text };
+/// Makes a job of `kind` whose args are `text`.
+pub(super) fn args(start: Position, text: &str, kind: &Kind) -> Result<JobLine, InputError> {
+    let line = Line { start, text };
+    json::check(text).map_err(|error| line.not_storable(text, "$", error))?;
+    if text.contains("\"kind\"") && text.contains("\"args\"") {
+        let values = line.values().unwrap_or_default();
+        if ["kind", "args"].iter().all(|key| values.iter().any(|value| value.key == *key)) {
+            return Err(start.fails(Flaw::WholeJob));
+        }
+    }
+    Ok(JobLine {
+        line: start.line,
+        kind: kind.clone(),
+        args: text.to_owned(),
+        queue: None,
+        priority: Priority(limits::PRIORITY_DEFAULT),
+        shard: Shard(0),
+        max_attempts: limits::ATTEMPTS_DEFAULT,
+        due: Due::Now,
+        key: None,
+        deadline: None,
+        tags: Vec::new(),
+        metadata: None,
+    })
+}
+
+/// Parses `text`, which begins at `start`, into a job.
+pub(super) fn job(start: Position, text: &str) -> Result<JobLine, InputError> {
+    let line = Line { start, text };
     let values = line.values()?;
     // `null` means the same as an absent key, except for `args`, which may be `null`, and `kind`,
     // which has no default.
@@ -52,7 +78,7 @@ pub(super) fn job(number: usize, text: &str) -> Result<JobLine, NdjsonError> {
         (Some(_), Some(after)) => return Err(after.fails(Flaw::TwoTimes)),
     };
     Ok(JobLine {
-        line: number,
+        line: start.line,
         kind: kind.name(Kind::new)?,
         args: stated("args").map_or("{}", |v| v.text).to_owned(),
         queue: given("queue").map(|v| v.name(QueueName::new)).transpose()?,
@@ -84,7 +110,7 @@ pub(super) fn job(number: usize, text: &str) -> Result<JobLine, NdjsonError> {
 /// The unique key of a job, and how long it holds it.
 fn unique_key<'a>(
     given: impl Fn(&'static str) -> Option<&'a Value<'a>>,
-) -> Result<Option<(String, Until)>, NdjsonError> {
+) -> Result<Option<(String, Until)>, InputError> {
     let (until, period) = (given("until"), given("period_s"));
     let Some(key) = given("key") else {
         let alone = until.or(period);
@@ -113,9 +139,10 @@ fn unique_key<'a>(
     Ok(Some((key, until)))
 }
 
+/// The text of one job, which can span several lines.
 #[derive(Clone, Copy)]
 struct Line<'a> {
-    number: usize,
+    start: Position,
     text: &'a str,
 }
 
@@ -131,7 +158,7 @@ struct Value<'a> {
 
 impl<'a> Line<'a> {
     /// The members of the line's object: known keys, none twice, each value one that can be stored.
-    fn values(self) -> Result<Vec<Value<'a>>, NdjsonError> {
+    fn values(self) -> Result<Vec<Value<'a>>, InputError> {
         let members: Members<'a> =
             serde_json::from_str(self.text).map_err(|error| self.malformed(&error))?;
         let mut values: Vec<Value<'a>> = Vec::with_capacity(members.0.len());
@@ -152,48 +179,51 @@ impl<'a> Line<'a> {
     }
 
     /// The characters of a key. A key that holds half a surrogate pair is an error.
-    fn key(self, text: &'a str) -> Result<String, NdjsonError> {
+    fn key(self, text: &'a str) -> Result<String, InputError> {
         serde_json::from_str(text).map_err(|error| match json::check(text) {
-            Err(UserError::Json { reason, column, .. }) => {
-                let mut fails = self.fails_at(text, "$".to_owned(), Flaw::Json(reason));
-                fails.column += column - 1;
-                fails
-            }
+            Err(error @ UserError::Json { .. }) => self.not_storable(text, "$", error),
             Ok(_) | Err(_) => self.malformed(&error),
         })
     }
 
     /// The error for a line that serde_json did not accept as an object. Core knows the path and
     /// the character, serde_json only the byte.
-    fn malformed(self, error: &serde_json::Error) -> NdjsonError {
-        let start = self.text.trim_start();
+    fn malformed(self, error: &serde_json::Error) -> InputError {
         match json::check(self.text) {
-            Err(UserError::Json { path, reason, column, .. }) => {
-                let (line, flaw) = (self.number, Flaw::Json(reason));
-                NdjsonError { line, column, path: Some(path), flaw }
-            }
-            Ok(_) | Err(_) if !start.starts_with('{') => {
-                self.fails_at(start, "$".to_owned(), Flaw::NotA("an object with a job's keys"))
+            Err(error @ UserError::Json { .. }) => self.not_storable(self.text, "$", error),
+            Ok(_) | Err(_) if !self.text.starts_with('{') => {
+                self.fails(Flaw::NotA("an object with a job's keys"))
             }
             Ok(_) | Err(_) => {
-                let before = &self.text.as_bytes()[..error.column().min(self.text.len())];
-                let column = String::from_utf8_lossy(before).chars().count().max(1);
-                let flaw = Flaw::Json(JsonReason::Syntax);
-                NdjsonError { line: self.number, column, path: None, flaw }
+                let line = self.text.split('\n').nth(error.line().saturating_sub(1));
+                let before = line.unwrap_or_default().bytes().take(error.column());
+                let column = String::from_utf8_lossy(&Vec::from_iter(before)).chars().count();
+                let fails = self.start.fails(Flaw::Json(JsonReason::Syntax));
+                fails.moved(error.line().max(1), column.max(1))
             }
         }
     }
 
+    /// Locates an error of the JSON checker in `part`, which is at `path`.
+    fn not_storable(self, part: &str, path: &str, error: UserError) -> InputError {
+        match error {
+            UserError::Json { path: inner, reason, line, column, .. } => {
+                let path = path.to_owned() + inner.strip_prefix('$').unwrap_or(&inner);
+                self.fails_at(part, path, Flaw::Json(reason)).moved(line, column)
+            }
+            other => self.fails_at(part, path.to_owned(), Flaw::Bounds(other)),
+        }
+    }
+
     /// The error for the line's object as a whole.
-    fn fails(self, flaw: Flaw) -> NdjsonError {
-        self.fails_at(self.text.trim_start(), "$".to_owned(), flaw)
+    fn fails(self, flaw: Flaw) -> InputError {
+        self.fails_at(self.text, "$".to_owned(), flaw)
     }
 
     /// The error for `part`, a part of the line's own text.
-    fn fails_at(self, part: &str, path: String, flaw: Flaw) -> NdjsonError {
-        let at = part.as_ptr().addr() - self.text.as_ptr().addr();
-        let column = 1 + self.text[..at].chars().count();
-        NdjsonError { line: self.number, column, path: Some(path), flaw }
+    fn fails_at(self, part: &str, path: String, flaw: Flaw) -> InputError {
+        let before = &self.text[..part.as_ptr().addr() - self.text.as_ptr().addr()];
+        InputError { path: Some(path), ..self.start.after(before.as_bytes()).fails(flaw) }
     }
 }
 
@@ -203,39 +233,32 @@ impl<'a> Value<'a> {
         format!("$.{}{item}", self.key)
     }
 
-    fn fails(&self, flaw: Flaw) -> NdjsonError {
+    fn fails(&self, flaw: Flaw) -> InputError {
         self.line.fails_at(self.text, self.path(), flaw)
     }
 
     /// Checks that the value is JSON which can be stored.
-    fn check(&self) -> Result<(), NdjsonError> {
+    fn check(&self) -> Result<(), InputError> {
         let field = if self.key == "metadata" { Field::Metadata } else { Field::Args };
-        json::check_field(field, self.text).map(|_| ()).map_err(|error| match error {
-            UserError::Json { path, reason, column, .. } => {
-                let mut fails = self.fails(Flaw::Json(reason));
-                fails.column += column - 1;
-                fails.path = Some(self.path() + path.strip_prefix('$').unwrap_or(&path));
-                fails
-            }
-            other => self.fails(Flaw::Bounds(other)),
-        })
+        let checked = json::check_field(field, self.text);
+        checked.map(|_| ()).map_err(|error| self.line.not_storable(self.text, &self.path(), error))
     }
 
-    fn string(&self) -> Result<String, NdjsonError> {
+    fn string(&self) -> Result<String, InputError> {
         serde_json::from_str(self.text).map_err(|_| self.fails(Flaw::NotA("text in quotes")))
     }
 
-    fn name<N>(&self, checked: fn(&str) -> Result<N, UserError>) -> Result<N, NdjsonError> {
+    fn name<N>(&self, checked: fn(&str) -> Result<N, UserError>) -> Result<N, InputError> {
         checked(&self.string()?).map_err(|error| self.fails(Flaw::Bounds(error)))
     }
 
-    fn whole(&self, field: Field, least: i16, most: i16) -> Result<i16, NdjsonError> {
+    fn whole(&self, field: Field, least: i16, most: i16) -> Result<i16, InputError> {
         let value = self.text.parse().map_err(|_| self.fails(Flaw::NotA("a whole number")))?;
         let value = in_range(field, value, least.into(), most.into());
         value.map(|v| v as i16).map_err(|error| self.fails(Flaw::Bounds(error)))
     }
 
-    fn due(&self) -> Result<Due, NdjsonError> {
+    fn due(&self) -> Result<Due, InputError> {
         let when = TimeParser::future().parse(&self.string()?);
         match when.map_err(|error| self.fails(Flaw::Time(error)))? {
             // An offset can move the instant beyond the last year's end.
@@ -250,7 +273,7 @@ impl<'a> Value<'a> {
     }
 
     /// A number of seconds, or a duration in quotes, from `least` to a century.
-    fn seconds_from(&self, least: Duration, wanted: &'static str) -> Result<Duration, NdjsonError> {
+    fn seconds_from(&self, least: Duration, wanted: &'static str) -> Result<Duration, InputError> {
         let span = if self.text.starts_with('"') {
             Some(parse::seconds(&self.string()?).map_err(|error| self.fails(Flaw::Time(error)))?)
         } else {
@@ -260,7 +283,7 @@ impl<'a> Value<'a> {
         span.ok_or_else(|| self.fails(Flaw::NotA(wanted)))
     }
 
-    fn tags(&self) -> Result<Vec<String>, NdjsonError> {
+    fn tags(&self) -> Result<Vec<String>, InputError> {
         let items: Vec<&RawValue> = serde_json::from_str(self.text)
             .map_err(|_| self.fails(Flaw::NotA("an array of texts")))?;
         let tag = |(index, item): (usize, &&'a RawValue)| {
@@ -270,7 +293,7 @@ impl<'a> Value<'a> {
         items.iter().enumerate().map(tag).collect()
     }
 
-    fn object(&self) -> Result<String, NdjsonError> {
+    fn object(&self) -> Result<String, InputError> {
         if !self.text.starts_with('{') {
             return Err(self.fails(Flaw::NotA("an object")));
         }

@@ -1,33 +1,37 @@
-//! Reads jobs from NDJSON: one JSON object a line, all of them or none.
+//! Reads jobs from a stream of JSON: one object per line, pretty-printed objects, or arrays of them.
 //!
-//! [`HELP`] lists the keys.
-//!
-//! Any other key is refused, so that typos are found; so is a key given twice. Blank lines, CRLF
-//! and a byte order mark at the start are fine.
+//! [`HELP`] lists the keys. Any other key is rejected, so that typos are found; so is a key given
+//! twice.
 //!
 //! Inside `args` and `metadata` a key may occur twice: that is valid JSON, and `jsonb` keeps the
 //! last value. A service that enqueues the same text gets the same job.
 
 use std::error::Error;
 use std::fmt;
-use std::io::{self, BufRead, Read};
+use std::io::{self, Read};
 use std::time::Duration;
 
 use awa::engine::{JsonReason, Priority, Shard, limits};
 use awa::parse::ParseError;
 use awa::{Instant, Kind, QueueName, Until, UserError};
 
+mod encoding;
 mod fields;
+mod formats;
+mod split;
 #[cfg(test)]
 mod tests;
 
-/// Maximum length of a line, its end included: the largest args, and 1 MiB for everything else.
-pub(crate) const LINE_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
+use split::{Position, Splitter};
+
+/// Maximum length of one job: the largest args, and 1 MiB for everything else.
+pub(crate) const JOB_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
 
 /// The keys of a line, for a person.
 pub(crate) const HELP: &str = "\
-Each line is a JSON object that describes one job. Blank lines are skipped. If any line
-has an error, nothing is enqueued; the message gives its line, column and path.
+Each job is a JSON object. The input can have one per line (NDJSON), pretty-printed
+objects, or arrays of objects, in UTF-8 or UTF-16. If any job has an error, nothing is
+enqueued; the message gives its line, column and path.
 
   kind          text, 1 to 200 bytes; required
   args          any JSON, at most 16 MiB (16777216 bytes), at most 256 levels deep;
@@ -58,14 +62,12 @@ has an error, nothing is enqueued; the message gives its line, column and path.
 
 in_s, period_s and deadline_s also accept a duration such as \"1h30m\".
 null selects a field's default, except for kind, and for args, where null is a value.
-Unknown or repeated fields are rejected. A line can be at most 17825792 bytes.";
-
-const BYTE_ORDER_MARK: &str = "\u{feff}";
+Unknown or repeated fields are rejected. A job can be at most 17825792 bytes.";
 
 /// One job as a line describes it, every field within its bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct JobLine {
-    /// The line's number in the file, from 1.
+    /// The line on which the job starts, from 1.
     pub(crate) line: usize,
     /// The job's kind.
     pub(crate) kind: Kind,
@@ -104,7 +106,7 @@ pub(crate) enum Due {
 
 /// The reason why no job was read, with its place in the file.
 #[derive(Debug)]
-pub(crate) struct NdjsonError {
+pub(crate) struct InputError {
     /// The line, from 1.
     pub(crate) line: usize,
     /// The character in the line, from 1; a byte order mark is not counted.
@@ -120,10 +122,23 @@ pub(crate) struct NdjsonError {
 pub(crate) enum Flaw {
     /// The source could not be read to its end.
     Unreadable(io::Error),
-    /// The line is longer than [`LINE_BYTES_MAX`].
-    LineTooLong,
+    /// The job is longer than [`JOB_BYTES_MAX`].
+    TooLong,
+    /// The input is in this other format.
+    OtherFormat(&'static str),
+    NotUtf16,
+    UnclosedArray,
+    MissingComma,
+    TrailingComma,
+    CommaOutsideArray,
+    /// With `--kind`, a top-level array that could be a list of jobs or one job's args.
+    AmbiguousArray,
+    /// With `--kind`, a whole job in place of args.
+    WholeJob,
     /// Not UTF-8 from this byte of the line on, counted from 1.
-    NotUtf8 { byte: usize },
+    NotUtf8 {
+        byte: usize,
+    },
     /// Not JSON that can be stored.
     Json(JsonReason),
     /// JSON of another type or form than the key wants.
@@ -144,69 +159,66 @@ pub(crate) enum Flaw {
     Bounds(UserError),
 }
 
-/// Reads all jobs of `source`, in order. Memory is in proportion to the input. If the caller
-/// enqueues them in one transaction, either the whole file is written or nothing.
-///
-/// # Errors
-/// The flaw of the first line that has one, with its place. The lines before it are dropped.
-pub(crate) fn read_jobs(mut source: impl BufRead) -> Result<Vec<JobLine>, NdjsonError> {
-    let mut jobs = Vec::new();
-    let mut bytes = Vec::new();
-    let mut line = 0;
-    loop {
-        line += 1;
-        if !next_line(&mut source, line, &mut bytes)? {
-            return Ok(jobs);
+/// Reads all jobs of `source` into memory.
+pub(crate) fn read_jobs(source: impl Read) -> Result<Vec<JobLine>, InputError> {
+    let mut reader = JobReader::new(source, None)?;
+    std::iter::from_fn(|| reader.next_job().transpose()).collect()
+}
+
+/// Reads jobs one at a time, in constant memory.
+pub(crate) struct JobReader<'a> {
+    values: Splitter<'a>,
+    /// The beginning of the input.
+    head: Vec<u8>,
+    /// If set, each value is the args of a job of this kind.
+    kind: Option<Kind>,
+}
+
+impl<'a> JobReader<'a> {
+    pub(crate) fn new(source: impl Read + 'a, kind: Option<Kind>) -> Result<Self, InputError> {
+        let (text, head) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
+        Ok(Self { values: Splitter::new(text), head, kind })
+    }
+
+    /// Returns the next job, or `None` at the end of the input.
+    pub(crate) fn next_job(&mut self) -> Result<Option<JobLine>, InputError> {
+        self.parse_next().map_err(|error| {
+            let is_syntax = matches!(
+                error.flaw,
+                Flaw::Json(_) | Flaw::NotUtf8 { .. } | Flaw::CommaOutsideArray | Flaw::TooLong
+            );
+            match formats::recognise(&self.head).filter(|_| is_syntax) {
+                Some(format) => InputError { path: None, flaw: Flaw::OtherFormat(format), ..error },
+                None => error,
+            }
+        })
+    }
+
+    fn parse_next(&mut self) -> Result<Option<JobLine>, InputError> {
+        let start = self.values.advance()?;
+        if self.kind.is_some() && self.values.has_array_among_others() {
+            return Err(start.unwrap_or(self.values.position()).fails(Flaw::AmbiguousArray));
         }
-        let text = utf8(line, &bytes)?;
-        if !text.bytes().all(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n')) {
-            jobs.push(fields::job(line, text)?);
+        let Some(start) = start else { return Ok(None) };
+        let text = self.values.text(start)?;
+        match &self.kind {
+            Some(kind) => fields::args(start, text, kind).map(Some),
+            None => fields::job(start, text).map(Some),
         }
     }
 }
 
-/// Reads the next line into `bytes`, without its line feed; `false` at the end of the source. Takes
-/// no more into memory than a line may have.
-fn next_line(
-    source: &mut impl BufRead,
-    line: usize,
-    bytes: &mut Vec<u8>,
-) -> Result<bool, NdjsonError> {
-    let at_column = |column, flaw| NdjsonError { line, column, path: None, flaw };
-    bytes.clear();
-    let mut bounded = source.take(LINE_BYTES_MAX as u64 + 1);
-    bounded.read_until(b'\n', bytes).map_err(|error| at_column(1, Flaw::Unreadable(error)))?;
-    if bytes.len() > LINE_BYTES_MAX {
-        return Err(at_column(1, Flaw::LineTooLong));
-    }
-    let some = !bytes.is_empty();
-    if bytes.ends_with(b"\n") {
-        bytes.pop();
-    }
-    Ok(some)
-}
-
-/// The line as text, without the byte order mark that the first line may begin with.
-fn utf8(line: usize, bytes: &[u8]) -> Result<&str, NdjsonError> {
-    let mark = BYTE_ORDER_MARK.as_bytes();
-    let marked = line == 1 && bytes.starts_with(mark);
-    let text = if marked { &bytes[mark.len()..] } else { bytes };
-    std::str::from_utf8(text).map_err(|error| {
-        let valid = String::from_utf8_lossy(&text[..error.valid_up_to()]);
-        let column = 1 + valid.chars().count();
-        let byte = 1 + bytes.len() - text.len() + error.valid_up_to();
-        NdjsonError { line, column, path: None, flaw: Flaw::NotUtf8 { byte } }
-    })
-}
-
-impl NdjsonError {
-    /// Whether the source could not be read, rather than held a flaw.
-    pub(crate) fn is_unreadable(&self) -> bool {
-        matches!(self.flaw, Flaw::Unreadable(_))
+impl InputError {
+    /// Moves the error to a line and column that are counted from its current position.
+    fn moved(self, line: usize, column: usize) -> Self {
+        match line {
+            1 => Self { column: self.column + column - 1, ..self },
+            _ => Self { line: self.line + line - 1, column, ..self },
+        }
     }
 }
 
-impl fmt::Display for NdjsonError {
+impl fmt::Display for InputError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}, column {}: ", self.line, self.column)?;
         if let Some(path) = &self.path {
@@ -220,8 +232,29 @@ impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable(error) => write!(f, "could not be read: {error}"),
-            Self::LineTooLong => write!(f, "the line is longer than {LINE_BYTES_MAX} bytes"),
-            Self::NotUtf8 { byte } => write!(f, "byte {byte} of the line is not UTF-8"),
+            Self::TooLong => write!(f, "the job is longer than {JOB_BYTES_MAX} bytes"),
+            Self::OtherFormat(format) => write!(f, "expected JSON, but this looks like {format}"),
+            Self::NotUtf16 => write!(f, "{}", encoding::NotUtf16),
+            Self::UnclosedArray => f.write_str("the input ends inside an array; is it truncated?"),
+            Self::MissingComma => f.write_str("not valid JSON: expected , or ] after an item"),
+            Self::TrailingComma => f.write_str("not valid JSON: a comma follows the last item"),
+            Self::CommaOutsideArray => f.write_str(
+                "not valid JSON: a comma outside an array; remove it, or put [ ] around the jobs",
+            ),
+            Self::AmbiguousArray => f.write_str(
+                "with --kind, an array beside other values could be one job's args or a list of \
+                 jobs; put the args of all jobs in one outer array",
+            ),
+            Self::WholeJob => f.write_str(
+                "this is a whole job with \"kind\" and \"args\", but --kind expects only args; \
+                 omit --kind",
+            ),
+            Self::NotUtf8 { byte } => {
+                write!(f, "byte {byte} of the line is not UTF-8; convert the input to UTF-8")
+            }
+            Self::Json(reason @ JsonReason::TooDeep) => {
+                write!(f, "{reason}; the limit is {} levels", limits::ARGS_DEPTH_MAX)
+            }
             Self::Json(reason) => write!(f, "{reason}"),
             Self::NotA(wanted) => write!(f, "must be {wanted}"),
             Self::UnknownKey(key) => {
@@ -237,21 +270,13 @@ impl fmt::Display for Flaw {
     }
 }
 
-impl Error for NdjsonError {
+impl Error for InputError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match &self.flaw {
             Flaw::Unreadable(error) => Some(error),
             Flaw::Bounds(error) => Some(error),
             Flaw::Time(error) => Some(error),
-            Flaw::LineTooLong
-            | Flaw::NotUtf8 { .. }
-            | Flaw::Json(_)
-            | Flaw::NotA(_)
-            | Flaw::UnknownKey(_)
-            | Flaw::RepeatedKey(_)
-            | Flaw::MissingKey(_)
-            | Flaw::TwoTimes
-            | Flaw::Needs(_) => None,
+            _ => None,
         }
     }
 }

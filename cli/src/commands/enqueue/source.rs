@@ -1,0 +1,204 @@
+//! Turns the input into chunks of jobs, and errors into messages that point into the input.
+
+use std::collections::BTreeSet;
+use std::io::{IsTerminal as _, Read, stdin};
+use std::path::Path;
+
+use awa::engine::{JobKey, Shard};
+use awa::{Job, Kind, QueueName, UserError};
+
+use super::replay::{self, Origin};
+use super::{CHUNK_BYTES, CHUNK_JOBS};
+use crate::commands::Place;
+use crate::input::{Due, Flaw, InputError, JobLine, JobReader};
+use crate::options::workflows::Input;
+use crate::output::Failed;
+use crate::progress::Unit;
+
+/// The input's name, for errors, and the defaults of its jobs.
+pub(crate) struct Source {
+    pub(super) name: String,
+    queue: QueueName,
+    kind: Option<Kind>,
+}
+
+/// Some jobs, with the place of each.
+#[derive(Default)]
+pub(crate) struct Chunk {
+    pub(crate) jobs: Vec<Job>,
+    pub(crate) places: Vec<LinePlace>,
+    /// The size of the largest job.
+    pub(crate) largest: usize,
+    pub(super) bytes: usize,
+    pub(super) keys: Vec<JobKey>,
+}
+
+/// The parts of a line that an error may be about.
+pub(crate) struct LinePlace {
+    pub(crate) line: usize,
+    queue: Option<QueueName>,
+    shard: Shard,
+}
+
+impl Source {
+    pub(super) fn open(place: &Place, input: &Input) -> Result<(Self, Origin), Failed> {
+        let is_stdin = input.file == Path::new("-");
+        let source = Self {
+            name: if is_stdin { "standard input".into() } else { input.file.display().to_string() },
+            queue: QueueName::new(&input.queue)?,
+            kind: input.kind.as_deref().map(Kind::new).transpose()?,
+        };
+        if is_stdin && stdin().is_terminal() && place.progress.is_told() {
+            eprintln!("awa: reading jobs from the terminal, as JSON; end with Ctrl-D");
+        }
+        let origin = replay::open(&input.file).map_err(|e| Failed::other(&source.name, e))?;
+        Ok((source, origin))
+    }
+
+    /// Reads the whole input into memory.
+    pub(crate) fn read(place: &Place, input: &Input) -> Result<(Self, Chunk), Failed> {
+        let (source, mut origin) = Self::open(place, input)?;
+        let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
+        let (mut reader, mut all) =
+            (source.reader(bar.wrap_read(origin.reader()))?, Chunk::default());
+        while source.read_into(&mut reader, &mut all)? {}
+        bar.finish_and_clear();
+        Ok((source, all))
+    }
+
+    pub(super) fn reader<'a>(&self, bytes: impl Read + 'a) -> Result<JobReader<'a>, Failed> {
+        JobReader::new(bytes, self.kind.clone()).map_err(|error| self.invalid(&error))
+    }
+
+    /// Reads the jobs for one statement, or `None` at the end of the input.
+    pub(super) fn next_chunk(&self, reader: &mut JobReader<'_>) -> Result<Option<Chunk>, Failed> {
+        let mut chunk = Chunk::default();
+        while chunk.jobs.len() < CHUNK_JOBS
+            && chunk.bytes < CHUNK_BYTES
+            && self.read_into(reader, &mut chunk)?
+        {}
+        Ok(Some(chunk).filter(|chunk| !chunk.jobs.is_empty()))
+    }
+
+    /// Adds the next job to `chunk`. Returns `false` at the end of the input.
+    fn read_into(&self, reader: &mut JobReader<'_>, chunk: &mut Chunk) -> Result<bool, Failed> {
+        let Some(line) = reader.next_job().map_err(|error| self.invalid(&error))? else {
+            return Ok(false);
+        };
+        let (number, queue, shard, bytes) =
+            (line.line, line.queue.clone(), line.shard, line.bytes());
+        chunk.places.push(LinePlace { line: number, queue, shard });
+        chunk.keys.extend(line.key.as_ref().map(|(key, _)| awa::key_digest(&line.kind, key)));
+        (chunk.bytes, chunk.largest) = (chunk.bytes + bytes, chunk.largest.max(bytes));
+        let job = line.into_job(self.queue.as_str());
+        chunk.jobs.push(job.map_err(|error| self.at(number, &error.to_string()))?);
+        Ok(true)
+    }
+
+    fn invalid(&self, error: &InputError) -> Failed {
+        let failed = Failed::input(format!("{}: {error}", self.name));
+        match error.flaw {
+            Flaw::Unreadable(_) => Failed::other(&self.name, error),
+            Flaw::UnknownKey(_) | Flaw::MissingKey(_) => {
+                failed.with("If the input has only the jobs' args, pass --kind")
+            }
+            _ => failed,
+        }
+    }
+
+    /// The queues of these jobs.
+    pub(super) fn queues(&self, places: &[LinePlace]) -> BTreeSet<QueueName> {
+        let named: BTreeSet<_> =
+            places.iter().map(|place| place.queue.as_ref().unwrap_or(&self.queue)).collect();
+        named.into_iter().cloned().collect()
+    }
+
+    pub(crate) fn at(&self, line: usize, what: &str) -> Failed {
+        Failed::input(format!("{}: line {line}: {what}; nothing was enqueued", self.name))
+    }
+
+    /// The error with the first line that it is about.
+    pub(crate) fn failed(&self, places: &[LinePlace], error: awa::Error) -> Failed {
+        let queue_of = |place: &LinePlace| match &place.queue {
+            Some(queue) => queue.as_str().to_owned(),
+            None => self.queue.as_str().to_owned(),
+        };
+        let found = match error.as_user_error() {
+            Some(UserError::UnknownQueue { queue }) => {
+                places.iter().find(|place| queue_of(place) == *queue)
+            }
+            Some(UserError::UnknownShard { queue, shard }) => {
+                places.iter().find(|p| queue_of(p) == *queue && p.shard.0 == *shard)
+            }
+            Some(_) | None => None,
+        };
+        match found {
+            Some(LinePlace { line, queue: None, .. }) => {
+                self.at(*line, &format!("no \"queue\" is given, and {error}"))
+            }
+            Some(LinePlace { line, .. }) => self.at(*line, &error.to_string()),
+            None => error.into(),
+        }
+    }
+}
+
+impl JobLine {
+    /// Roughly the memory that the job takes, apart from its short fields.
+    fn bytes(&self) -> usize {
+        let tags: usize = self.tags.iter().map(|tag| size_of::<String>() + tag.len()).sum();
+        tags + self.args.len() + self.metadata.as_ref().map_or(0, String::len)
+    }
+
+    /// The job that the line describes, on `queue` if it names none.
+    pub(crate) fn into_job(self, queue: &str) -> Result<Job, Failed> {
+        let queue = self.queue.as_ref().map_or(queue, |q| q.as_str());
+        let mut job = Job::from_json(self.kind.as_str(), self.args)
+            .queue(queue)
+            .priority(self.priority.0.into())
+            .shard(self.shard.0.into())
+            .max_attempts(self.max_attempts.into());
+        job = match self.due {
+            Due::Now => job,
+            Due::At(at) => job.run_at_instant(at),
+            Due::After(delay) => job.run_in(delay),
+        };
+        if let Some((key, until)) = &self.key {
+            job = job.key(key).unique(*until);
+        }
+        if let Some(deadline) = self.deadline {
+            job = job.deadline(deadline);
+        }
+        for tag in &self.tags {
+            job = job.tag(tag);
+        }
+        if let Some(metadata) = &self.metadata {
+            job = job.metadata_json(metadata);
+        }
+        Ok(job.check()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_are_bounded_in_jobs_and_in_bytes() {
+        let source =
+            Source { name: String::new(), queue: QueueName::new("q").unwrap(), kind: None };
+        let sizes = |text: &str| {
+            let mut reader = source.reader(text.as_bytes()).unwrap();
+            let chunks: Vec<_> =
+                std::iter::from_fn(|| source.next_chunk(&mut reader).unwrap()).collect();
+            let lines = chunks.iter().flat_map(|chunk| &chunk.places).map(|place| place.line);
+            assert!(lines.eq(1..=text.lines().count()));
+            chunks.iter().map(|chunk| chunk.jobs.len()).collect::<Vec<_>>()
+        };
+        assert_eq!(sizes(""), [0; 0]);
+        let small = "{\"kind\":\"k\"}\n";
+        assert_eq!(sizes(&small.repeat(CHUNK_JOBS)), [CHUNK_JOBS]);
+        assert_eq!(sizes(&small.repeat(CHUNK_JOBS + 1)), [CHUNK_JOBS, 1]);
+        let large = format!("{{\"kind\":\"k\",\"args\":\"{}\"}}\n", "x".repeat(CHUNK_BYTES / 4));
+        assert_eq!(sizes(&large.repeat(9)), [4, 4, 1]);
+    }
+}
