@@ -1,7 +1,9 @@
 //! Runs each command: calls `awa` and reports the result.
 
 mod activation;
+mod any_state;
 mod cancel;
+mod completions;
 mod copies;
 pub(crate) mod dead_letter;
 pub(crate) mod doctor;
@@ -19,6 +21,7 @@ pub(crate) mod script;
 mod serve;
 mod show;
 mod work;
+mod workers;
 mod workflows;
 
 use std::process::ExitCode;
@@ -34,6 +37,7 @@ use crate::draw::{self, Style};
 use crate::options::{Command, Explain, List, Options, Prune};
 use crate::output::{Failed, ListedView, NOT_ALLOWED, NOT_FOUND, instant, listed_line, say};
 use crate::progress::Progress;
+use crate::suggest;
 use crate::wording::counted;
 
 type Done = Result<ExitCode, Failed>;
@@ -71,7 +75,7 @@ impl Place {
 
 /// A whole name, safe to print.
 fn shown(name: &str) -> String {
-    draw::shown(name, usize::MAX, Style::of_stdout())
+    draw::name(name, Style::of_stdout())
 }
 
 pub(crate) async fn run(options: Options) -> Done {
@@ -106,6 +110,7 @@ pub(crate) async fn run(options: Options) -> Done {
             )?;
             Ok(ExitCode::SUCCESS)
         }
+        Command::Completions { shell } => completions::print(&place, shell),
         Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
         Command::Enqueue { input, token } => {
             enqueue::enqueue(&place, &input, token.as_deref()).await
@@ -117,6 +122,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Counts { queues } => counts(&place, &queues).await,
         Command::Queues { watch } => queues::queues(&place, watch).await,
         Command::Doctor(options) => doctor::doctor(&place, options).await,
+        Command::Workers => workers::list(&place).await,
         Command::List(list) => self::list(&place, list).await,
         Command::Show { job } => show::show(&place, JobId(job)).await,
         Command::Cancel(cancel) => cancel::cancel(&place, &cancel).await,
@@ -246,7 +252,7 @@ fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
     let named = counts.named().into_iter().map(|(name, n)| (name.to_owned(), json!(n.ok())));
     let mut fields: serde_json::Map<_, _> = named.collect();
     fields.insert("total".to_owned(), Value::Null);
-    fields.insert("wrong".to_owned(), json!(counts.to_string()));
+    fields.insert("wrong".to_owned(), json!(suggest::in_text(&counts.to_string())));
     let shown = counts.named().into_iter().filter(|(_, n)| *n != Ok(0));
     let mut lines: Vec<_> = shown
         .map(|(name, n)| match n {
@@ -254,7 +260,7 @@ fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
             Err(BelowZero(_)) => format!("  {name:<17} {:>12}", "invalid"),
         })
         .collect();
-    lines.push(format!("  {counts}"));
+    lines.push(suggest::in_text(&format!("  {counts}")));
     (lines, Value::Object(fields))
 }
 
@@ -262,19 +268,20 @@ async fn list(place: &Place, list: List) -> Done {
     let client = place.client().await?;
     let jobs = list.conditions.filter(&client).await?;
     let key = jobs.kind.as_ref().zip(list.key).map(|(kind, key)| awa::key_digest(kind, &key));
-    let filter = ListFilter {
-        jobs,
+    let filter = |state| ListFilter {
+        jobs: jobs.clone(),
         key,
         oldest_first: list.oldest,
         after: list.after.map(JobId),
-        ..ListFilter::newest(list.state, list.limit)
+        ..ListFilter::newest(state, list.limit)
     };
-    let rows = client.list(filter).await?;
+    let rows = any_state::list(&client, list.state, list.limit.into(), filter).await?;
     let retention = list.retention.or_stored(client.retention().await?);
     let style = Style::of_stdout();
     let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, retention, style)).collect();
     if rows.is_empty() {
-        text.push(format!("No {} jobs match.", list.state));
+        let state = list.state.map(|state| format!("{state} ")).unwrap_or_default();
+        text.push(format!("No {state}jobs match."));
     }
     let views: Vec<_> = rows.iter().map(|row| ListedView::of(row, retention)).collect();
     place.say(&text.join("\n"), &views)?;
@@ -299,7 +306,7 @@ async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> 
             "Job {job} is waiting for a {}, so it cannot be rescheduled: see `awa show {job}`.",
             awaited.kind
         );
-        place.say(&text, &json!({ "job": job.0, "rescheduled": false }))?;
+        place.say(&suggest::in_text(&text), &json!({ "job": job.0, "rescheduled": false }))?;
         return Ok(ExitCode::from(NOT_ALLOWED));
     }
     let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
@@ -379,6 +386,7 @@ async fn prune(place: &Place, options: &Prune) -> Done {
              cause, then run `awa prune --slot {}`",
             slot.0
         );
+        let text = suggest::in_text(&text);
         place.say(&text, &json!({ "outcome": text, "left_bytes": bytes }))?;
         return Ok(ExitCode::from(NOT_ALLOWED));
     }
@@ -417,6 +425,6 @@ async fn prune(place: &Place, options: &Prune) -> Done {
         | PruneOutcome::SkippedActive { .. } => NOT_ALLOWED,
         PruneOutcome::Faulty { .. } => 1,
     };
-    place.say(&outcome.to_string(), &value)?;
+    place.say(&suggest::in_text(&outcome.to_string()), &value)?;
     Ok(ExitCode::from(code))
 }

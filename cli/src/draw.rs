@@ -99,7 +99,7 @@ pub(crate) fn paragraph(text: &str) -> String {
 }
 
 /// `text` in lines of at most `columns` characters, broken between words.
-fn wrapped(text: &str, columns: usize) -> Vec<String> {
+pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     for word in text.split_whitespace() {
@@ -155,6 +155,21 @@ pub(crate) fn shown(name: &str, columns: usize, style: Style) -> String {
     let mark = if style.unicode { "…" } else { "..." };
     let kept = columns.saturating_sub(mark.chars().count());
     text.chars().take(kept).chain(mark.chars()).collect()
+}
+
+/// A whole name, safe to print, that does not look like another name: invisible characters are
+/// escaped, and a name that begins or ends with a space is quoted.
+pub(crate) fn name(name: &str, style: Style) -> String {
+    let mut text = String::new();
+    for c in shown(name, usize::MAX, style).chars() {
+        let is_invisible = matches!(c, '\u{ad}' | '\u{200b}' | '\u{2060}' | '\u{feff}');
+        if is_invisible || c.is_whitespace() {
+            text.extend(c.escape_default())
+        } else {
+            text.push(c)
+        }
+    }
+    if text.trim() == text { text } else { format!("\"{text}\"") }
 }
 
 /// Text of several lines, such as an error that repeats what others wrote, safe to print: all

@@ -11,18 +11,18 @@ mod input;
 mod options;
 mod output;
 mod progress;
+mod suggest;
 mod wording;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser as _;
-
 /// The longest wait at exit for threads that are still busy, for example with a name lookup.
 const THREADS_WITHIN: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    let options = options::Options::parse();
+    let options = options::help::parse();
+    suggest::init(&options.schema);
     if matches!(options.command, options::Command::Work(_))
         && init::inherits_orphans()
         && let Some(code) = init::run()

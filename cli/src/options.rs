@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod documented;
+pub(crate) mod help;
 mod jobs;
 pub(crate) mod limits;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use crate::commands::hold::HoldPruning;
 use crate::commands::retention::ChangeRetention;
 
 const EXIT_CODES: &str = include_str!("exit_codes.txt").trim_ascii_end();
+pub(crate) const SCHEMA_VARIABLE: &str = "AWA_SCHEMA";
 const COMMON: &str = "Global options";
 
 /// Run and operate Awa, a job queue on PostgreSQL.
@@ -33,6 +35,7 @@ const COMMON: &str = "Global options";
 #[command(
     name = "awa",
     version,
+    max_term_width = 100,
     after_help = EXIT_CODES
 )]
 pub(crate) struct Options {
@@ -41,7 +44,7 @@ pub(crate) struct Options {
     #[arg(long, global = true, value_name = "URL", help_heading = COMMON)]
     pub(crate) database_url: Option<String>,
     /// Schema that contains the installation.
-    #[arg(long, global = true, default_value = "awa", help_heading = COMMON)]
+    #[arg(long, global = true, env = SCHEMA_VARIABLE, default_value = "awa", help_heading = COMMON)]
     pub(crate) schema: String,
     /// Assume a transaction pooler such as PgBouncer, instead of detecting it.
     #[arg(long, global = true, help_heading = COMMON)]
@@ -78,6 +81,13 @@ pub(crate) enum Command {
         /// Role that receives the privileges.
         #[arg(long, value_name = "ROLE")]
         to: String,
+    },
+    /// Print a completion script for a shell.
+    ///
+    /// For bash, add `source <(awa completions bash)` to `~/.bashrc`.
+    Completions {
+        /// Shell to complete for.
+        shell: clap_complete::Shell,
     },
     /// Create a queue, or add shards to an existing queue.
     DeclareQueue {
@@ -131,6 +141,8 @@ pub(crate) enum Command {
     },
     /// Check for problems and suggest commands that fix them (read-only).
     Doctor(Doctor),
+    /// List worker processes with their queues, kinds and last heartbeats.
+    Workers,
     /// List jobs with their last errors, newest first.
     List(List),
     /// Show one job: its args, what it is waiting for, its steps, result and dependencies.
@@ -379,7 +391,7 @@ pub(crate) struct PauseQueue {
     /// When to resume automatically, such as 2026-11-30T08:15:00+01:00 or 2h. Default: never.
     #[arg(long, value_name = "TIME", value_parser = times::future)]
     pub(crate) until: Option<When>,
-    /// Who is pausing the queue. Default: `$USER`.
+    /// Who is pausing the queue. Default: `$USER`, or the account's name.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
 }

@@ -16,6 +16,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use crate::demo::HideIntentionalFailures;
 use crate::draw::{self, Style};
 use crate::options::Retention;
+use crate::suggest;
 
 /// Not allowed in this state; nothing was changed.
 pub(crate) const NOT_ALLOWED: u8 = 3;
@@ -64,7 +65,7 @@ impl Failed {
 /// The output is safe to print: an error may repeat names and files as they are.
 impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&draw::shown_lines(&self.what))
+        f.write_str(&draw::shown_lines(&suggest::in_text(&self.what)))
     }
 }
 
@@ -169,7 +170,9 @@ impl<'a> ListedView<'a> {
                 job: JobView::head(row),
                 retryable_until: kept.retryable_until(row).map(instant),
             },
-            Err(bad) => Self::Unreadable { job: bad.job.0, unreadable: bad.to_string() },
+            Err(bad) => {
+                Self::Unreadable { job: bad.job.0, unreadable: suggest::in_text(&bad.to_string()) }
+            }
         }
     }
 }
@@ -279,7 +282,7 @@ pub(crate) fn listed_line(
             }
             text
         }
-        Err(bad) => draw::shown(&bad.to_string(), usize::MAX, style),
+        Err(bad) => draw::shown(&suggest::in_text(&bad.to_string()), usize::MAX, style),
     }
 }
 
@@ -296,7 +299,7 @@ fn job_line(row: &JobRow, style: Style) -> String {
         JobState::WaitingExternal => row.attempted_at.or(Some(row.created_at)),
         JobState::Completed | JobState::Failed | JobState::Cancelled => row.finalized_at,
     };
-    let name = |text: &str| draw::shown(text, usize::MAX, style);
+    let name = |text: &str| draw::name(text, style);
     format!(
         "{:>12}  {:<10} {:<16} p{} {:<20} attempt {}/{}  {}",
         row.job.0,
@@ -351,7 +354,7 @@ struct LogWriter {
 impl Write for LogWriter {
     /// Gets a whole line at a time.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let text = String::from_utf8_lossy(line);
+        let text = suggest::in_text(&String::from_utf8_lossy(line));
         let is_own = |c: char| c == '\n' || (self.has_colour && c == '\u{1b}');
         let mut safe = String::with_capacity(text.len());
         for c in text.chars() {

@@ -108,9 +108,9 @@ impl<'a> RetryFailed<'a> {
         }
         if let lost @ 1.. = self.lost {
             let jobs = counted(lost, "job");
-            text.push_str(&format!(
+            text.push_str(&crate::suggest::in_text(&format!(
                 " Could not retry {jobs} with missing args; use `awa discard`."
-            ));
+            )));
         }
         if let Some(pruned @ 1..) = self.pruned_failed_count {
             let (were, are) = if pruned == 1 { ("was", "is") } else { ("were", "are") };

@@ -29,6 +29,9 @@ pub(super) async fn accept(place: &Place, in_advance: bool) -> Done {
     } else {
         "Nothing to accept: this database is not a copy, or was already accepted."
     };
-    place.say(text, &json!({ "accepted": was_copy, "incomplete": is_incomplete }))?;
+    place.say(
+        &crate::suggest::in_text(text),
+        &json!({ "accepted": was_copy, "incomplete": is_incomplete }),
+    )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -11,6 +11,7 @@ use super::{Done, Place};
 use crate::draw::shown_lines;
 use crate::options::Retention;
 use crate::output::instant;
+use crate::suggest;
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -56,7 +57,9 @@ pub(super) async fn doctor(place: &Place, options: Doctor) -> Done {
 
 fn told(found: &Finding) -> String {
     let severity = found.severity.as_str();
-    let mend = found.mend.as_ref().map(|command| format!("\n{:9}{command}", ""));
+    let mend =
+        found.mend.as_ref().map(|command| format!("\n{:9}{}", "", suggest::command(command)));
+    let found = suggest::in_text(&found.to_string());
     // Names may hold characters that turn the direction of text.
     shown_lines(&format!("{severity:<9}{found}{}", mend.unwrap_or_default()))
 }
@@ -67,7 +70,7 @@ fn fields(found: &Finding) -> Value {
         "severity": found.severity.as_str(),
         "subject": found.subject,
         "since": found.since.map(instant),
-        "sentence": found.to_string(),
-        "mend": found.mend,
+        "sentence": suggest::in_text(&found.to_string()),
+        "mend": found.mend.as_deref().map(suggest::command),
     })
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Done, Place, shown};
 use crate::options::{PauseQueue, Paused, times};
-use crate::output::{Failed, NOT_ALLOWED, instant};
+use crate::output::{NOT_ALLOWED, instant};
 
 /// The queue of a pause as a sentence's subject.
 fn subject(queue: Option<&str>) -> String {
@@ -16,14 +16,17 @@ fn subject(queue: Option<&str>) -> String {
 }
 
 /// The name of the person or program that pauses something.
-pub(super) fn user(by: Option<String>) -> Result<String, Failed> {
-    let user = || ["USER", "LOGNAME"].into_iter().find_map(|name| env::var(name).ok());
-    by.or_else(user).ok_or_else(|| Failed::input("$USER is not set: pass --by NAME"))
+pub(super) fn user(by: Option<String>) -> String {
+    let variable = |name| env::var(name).ok().filter(|user| !user.is_empty());
+    by.or_else(|| ["USER", "LOGNAME"].into_iter().find_map(variable))
+        .or_else(|| whoami::username().ok())
+        // Containers often run under an id that has no account.
+        .unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()))
 }
 
 pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
     let PauseQueue { paused, reason, until, by } = options;
-    let by = user(by.clone())?;
+    let by = user(by.clone());
     let client = place.client().await?;
     let until = times::resolve(*until, &client).await?.map(awa::system_time);
     let outcome = client.pause(paused.queue.as_deref(), &by, reason, until).await?;

@@ -71,7 +71,13 @@ fn told(
         let times = status.all_times();
         cells.extend([&times.run, &times.wait].map(half_and_most));
         text.push(line(&shown(status.queue.as_str()), cells));
-        text.extend(status.counts.as_ref().err().map(|wrong| format!("  {wrong}")));
+        text.extend(
+            status
+                .counts
+                .as_ref()
+                .err()
+                .map(|wrong| crate::suggest::in_text(&format!("  {wrong}"))),
+        );
         if let Some(jobs @ 1..) = fields["waiting_external"].as_i64() {
             text.push(format!("  {} waiting for a signal or another job", counted(jobs, "job")));
         }
@@ -110,7 +116,7 @@ fn precise(span: Duration) -> String {
 }
 
 /// A time span in its largest unit: `7s`, `12min`, `5h`, `3d`.
-fn brief(span: Duration) -> String {
+pub(super) fn brief(span: Duration) -> String {
     match span.as_secs() {
         s @ 0..120 => format!("{s}s"),
         s @ 120..7_200 => format!("{}min", s / 60),

@@ -34,7 +34,7 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
             (format!("is stored; its next occurrence is {next_at}"), json!({ "next_at": next_at }))
         }
         ScheduleAction::Pause => {
-            client.pause_schedule(&name, &user(by)?).await?;
+            client.pause_schedule(&name, &user(by)).await?;
             ("is paused".to_owned(), json!({ "paused": true }))
         }
         ScheduleAction::Resume => {

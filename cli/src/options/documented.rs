@@ -11,8 +11,8 @@ use clap::error::{ContextKind, ErrorKind};
 use super::Options;
 
 /// Values to try in place of a placeholder that the parser rejects.
-const SAMPLES: [&str; 7] =
-    ["1", "2026-11-30T08:15:00Z", "127.0.0.1:8080", "failed", "reader", "pause", "queue"];
+const SAMPLES: [&str; 8] =
+    ["1", "2026-11-30T08:15:00Z", "127.0.0.1:8080", "failed", "reader", "pause", "queue", "bash"];
 
 /// A piece of code, and the line where it starts.
 struct Snippet {

@@ -53,9 +53,9 @@ impl Conditions {
 #[derive(Debug, Args)]
 pub(crate) struct List {
     /// Only jobs in this state: available, scheduled, retryable, running, waiting_external, completed,
-    /// failed or cancelled.
+    /// failed or cancelled. Default: all states.
     #[arg(long, value_parser = state)]
-    pub(crate) state: JobState,
+    pub(crate) state: Option<JobState>,
     #[command(flatten)]
     pub(crate) conditions: Conditions,
     /// Only jobs enqueued with this unique key. Requires --kind.

@@ -58,6 +58,9 @@ fn row(arg: &Arg) -> String {
     let help = arg.get_long_help().or(arg.get_help());
     let mut help = sentence(&help.unwrap_or_else(|| panic!("{arg} has no help")).to_string());
     if arg.get_action().takes_values() {
+        if let Some(variable) = arg.get_env() {
+            help += &format!(" Environment variable: `{}`.", variable.display());
+        }
         for default in arg.get_default_values() {
             help += &format!(" Default: `{}`.", default.display());
         }

@@ -16,7 +16,7 @@ pub(crate) struct ChangeSchedule {
     pub(crate) action: ScheduleAction,
     /// Schedule name.
     pub(crate) name: String,
-    /// Who is pausing the schedule. Default: `$USER`.
+    /// Who is pausing the schedule. Default: `$USER`, or the account's name.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
     #[command(flatten)]

@@ -185,9 +185,13 @@ fn an_unknown_queue_is_refused() {
         &["discard", "--queue", "nope"],
         &["work", "nope", "--exec", "true"],
     ] {
-        bench
-            .run(args)
-            .fails(65, &["queue \"nope\" is not declared", "run `awa declare-queue 'nope'`"]);
+        bench.run(args).fails(
+            65,
+            &[
+                "queue \"nope\" is not declared",
+                "run `awa --schema=tested_schema declare-queue 'nope'`",
+            ],
+        );
     }
     // A queue given twice has no certain concurrency, so it is refused.
     let twice = bench.run(&["work", "q", "q", "--drain", "--exec", "true"]);
@@ -203,11 +207,15 @@ fn a_job_that_cannot_be_placed_has_its_line() {
     feed(&format!("{good}\n{good}{{\"kind\":\"k\",\"queue\":\"a b\"}}\n{good}")).fails(
         65,
         &["standard input: line 4: queue \"a b\" is not declared in this schema: \
-             run `awa declare-queue 'a b'`, or call Client::declare_queue; nothing was enqueued"],
+             run `awa --schema=tested_schema declare-queue 'a b'`, or call Client::declare_queue; nothing was enqueued"],
     );
     feed(&format!("{good}{{\"kind\":\"k\",\"shard\":3}}\n")).fails(
         65,
-        &["line 2: ", "shard 3 of queue \"q\"", "run `awa declare-queue 'q' --shards 4`, or"],
+        &[
+            "line 2: ",
+            "shard 3 of queue \"q\"",
+            "run `awa --schema=tested_schema declare-queue 'q' --shards 4`, or",
+        ],
     );
     let elsewhere = bench.feed(&["enqueue", "--queue", "nope"], &format!("\n{good}"));
     elsewhere

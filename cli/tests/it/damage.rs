@@ -26,7 +26,11 @@ async fn what_was_changed_by_hand_is_named_with_its_remedy() {
 
     let told = bench.run(&["counts", "q"]);
     assert_eq!(told.code, Some(1), "{told:?}");
-    for part in ["available                    1", "invalid", "run `awa rebuild-counts`"] {
+    for part in [
+        "available                    1",
+        "invalid",
+        "run `awa --schema=tested_schema rebuild-counts`",
+    ] {
         assert!(told.out.contains(part), "{part:?} is not in {told:?}");
     }
     let counts = &bench.run(&["counts", "q", "--json"]).json()["q"];
@@ -36,7 +40,7 @@ async fn what_was_changed_by_hand_is_named_with_its_remedy() {
 
     let listed = bench.run(&["list", "--state", "cancelled", "--json"]).done().json();
     assert_eq!((&listed[0]["job"], &listed[1]["job"]), (&json!(1000), &json!(jobs[0])));
-    let remedy = "`awa discard 1000`";
+    let remedy = "`awa --schema=tested_schema discard 1000`";
     assert!(listed[0]["unreadable"].as_str().unwrap().contains(remedy), "{listed}");
     assert!(bench.run(&["list", "--state", "cancelled"]).done().out.contains(remedy));
 
@@ -81,7 +85,7 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
     bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(bench.count("available"), 1);
     let counts = bench.run(&["counts", "q"]).done();
-    assert!(counts.out.contains("before `awa accept-copy`"), "{counts:?}");
+    assert!(counts.out.contains("before `awa --schema=tested_schema accept-copy`"), "{counts:?}");
     assert_eq!(bench.run(&["accept-copy", "--in-advance"]).code, Some(3));
     assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], true);
     assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], false);

@@ -28,7 +28,7 @@ async fn a_prune_that_keeps_failing_stops_until_its_slot_is_named() {
     bench.run(&["prune"]).fails(1, &["stuck"]);
     until("the command stops trying", || {
         let pruned = bench.run(&["prune"]);
-        pruned.code == Some(3) && pruned.out.contains("`awa prune --slot 0`")
+        pruned.code == Some(3) && pruned.out.contains(" prune --slot 0`")
     });
     execute(&bench, "alter table S.queue_ring_slots drop constraint stuck").await;
     bench.run(&["prune", "--slot", "0"]).done();

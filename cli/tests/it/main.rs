@@ -34,6 +34,7 @@ mod stops;
 mod times;
 mod tls;
 mod tls_common;
+mod usability;
 mod wakes;
 mod work;
 mod workflows;

@@ -22,7 +22,7 @@ async fn a_worker_without_rights_to_maintenance_says_so_once() {
     let mut worker = command.env("PGOPTIONS", options).spawn().unwrap();
     let mut log = BufReader::new(worker.stderr.take().unwrap());
     let mut told = String::new();
-    while !told.contains("`awa grants maintainer`") {
+    while !told.contains(" grants maintainer`") {
         assert!(log.read_line(&mut told).unwrap() > 0, "{told}");
     }
     let jobs = bench.enqueue("{\"kind\":\"k\"}");

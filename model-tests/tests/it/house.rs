@@ -90,6 +90,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             // For the page.
             "axum",
             "clap",
+            "clap_complete",
             // For the probes of Kubernetes.
             "hyper",
             "hyper-util",
@@ -103,6 +104,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "tokio",
             "tracing",
             "tracing-subscriber",
+            "whoami",
         ],
     ),
     (

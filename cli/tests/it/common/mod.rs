@@ -65,7 +65,7 @@ impl From<Output> for Ended {
 /// The command, with no server named.
 pub fn awa(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_awa"));
-    command.args(args).env_remove("DATABASE_URL").env_remove("AWA_LOG");
+    command.args(args).env_remove("DATABASE_URL").env_remove("AWA_LOG").env_remove("AWA_SCHEMA");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }

@@ -1,0 +1,61 @@
+//! `awa workers`: lists worker processes.
+
+use std::process::ExitCode;
+
+use awa::WorkerStatus;
+use serde_json::{Value, json};
+
+use super::queues::brief;
+use super::{Done, Place, shown};
+
+const HEADINGS: [&str; 7] = ["host", "process", "state", "heartbeat", "version", "queues", "kinds"];
+
+pub(super) async fn list(place: &Place) -> Done {
+    let workers = place.client().await?.workers().await?;
+    let text = if workers.is_empty() { "No workers are running.".into() } else { table(&workers) };
+    place.say(&text, &workers.iter().map(fields).collect::<Value>())?;
+    Ok(ExitCode::SUCCESS)
+}
+
+const fn state(worker: &WorkerStatus) -> &'static str {
+    if worker.is_silent { "unresponsive" } else { "active" }
+}
+
+fn table(workers: &[WorkerStatus]) -> String {
+    let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| shown(name))).join(",");
+    let cells = |worker: &WorkerStatus| {
+        [
+            shown(&worker.host),
+            worker.process.to_string(),
+            state(worker).to_owned(),
+            format!("{} ago", brief(worker.silent_for)),
+            shown(&worker.version),
+            list(&worker.queues),
+            list(&worker.kinds),
+        ]
+    };
+    let rows: Vec<_> =
+        [HEADINGS.map(str::to_owned)].into_iter().chain(workers.iter().map(cells)).collect();
+    let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+    });
+    let line = |row: &[String; HEADINGS.len()]| {
+        let padded = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
+        padded.collect::<String>().trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+fn fields(worker: &WorkerStatus) -> Value {
+    json!({
+        // As text, because many JSON readers would round a random 64-bit number.
+        "worker": worker.worker.0.to_string(),
+        "host": worker.host,
+        "process": worker.process,
+        "state": state(worker),
+        "heartbeat_age_s": worker.silent_for.as_secs_f64(),
+        "version": worker.version,
+        "queues": worker.queues,
+        "kinds": worker.kinds,
+    })
+}
