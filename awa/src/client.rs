@@ -27,6 +27,7 @@ mod schedules;
 mod search;
 mod traces;
 mod wake;
+mod warnings;
 mod workers;
 mod yielding;
 
@@ -40,7 +41,7 @@ use awa_driver::core::ask::{DeclareQueue, FindLanes, FindOpenLanes, MarkRemoved}
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
-use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Sql};
+use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Repeats, Sql};
 pub use bulk::Bulk;
 pub(crate) use drivers::Dedicated;
 pub(crate) use enqueue::{OwnTransaction, has_lost_lanes};
@@ -119,6 +120,7 @@ struct Shared {
     commits: commits::Commits,
     groups: group::Groups,
     polls: Polls,
+    failures: Repeats,
     large_counts: queues::LargeCounts,
     /// Whether the last request to a borrowed pool failed.
     is_exhausted: AtomicBool,
@@ -155,6 +157,7 @@ impl Client {
             commits: commits::Commits::default(),
             groups: group::Groups::default(),
             polls: Polls::default(),
+            failures: Repeats::default(),
             large_counts: queues::LargeCounts::default(),
             is_exhausted: AtomicBool::new(false),
             schedule_offset: Mutex::default(),
@@ -201,18 +204,6 @@ impl Client {
 
     pub(crate) fn heartbeats(&self) -> HeartbeatTimes {
         self.heartbeats
-    }
-
-    /// Logs a failure that is followed by another try. While no server can be reached, that is
-    /// logged once for all failures, and the others are logged at `debug`.
-    pub(crate) fn log_failed(&self, what: &str, error: &Error) {
-        let error_text = format!("{error:#}");
-        if error.is_connection() && self.sessions().is_some_and(|s| s.connector().is_unreachable())
-        {
-            tracing::debug!(error = %error_text, "{what} failed: trying again");
-        } else {
-            tracing::warn!(error = %error_text, "{what} failed: trying again");
-        }
     }
 
     pub(crate) fn sql(&self) -> &Sql {
@@ -274,11 +265,12 @@ impl Client {
         session: &mut Checkout<'_>,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        match self.leader {
+        let done = match self.leader {
             Some(leader) => session.run_leading(leader, operation).await,
             None if self.only_reads => session.run_read_only(operation).await,
             None => session.run(operation).await,
-        }
+        };
+        done.inspect(|_| self.log_recovered())
     }
 
     /// Runs an operation, and tries again if PostgreSQL rolls it back to resolve a conflict.

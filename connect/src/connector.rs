@@ -228,17 +228,18 @@ impl Connector {
             for target in targets {
                 match self.attempt(plan, &target, wanted).await {
                     Ok(link) => {
-                        self.reach.handle_connected(server.to_string());
+                        self.reach.handle_connected(server.to_string(), &target.name);
                         return Ok(link);
                     }
                     Err(reason) => {
                         if plan.servers.len() > 1 && !matches!(reason, Reason::Unsuitable(_)) {
-                            let why = reason.in_full();
-                            tracing::warn!(
-                                server = target.name,
-                                why,
-                                "can't connect to this server: trying the next"
-                            );
+                            let message = "can't connect to this server: trying the next";
+                            self.reach.handle_skipped(&target.name, &reason.in_full(), message);
+                        }
+                        if matches!(&reason, Reason::Unsuitable(why) if why == SUPERSEDED) {
+                            let message = "a server that was the primary before a failover is left alone; \
+                                           if it was restored on purpose, restart this program";
+                            self.reach.handle_skipped(&target.name, SUPERSEDED, message);
                         }
                         let is_final = reason.is_final();
                         tried.0.push((target.name, reason));
@@ -305,13 +306,7 @@ impl Connector {
         let backend = Backend::behind(client, begun, &self.history).await;
         let backend = backend.map_err(|error| Reason::Postgres(error.into()))?;
         let refusal = match wanted {
-            _ if backend.is_superseded() => {
-                tracing::warn!(
-                    "a server that was the primary before a failover is left alone; if it was restored on purpose, \
-                     restart this program"
-                );
-                "it was the primary before a failover, and what is written to it would be lost"
-            }
+            _ if backend.is_superseded() => SUPERSEDED,
             Wanted::ReadWrite if backend.is_read_only => "it takes no writes",
             Wanted::ReadOnly if !backend.is_read_only => "it takes writes",
             Wanted::Primary if backend.is_standby => "it is a standby",
@@ -329,6 +324,9 @@ impl Connector {
         Err(Reason::Unsuitable(refusal.to_owned()))
     }
 }
+
+const SUPERSEDED: &str =
+    "it was the primary before a failover, and what is written to it would be lost";
 
 /// Closes a connection that is dropped before its work is done, even if the server never answers.
 struct CloseOnDrop(Option<Closer>);

@@ -1,14 +1,14 @@
-//! Remembers the server that answered last, and logs the start and the end of each outage once.
+//! Remembers the server that answered last, and logs outages without repeating itself.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::error::Error;
+use crate::repeats::Repeats;
 
-/// An outage is logged again after this time.
-const REMIND_EVERY: Duration = Duration::from_secs(60);
+/// The activity of reaching any server. Other activities are the names of servers.
+const ANY_SERVER: &str = "";
 
 /// Shared by all connections of a client.
 #[derive(Clone, Debug, Default)]
@@ -17,13 +17,9 @@ pub(crate) struct Reach(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     last: Option<String>,
-    outage: Option<Outage>,
-}
-
-#[derive(Debug)]
-struct Outage {
-    since: Instant,
-    told_at: Instant,
+    /// When the current outage began.
+    outage: Option<Instant>,
+    failures: Repeats,
 }
 
 impl Reach {
@@ -41,23 +37,31 @@ impl Reach {
         self.state().outage.is_some()
     }
 
-    pub(crate) fn handle_connected(&self, server: String) {
+    /// `address` is the one of the server's addresses that answered.
+    pub(crate) fn handle_connected(&self, server: String, address: &str) {
         let mut state = self.state();
         state.last = Some(server);
-        if let Some(outage) = state.outage.take() {
-            let after = outage.since.elapsed();
-            tracing::warn!(server = state.last, ?after, "PostgreSQL answers again");
+        let skipped = state.failures.succeeded(address);
+        if let Some(since) = state.outage.take() {
+            let (after, failures) = (since.elapsed(), state.failures.succeeded(ANY_SERVER));
+            tracing::warn!(server = state.last, ?after, failures, "PostgreSQL answers again");
+        } else if skipped > 0 {
+            tracing::warn!(server = address, failures = skipped, "this server answers again");
+        }
+    }
+
+    /// Logs that one of several servers is skipped.
+    pub(crate) fn handle_skipped(&self, server: &str, why: &str, message: &str) {
+        if let Some(failures) = self.state().failures.record(server, why) {
+            tracing::warn!(server, why, failures, "{message}");
         }
     }
 
     pub(crate) fn handle_failed(&self, error: &Error) {
-        let now = Instant::now();
-        let mut state = self.state();
-        let outage = state.outage.get_or_insert(Outage { since: now, told_at: now });
-        if outage.since == now || now - outage.told_at >= REMIND_EVERY {
-            outage.told_at = now;
-            let lasted = now - outage.since;
-            tracing::warn!(error = %format_args!("{error:#}"), ?lasted, "PostgreSQL can't be reached: trying on");
+        let (mut state, error) = (self.state(), format!("{error:#}"));
+        let lasted = state.outage.get_or_insert_with(Instant::now).elapsed();
+        if let Some(failures) = state.failures.record(ANY_SERVER, &error) {
+            tracing::warn!(%error, ?lasted, failures, "PostgreSQL can't be reached: trying on");
         }
     }
 }

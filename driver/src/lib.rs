@@ -23,6 +23,8 @@ mod schema_lock;
 pub mod sequences;
 mod session;
 
+#[doc(hidden)]
+pub use awa_connect::Repeats;
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement};
 pub use begin::{Begin, Begun, PostgresTransaction};

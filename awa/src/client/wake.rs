@@ -107,7 +107,11 @@ impl Client {
             Ok(Ok(())) => {}
             Ok(Err(refusal)) => tracing::debug!(%refusal, "a notification of new jobs was refused"),
             Err(error) => {
-                tracing::warn!(error = %format_args!("{error:#}"), "workers could not be notified of new jobs: they find them by polling")
+                self.log_repeated(
+                    "notifying workers of new jobs",
+                    "failed: they find them by polling",
+                    &error,
+                );
             }
         }
     }

@@ -192,7 +192,7 @@ impl Flusher {
                 self.warn_blocked(attempts, &holders, of_table.as_ref());
             }
             Some(Trouble::Failed(error)) => {
-                self.client.log_failed(&format!("storing how {attempts} attempts ended"), &error);
+                self.client.log_failed("storing attempt outcomes", &error);
             }
             None => {}
         }

@@ -1,0 +1,37 @@
+//! Logs failures that are retried: the first, a summary every minute, and the recovery.
+
+use awa_driver::Error;
+
+use super::Client;
+
+impl Client {
+    /// Logs a failure that is followed by another try. `what` must not vary between tries.
+    pub(crate) fn log_failed(&self, what: &str, error: &Error) {
+        self.log_repeated(what, "failed: trying again", error);
+    }
+
+    /// Logs "`what` `outcome`" as a warning, or at `debug` if it only repeats an earlier one. While no
+    /// server can be reached, the connector's warning stands for all connection errors.
+    pub(super) fn log_repeated(&self, what: &str, outcome: &str, error: &Error) {
+        let is_outage = error.is_connection()
+            && self.sessions().is_some_and(|sessions| sessions.connector().is_unreachable());
+        let error = format!("{error:#}");
+        match if is_outage { None } else { self.shared.failures.record(what, &error) } {
+            Some(1) => tracing::warn!(%error, "{what} {outcome}"),
+            Some(failures) => tracing::warn!(%error, failures, "{what} keeps failing"),
+            None => tracing::debug!(%error, "{what} {outcome}"),
+        }
+    }
+
+    /// Logs the end of repeated failures. Called after each successful operation.
+    pub(super) fn log_recovered(&self) {
+        let repeated = self.shared.failures.stopped().into_iter().filter(|(_, count)| *count > 1);
+        let counts: Vec<_> = repeated.map(|(what, count)| format!("{what}: {count}")).collect();
+        if !counts.is_empty() {
+            tracing::warn!(
+                failures = counts.join("; "),
+                "recovered: repeated failures have stopped"
+            );
+        }
+    }
+}
