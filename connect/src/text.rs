@@ -35,8 +35,8 @@ pub(crate) struct Parameters {
 }
 
 /// Splits `text`. As for `psql`, a text without `=` is the name of a database.
-pub(crate) fn parameters(text: &str) -> Result<Parameters, Unusable> {
-    let text = text.trim();
+pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
+    let text = untrimmed.trim();
     let rest = ["postgresql://", "postgres://"].iter().find_map(|prefix| text.strip_prefix(prefix));
     let is_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.:".contains(c);
     match rest {
@@ -50,7 +50,8 @@ pub(crate) fn parameters(text: &str) -> Result<Parameters, Unusable> {
         None if !text.contains('=') => {
             Ok(Parameters { pairs: vec![("dbname".to_owned(), text.to_owned())], is_url: false })
         }
-        None => Ok(Parameters { pairs: keywords(text)?, is_url: false }),
+        // The last value can end with an escaped space.
+        None => Ok(Parameters { pairs: keywords(untrimmed)?, is_url: false }),
     }
 }
 
@@ -203,6 +204,7 @@ mod tests {
             ("postgresql:///app?options=-c%20a%3Db&x=", "dbname=app;options=-c a=b;x=;"),
             ("host=a port = 5433  user='ada l'", "host=a;port=5433;user=ada l;"),
             (r"password='it\'s\\' dbname=a\ b", r"password=it's\;dbname=a b;"),
+            (r"password=a\ ", "password=a ;"),
             ("user='' host=", "user=;host=;"),
         ] {
             assert_eq!(read(text), expected, "{text}");

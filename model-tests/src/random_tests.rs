@@ -2,12 +2,14 @@
 //!
 //! - `AWA_TEST_SEED`: a number, or `random` for a fresh seed.
 //! - `AWA_TEST_CASES`: how many values each random test tries, from 1.
+//! - `AWA_TEST_SECONDS`: repeat each random test with the following seeds for this long.
 //!
-//! The seed is printed. `.ci/run` unsets both variables.
+//! The seed is printed. `.ci/run` unsets these variables.
 
 use std::env::{self, VarError};
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
 
 use proptest::strategy::Strategy;
 use proptest::test_runner::{
@@ -47,9 +49,19 @@ pub fn try_run<S: Strategy>(
     test: impl Fn(S::Value) -> Result<(), String>,
 ) -> Result<(), String> {
     let (seed, chosen_cases) = (variable("AWA_TEST_SEED")?, variable("AWA_TEST_CASES")?);
-    let sample = Sample::chosen(seed.as_deref(), chosen_cases.as_deref(), cases)?;
-    eprintln!("random values: {sample}");
-    sample.run(regressions, values, test)
+    let mut sample = Sample::chosen(seed.as_deref(), chosen_cases.as_deref(), cases)?;
+    let seconds = variable("AWA_TEST_SECONDS")?.map_or(Ok(0), |text| {
+        text.parse().map_err(|_| format!("AWA_TEST_SECONDS is {text:?}: set it to a whole number"))
+    })?;
+    let begun = Instant::now();
+    loop {
+        eprintln!("random values: {sample}");
+        sample.run(regressions, values, &test)?;
+        if begun.elapsed() >= Duration::from_secs(seconds) {
+            return Ok(());
+        }
+        sample.seed = sample.seed.wrapping_add(1);
+    }
 }
 
 fn variable(name: &str) -> Result<Option<String>, String> {

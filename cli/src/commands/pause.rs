@@ -66,6 +66,8 @@ pub(super) fn pause_text(pause: &Pause) -> String {
     let queue = subject(pause.queue.as_ref().map(|queue| queue.as_str()));
     let until = pause.until.map_or_else(String::new, |until| format!(" until {}", instant(until)));
     let (by, reason) = (shown(&pause.by), shown(&pause.reason));
+    // Awa itself pauses a copy, and names the command that accepts it.
+    let reason = if by == "awa" { crate::suggest::in_text(&reason) } else { reason };
     format!("{queue}: paused by {by} since {}{until}: {reason}", instant(pause.paused_at))
 }
 

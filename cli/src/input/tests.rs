@@ -1,6 +1,7 @@
 //! Tests which input is accepted, and which is rejected with the position of the flaw.
 
 mod forms;
+mod random;
 
 use std::io::{BufReader, Cursor, Read};
 

@@ -1,11 +1,37 @@
 //! The library's parsers, compared with PostgreSQL.
 
+mod json;
+mod random_times;
 mod times;
 
 use awa::tokio_postgres::types::{FromSqlOwned, Type};
 use awa::{Connector, engine::Link};
 use awa_devpg::Server;
+use proptest::prelude::*;
+use proptest::sample::Index;
 use tokio::runtime::Runtime;
+
+/// Texts with up to two typos. A typo removes up to two characters, and may insert one that matches
+/// the regular expression `typo`.
+fn mutated(
+    texts: impl Strategy<Value = String>,
+    typo: &'static str,
+) -> impl Strategy<Value = String> {
+    let edit = (any::<Index>(), 0..3_usize, proptest::option::of(compiled(typo)));
+    (texts, proptest::collection::vec(edit, 0..3)).prop_map(|(text, edits)| {
+        let mut text: Vec<_> = text.chars().collect();
+        for (at, removed, inserted) in edits {
+            let at = at.index(text.len() + 1);
+            text.splice(at..text.len().min(at + removed), inserted.unwrap_or_default().chars());
+        }
+        String::from_iter(text)
+    })
+}
+
+/// A plain `&str` strategy would compile its regular expression for each value.
+fn compiled(regex: &str) -> BoxedStrategy<String> {
+    proptest::string::string_regex(regex).unwrap().boxed()
+}
 
 /// A connection for synchronous tests.
 struct Postgres {
