@@ -185,13 +185,8 @@ fn an_unknown_queue_is_refused() {
         &["discard", "--queue", "nope"],
         &["work", "nope", "--exec", "true"],
     ] {
-        bench.run(args).fails(
-            65,
-            &[
-                "queue \"nope\" is not declared",
-                "run `awa --schema=tested_schema declare-queue 'nope'`",
-            ],
-        );
+        let fix = "run `awa --schema=tested_schema declare-queue 'nope'`";
+        bench.run(args).fails(65, &["queue \"nope\" is not declared", fix]);
     }
     // A queue given twice has no certain concurrency, so it is refused.
     let twice = bench.run(&["work", "q", "q", "--drain", "--exec", "true"]);
