@@ -131,6 +131,8 @@ pub(crate) enum Flaw {
     MissingComma,
     TrailingComma,
     CommaOutsideArray,
+    /// A literal of another language, such as `NaN`.
+    ForeignWord(&'static str),
     /// With `--kind`, a top-level array that could be a list of jobs or one job's args.
     AmbiguousArray,
     /// With `--kind`, a whole job in place of args.
@@ -238,6 +240,7 @@ impl fmt::Display for Flaw {
             Self::UnclosedArray => f.write_str("the input ends inside an array; is it truncated?"),
             Self::MissingComma => f.write_str("not valid JSON: expected , or ] after an item"),
             Self::TrailingComma => f.write_str("not valid JSON: a comma follows the last item"),
+            Self::ForeignWord(word) => write!(f, "not valid JSON: JSON has no {word}"),
             Self::CommaOutsideArray => f.write_str(
                 "not valid JSON: a comma outside an array; remove it, or put [ ] around the jobs",
             ),

@@ -209,7 +209,9 @@ impl<'a> Line<'a> {
         match error {
             UserError::Json { path: inner, reason, line, column, .. } => {
                 let path = path.to_owned() + inner.strip_prefix('$').unwrap_or(&inner);
-                self.fails_at(part, path, Flaw::Json(reason)).moved(line, column)
+                let common =
+                    common_mistake(part, line, column).filter(|_| reason == JsonReason::Syntax);
+                self.fails_at(part, path, common.unwrap_or(Flaw::Json(reason))).moved(line, column)
             }
             other => self.fails_at(part, path.to_owned(), Flaw::Bounds(other)),
         }
@@ -253,7 +255,10 @@ impl<'a> Value<'a> {
     }
 
     fn whole(&self, field: Field, least: i16, most: i16) -> Result<i16, InputError> {
-        let value = self.text.parse().map_err(|_| self.fails(Flaw::NotA("a whole number")))?;
+        // Spreadsheets and data frames export 2 as "2" or 2.0.
+        let text = self.text.trim_matches('"');
+        let whole = text.trim_end_matches('0').strip_suffix('.').unwrap_or(text);
+        let value = whole.parse().map_err(|_| self.fails(Flaw::NotA("a whole number")))?;
         let value = in_range(field, value, least.into(), most.into());
         value.map(|v| v as i16).map_err(|error| self.fails(Flaw::Bounds(error)))
     }
@@ -299,6 +304,18 @@ impl<'a> Value<'a> {
         }
         Ok(self.text.to_owned())
     }
+}
+
+/// Names the cause of a syntax error at this position, if it is a common one.
+fn common_mistake(text: &str, line: usize, column: usize) -> Option<Flaw> {
+    let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
+    let (offset, _) = text[start..].char_indices().nth(column - 1)?;
+    let (before, rest) = text.split_at(start + offset);
+    if rest.starts_with(['}', ']']) && before.trim_end().ends_with(',') {
+        return Some(Flaw::TrailingComma);
+    }
+    let foreign = ["NaN", "Infinity", "None", "True", "False", "undefined"];
+    foreign.into_iter().find(|word| rest.starts_with(word)).map(Flaw::ForeignWord)
 }
 
 /// Checks the length of a tag. A NUL was found before.

@@ -70,6 +70,9 @@ fn every_field_is_read() {
     assert_eq!(jobs(line), [expected]);
     let at = jobs(r#"{"kind":"k","run_at":"1970-01-01T01:00:01+01:00"}"#);
     assert_eq!(at[0].due, Due::At(Instant::from_unix_us(1_000_000)));
+    for twenty in ["20", "20.0", "\"20\""] {
+        assert_eq!(jobs(&format!(r#"{{"kind":"k","max_attempts":{twenty}}}"#))[0].max_attempts, 20);
+    }
     assert_eq!(jobs(r#"{"kind":"k","args":null}"#)[0].args, "null");
 }
 
@@ -106,12 +109,13 @@ fn one_flawed_line_refuses_the_file() {
 #[test]
 fn malformed_json_has_its_place() {
     let table = [
-        ("\n{\"kind\":\"k\",}", 2, 13, "$: not valid JSON"),
-        (r#"{"kind":"é","args":{"a":[1,2,}]}}"#, 1, 30, "$.args.a[2]: not valid JSON"),
+        ("\n{\"kind\":\"k\",}", 2, 13, "$: not valid JSON: a comma follows the last item"),
+        (r#"{"kind":"é","args":{"a":[1,2,x]}}"#, 1, 30, "$.args.a[2]: not valid JSON"),
         (r#"{"kind":"k","args":01}"#, 1, 21, "$.args: not valid JSON"),
         ("{\"kind\":\"k\"\n{\"kind\":\"l\"}", 1, 12, "$: not valid JSON"),
         ("[{\"kind\":\"k\",\n  \"args\":[1,\n    x]}]", 3, 5, "$.args[1]: not valid JSON"),
         (r#"{"kind":"k""#, 1, 12, "$: not valid JSON"),
+        (r#"{"kind":"k","args":-Infinity}"#, 1, 21, "$.args: not valid JSON: JSON has no Infinity"),
         ("kind", 1, 1, "$: not valid JSON"),
         ("  [1]", 1, 4, "$: must be an object with a job's keys"),
         ("\"text\"", 1, 1, "$: must be an object with a job's keys"),
@@ -184,8 +188,8 @@ fn numbers_out_of_bounds_are_refused_and_not_clamped() {
         ("priority", "5", "priority is 5; it must lie between 1 and 4"),
         ("priority", "-1", "priority is -1; it must lie between 1 and 4"),
         ("priority", "65537", "priority is 65537; it must lie between 1 and 4"),
-        ("priority", "2.0", "must be a whole number"),
-        ("priority", "\"2\"", "must be a whole number"),
+        ("priority", "2.5", "must be a whole number"),
+        ("priority", "\"N/A\"", "must be a whole number"),
         ("shard", "64", "shard is 64; it must lie between 0 and 63"),
         ("max_attempts", "0", "max_attempts is 0; it must lie between 1 and 32767"),
         ("max_attempts", "32768", "max_attempts is 32768; it must lie between 1 and 32767"),

@@ -89,7 +89,11 @@ fn check(text: &str, edits: &[(Index, usize, u8)], step: usize) -> Result<(), St
             Err(format!("no such line: {error}"))
         }
         Err(error) => match error.flaw {
-            Flaw::Json(JsonReason::Syntax) | Flaw::OtherFormat(_) | Flaw::UnclosedArray
+            Flaw::Json(JsonReason::Syntax)
+            | Flaw::OtherFormat(_)
+            | Flaw::UnclosedArray
+            | Flaw::TrailingComma
+            | Flaw::MissingComma
                 if expected(&bytes).is_some() =>
             {
                 Err(format!("valid JSON is rejected: {error}"))
