@@ -68,6 +68,16 @@ impl Command {
     }
 }
 
+impl crate::Client {
+    /// Returns the `awa` command with these words, and `--schema` if it is needed. Intended for
+    /// `awa-page`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn command_line(&self, words: &str) -> String {
+        Command::new(self.sql().schema(), words).0
+    }
+}
+
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

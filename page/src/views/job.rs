@@ -66,7 +66,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         }
         h1 { (title) }
         p.lede {
-            @if let Some(awaited) = waits { (workflow::outlook(viewer, flow, awaited, now)) }
+            @if let Some(awaited) = waits { (workflow::outlook(app, viewer, flow, awaited, now)) }
             @else { (outlook(retention, job, now)) }
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
@@ -75,7 +75,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         (workflow::sections(viewer, flow, app.is_hidden(&job.kind), now))
         (attempts(app, job))
         @if app.is_hidden(&job.kind) { h2 { "Args" } p.soft { "Hidden for jobs of this kind." } }
-        @else { (folded("Args", id, job.args.as_deref())) (folded("Metadata, tags and errors", id, payload(app, job).as_deref())) }
+        @else { (folded(app, "Args", id, job.args.as_deref())) (folded(app, "Metadata, tags and errors", id, payload(app, job).as_deref())) }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(now) }
 }
@@ -171,13 +171,13 @@ fn attempts(app: &App, job: &JobRow) -> Markup {
     }
 }
 
-fn folded(heading: &str, job: JobId, json: Option<&str>) -> Markup {
+fn folded(app: &App, heading: &str, job: JobId, json: Option<&str>) -> Markup {
     html! {
         @if let Some(json) = json {
             details.fold {
                 summary { b { (heading) } " " small { (counted(json.len() as i64, "byte")) } }
                 @if json.len() > SHOWN_LEN_MAX {
-                    p.soft { "Truncated. For the full text, run " code { "awa show " (job.0) } }
+                    p.soft { "Truncated. For the full text, run " code { (app.client.command_line("show")) " " (job.0) } }
                 } @else { button.small.copy.scripted type="button" { "Copy" } }
                 pre tabindex="0" { (indented(start_of(json, SHOWN_LEN_MAX))) }
             }

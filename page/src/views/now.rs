@@ -28,7 +28,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         p.lede {
             "Checked queues, kinds, workers, failures, the ring, transactions, grants and settings. "
             @if has_notes { "Notes are informational and need no action. " }
-            "These are the same checks as " code { "awa doctor" } "."
+            "These are the same checks as " code { (app.client.command_line("doctor")) } "."
         }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }

@@ -87,7 +87,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
     let link = |number: usize| format!("{}queues?page={number}", viewer.root);
     let main = html! {
         h1 { (title) }
-        @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { "awa declare-queue NAME" } "." } }
+        @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { (app.client.command_line("declare-queue NAME")) } "." } }
         @else { (table(app, viewer, &read, groups.as_deref().ok(), (number - 1) * PER_PAGE)) }
         @if let Err(error) = &groups { p.soft { "Could not read the groups: " (shown(&format!("{error:#}"))) } }
         @if pages > 1 {

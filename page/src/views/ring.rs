@@ -39,7 +39,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         }
         @if let Some(findings) = findings { (now::told(app, viewer, &findings, now::is_of_ring)) }
         (drawn(viewer, &slots))
-        (sum(&queues))
+        (sum(app, &queues))
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(queues.now) }
 }
@@ -95,7 +95,7 @@ fn drawn(viewer: &Viewer, slots: &Slots) -> Markup {
 }
 
 /// Every job that was enqueued is in one of these parts.
-fn sum(queues: &Queues) -> Markup {
+fn sum(app: &App, queues: &Queues) -> Markup {
     let counts: Vec<&QueueCounts> =
         queues.all.iter().filter_map(|queue| queue.counts.as_ref().ok()).collect();
     let sum = |of: fn(&QueueCounts) -> i64| counts.iter().map(|counts| of(counts)).sum::<i64>();
@@ -116,7 +116,7 @@ fn sum(queues: &Queues) -> Markup {
     }
     html! {
         h2 { "Jobs by state" }
-        @if counts.len() < queues.all.len() { p.now { "Queues with inconsistent counts are excluded. To recount, run " code { "awa rebuild-counts" } } }
+        @if counts.len() < queues.all.len() { p.now { "Queues with inconsistent counts are excluded. To recount, run " code { (app.client.command_line("rebuild-counts")) } } }
         dl.sum { @for (sign, name, n) in parts { div data-op=(sign) { dt { (name) } dd { (thousands(n)) } } } }
         p.soft {
             "Discarded jobs are not counted. Of the pruned jobs, " (thousands(sum(|c| c.pruned_failed)))

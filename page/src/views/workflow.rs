@@ -6,6 +6,7 @@ use awa::{
 };
 use maud::{Markup, html};
 
+use crate::App;
 use crate::layout::Viewer;
 use crate::words::{counted, indented, shown, start_of, thousands, time};
 
@@ -38,14 +39,20 @@ pub(super) fn finding(awaited: &Promise) -> String {
     }
 }
 
-pub(super) fn outlook(viewer: &Viewer, flow: &Workflow, awaited: &Promise, now: Instant) -> Markup {
+pub(super) fn outlook(
+    app: &App,
+    viewer: &Viewer,
+    flow: &Workflow,
+    awaited: &Promise,
+    now: Instant,
+) -> Markup {
     let is_waiting = |step: &&Promise| step.kind == PromiseKind::Wait && step.outcome.is_none();
     let deadline = awaited.deadline.or_else(|| flow.steps.iter().find(is_waiting)?.deadline);
     html! {
         @match (awaited.kind, deadline) {
             (PromiseKind::Sleep, Some(at)) => { "It continues " (time(at, now)) "." }
             (PromiseKind::Signal, Some(at)) => {
-                "The wait times out " (time(at, now)) ". For the signal's token, run " code { "awa show " (awaited.job.0) }
+                "The wait times out " (time(at, now)) ". For the signal's token, run " code { (app.client.command_line("show")) " " (awaited.job.0) }
             }
             (_, Some(at)) => { "It continues when " (link(viewer, awaited)) " finishes. The wait times out " (time(at, now)) "." }
             (_, None) => { "It runs once everything that it depends on has succeeded, and is cancelled otherwise. It has no timeout." }

@@ -7,6 +7,7 @@ mod common;
 mod limits;
 mod many_queues;
 mod retention;
+mod suggestions;
 mod times;
 mod views;
 mod workflows;
