@@ -134,7 +134,7 @@ fn take_clock(words: &mut Vec<&str>) -> Result<Option<Clock>, Cause> {
     let half = |name: &str| words.first().is_some_and(|word| word.eq_ignore_ascii_case(name));
     if half("am") || half("pm") {
         if !(1..=12).contains(&time.hour()) {
-            return Err(Cause::Invalid("with AM or PM, the hour must be 1 to 12".to_owned()));
+            return Err(Cause::Invalid("AM and PM need an hour of 1 to 12".to_owned()));
         }
         time = time.with().hour(time.hour() % 12 + if half("pm") { 12 } else { 0 }).build()?;
         words.remove(0);
