@@ -95,13 +95,7 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Demo(demo) => crate::demo::play(demo.keep, place.json, place.url).await,
         Command::Migrate(options) if options.sql => script::print(&place, &options),
         Command::Migrate(_) => migrate(&place).await,
-        Command::Grants { access, to } => {
-            let schema = awa::SchemaName::new(&place.schema)?;
-            let role = awa::RoleName::new(&to)?;
-            let script = awa::grants_script(&schema, &role, access.into());
-            place.say(&script, &json!({ "sql": script }))?;
-            Ok(ExitCode::SUCCESS)
-        }
+        Command::Grants { access, to } => grants(&place, access.into(), &to),
         Command::DeclareQueue { queue, shards } => {
             let shards = place.client().await?.declare_queue(&queue, shards).await?;
             place.say(
@@ -148,6 +142,13 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::RebuildCounts => rebuild_counts(&place).await,
         Command::Explain { what: Explain::Prune(options) } => explain_prune(&place, &options).await,
     }
+}
+
+fn grants(place: &Place, access: awa::Access, role: &str) -> Done {
+    let schema = awa::SchemaName::new(&place.schema)?;
+    let script = awa::grants_script(&schema, &awa::RoleName::new(role)?, access);
+    place.say(&script, &json!({ "sql": script }))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn keep_dead_letters(place: &Place, queue: &str, completed: bool, on: bool) -> Done {

@@ -156,7 +156,7 @@ pub(crate) enum Flaw {
     /// A key that means nothing without this other one.
     Needs(&'static str),
     /// Not a time or a duration.
-    Time(ParseError),
+    Time(Box<ParseError>),
     /// A value out of its bounds.
     Bounds(UserError),
 }

@@ -265,7 +265,7 @@ impl<'a> Value<'a> {
 
     fn due(&self) -> Result<Due, InputError> {
         let when = TimeParser::future().parse(&self.string()?);
-        match when.map_err(|error| self.fails(Flaw::Time(error)))? {
+        match when.map_err(|error| self.fails(Flaw::Time(error.into())))? {
             // An offset can move the instant beyond the last year's end.
             When::At(at) => match u64::try_from(at.unix_us()).map(Duration::from_micros) {
                 Ok(after) => run_at(after).map(Due::At).map_err(|e| self.fails(Flaw::Bounds(e))),
@@ -280,7 +280,10 @@ impl<'a> Value<'a> {
     /// A number of seconds, or a duration in quotes, from `least` to a century.
     fn seconds_from(&self, least: Duration, wanted: &'static str) -> Result<Duration, InputError> {
         let span = if self.text.starts_with('"') {
-            Some(parse::seconds(&self.string()?).map_err(|error| self.fails(Flaw::Time(error)))?)
+            Some(
+                parse::seconds(&self.string()?)
+                    .map_err(|error| self.fails(Flaw::Time(error.into())))?,
+            )
         } else {
             parse::seconds(self.text).ok()
         };
