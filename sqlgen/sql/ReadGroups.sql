@@ -1,4 +1,5 @@
--- Reads the named groups and the first groups by due time, with their overrides and pauses.
+-- Reads the named groups and the first groups by due time, with their overrides and pauses. Most queues have neither, so
+-- one check for the queue saves two lookups for each group.
 --
 -- $1 text: the queue. $2 text[]: names. $3 and $5 bigint: the range of due times. $4 bigint: groups to list at most.
 -- Columns, by name: now timestamptz; group_name text, NULL in the only row if there are no groups; is_listed bool; the columns
@@ -21,8 +22,10 @@ select statement_timestamp() as now, n.group_name, n.is_listed, g.running as att
   left join lateral (select g.* from {schema}.flow_groups g
                       where g.queue = $1 and g.group_name = n.group_name order by g.revision desc limit 1) as g on true
   left join lateral (select o.* from {schema}.group_limits o
-                      where o.queue = $1 and o.group_name = n.group_name offset 0) as o on true
+                      where (select exists (select from {schema}.group_limits a where a.queue = $1))
+                        and o.queue = $1 and o.group_name = n.group_name offset 0) as o on true
   left join lateral (select p.until from {schema}.group_pauses p
-                      where p.queue = $1 and p.group_name = n.group_name and p.until > statement_timestamp()
+                      where (select exists (select from {schema}.group_pauses a where a.queue = $1 and a.until > statement_timestamp()))
+                        and p.queue = $1 and p.group_name = n.group_name and p.until > statement_timestamp()
                       order by p.until desc limit 1) as p on true
  order by n.group_name
