@@ -37,5 +37,7 @@ def test_retry_after_delays_the_job_and_can_pause_its_group(connection, queue):
 def test_retry_after_is_validated_and_survives_a_process_pool():
     with pytest.raises(ValueError, match="negative"):
         awa.RetryAfter(timedelta(seconds=-1))
+    with pytest.raises(TypeError, match="must be a timedelta"):
+        awa.RetryAfter(30)
     copy = pickle.loads(pickle.dumps(awa.RetryAfter(timedelta(seconds=3), "429", pause_group=True)))
     assert (copy.delay, str(copy), copy.pause_group) == (timedelta(seconds=3), "429", True)

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, Limit, Limits, QueueName};
+use awa::{Client, Limit, Limits, QueueName, UserError};
 use serde_json::{Map, Value, json};
 
 use super::{Done, Place, shown};
@@ -60,6 +60,19 @@ fn about(Group { queue, group }: &Group, text: &str, mut value: Value, is_done: 
     (format!("Group {} of queue {}: {text}.", quoted(group), shown(queue)), value, is_done)
 }
 
+/// Names the command that resolves an error.
+fn with_advice(error: awa::Error) -> Failed {
+    match error.as_user_error() {
+        Some(UserError::NotGrouped { .. }) => {
+            Failed::from(error).with("Use `awa limit set` with --group-by")
+        }
+        Some(UserError::HasOrderedJobs { .. }) => {
+            Failed::from(error).with("`awa limit remove` does that").with_code(NOT_ALLOWED)
+        }
+        Some(_) | None => error.into(),
+    }
+}
+
 async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Failed> {
     let mut all = client.limited_queues().await?.into_iter();
     Ok(all.find(|limited| limited.queue.as_str() == queue).and_then(|limited| limited.limits))
@@ -100,7 +113,7 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     let queue = &options.queue;
     let previous = limits_of(client, queue).await?;
     let limits = merge::limits(previous.as_ref(), options).map_err(Failed::input)?;
-    client.set_limits(queue, limits.clone()).await?;
+    client.set_limits(queue, limits.clone()).await.map_err(with_advice)?;
     let mut text = queue_line(queue, Some(&limits));
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
         text += &format!("\nPreviously: {}", limits_text(previous));
@@ -122,14 +135,14 @@ async fn set_override(client: &Client, options: &Override) -> Result<Output, Fai
     let inherited = limits_of(client, &of.queue).await?.unwrap_or_default().group_limit();
     let (previous, _) = read_group(client, of).await?;
     let limit = merge::own_limit(previous, inherited, options.parts).map_err(Failed::input)?;
-    client.set_group_limit(&of.queue, &of.group, limit).await?;
+    client.set_group_limit(&of.queue, &of.group, limit).await.map_err(with_advice)?;
     let effective = limit.or(inherited);
     let value = json!({ "override": limit_json(limit), "effective": limit_json(effective) });
     Ok(about(of, &effective.to_string(), value, true))
 }
 
 async fn pause(client: &Client, of: &Group, duration: Option<Duration>) -> Result<Output, Failed> {
-    client.pause_group(&of.queue, &of.group, duration).await?;
+    client.pause_group(&of.queue, &of.group, duration).await.map_err(with_advice)?;
     let (_, until) = read_group(client, of).await?;
     let text = until.map_or("the pause has already ended".to_owned(), report::pause_text);
     let value = json!({ "paused": until.is_some(), "paused_until": report::pause_end(until) });

@@ -10,8 +10,15 @@ use crate::output::{Failed, NOT_ALLOWED};
 
 pub(super) async fn remove_queue(place: &Place, queue: &str) -> Done {
     place.client().await?.remove_queue(queue).await.map_err(|error| {
-        let is_used = matches!(error.as_user_error(), Some(UserError::QueueInUse { .. }));
-        if is_used { Failed::from(error).with_code(NOT_ALLOWED) } else { error.into() }
+        match error.as_user_error() {
+            Some(UserError::QueueInUse { schedules: 0, .. }) => {
+                Failed::from(error).with_code(NOT_ALLOWED)
+            }
+            Some(UserError::QueueInUse { .. }) => Failed::from(error)
+                .with("`awa schedules` lists each schedule's queue")
+                .with_code(NOT_ALLOWED),
+            Some(_) | None => error.into(),
+        }
     })?;
     let text = format!("Queue {} is removed.", shown(queue));
     place.say(&text, &json!({ "queue": queue, "removed": true }))?;

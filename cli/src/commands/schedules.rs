@@ -31,7 +31,14 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         ScheduleAction::Set => {
             let next_at = instant(client.set_schedule(&name, schedule_of(definition)?).await?);
             client.flush_notifications().await;
-            (format!("is stored; its next occurrence is {next_at}"), json!({ "next_at": next_at }))
+            let stored = client.schedules().await?.into_iter().find(|stored| stored.name == name);
+            let queue =
+                stored.map(|stored| format!(" for queue {}", shown(stored.job.queue.as_str())));
+            let queue = queue.unwrap_or_default();
+            (
+                format!("is stored{queue}; its next occurrence is {next_at}"),
+                json!({ "next_at": next_at }),
+            )
         }
         ScheduleAction::Pause => {
             client.pause_schedule(&name, &user(by)).await?;
@@ -87,7 +94,14 @@ fn line(status: &ScheduleStatus) -> String {
     };
     let (by, at) = (shown(&schedule.declared_by), instant(schedule.declared_at));
     let (name, expression, zone) = (shown(name), shown(expression), shown(zone));
-    format!("{name}: {expression} in {zone}; {next}{last}; declared by {by} at {at}")
+    let job = format!(
+        "{} on queue {}",
+        shown(schedule.job.kind.as_str()),
+        shown(schedule.job.queue.as_str())
+    );
+    format!(
+        "{name}: {expression} in {zone}; {next}{last}; enqueues {job}; declared by {by} at {at}"
+    )
 }
 
 fn as_json(status: &ScheduleStatus) -> Value {

@@ -19,6 +19,9 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
     assert_eq!(listed[0]["next_at"], stored["next_at"]);
     assert_eq!((&listed[0]["state"], &listed[0]["skip_overlap"]), (&json!("active"), &json!(true)));
 
+    assert!(bench.run(&["schedules"]).done().out.contains("; enqueues k on queue q;"));
+    bench.run(&["remove-queue", "q"]).fails(3, &["schedules` lists"]);
+
     bench.run(&["schedule", "run", "nightly"]).done();
     bench.run(&["schedule", "run", "nightly"]).fails(3, &["has not finished"]);
     assert_eq!(bench.run(&["deactivate"]).code, Some(3));
