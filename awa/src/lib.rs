@@ -171,6 +171,7 @@ pub mod engine;
 mod error_summary;
 mod failure;
 mod handler;
+mod installations;
 mod job;
 mod maintenance;
 #[cfg(feature = "parse")]
@@ -216,6 +217,7 @@ pub use failure::{Failure, IntoFailure, Reason};
 pub use handler::Attempt;
 pub use handler::layer::Next;
 pub use handler::typed::{Handler, State};
+pub use installations::{InstallationStatus, Installations, JobRef, RunningWorkers, WorkersHealth};
 pub use job::digest::key_digest;
 pub use job::time::system_time;
 pub use job::{Job, JobArgs};

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::Instant;
+use tracing::{Instrument as _, Span};
 
 /// A simulated process. See [`Client::on_host`](crate::Client::on_host).
 pub trait Host: Send + Sync {
@@ -44,13 +45,17 @@ pub async fn gated<T>(mut gate: Box<dyn TaskGate>, mut task: BoxFuture<'_, T>) -
     }
 }
 
+const LONG_WAITS: usize = 2;
+
 pub(crate) struct Process {
     /// `None`: the real process.
     host: Option<Arc<dyn Host>>,
+    /// The name of the installation whose tasks these are.
+    installation: Option<Arc<str>>,
     /// The right to run a suspect job. All workers of a process die together, so they share it.
     pub(crate) suspect: Arc<Semaphore>,
     /// When the running suspect got that right.
-    pub(crate) suspect_since: Mutex<Option<Instant>>,
+    pub(crate) suspect_since: Arc<Mutex<Option<Instant>>>,
     /// Bounds the connections that wait long for producers of unique keys, so that a transaction with
     /// many keys does not hold up claims and outcomes.
     pub(crate) long_waits: Semaphore,
@@ -63,8 +68,47 @@ impl Process {
     }
 
     pub(crate) fn new(host: Option<Arc<dyn Host>>) -> Arc<Self> {
-        let (suspect, long_waits) = (Arc::new(Semaphore::new(1)), Semaphore::new(2));
-        Arc::new(Self { host, suspect, suspect_since: Mutex::default(), long_waits })
+        let (suspect, long_waits) = (Arc::new(Semaphore::new(1)), Semaphore::new(LONG_WAITS));
+        Arc::new(Self {
+            host,
+            installation: None,
+            suspect,
+            suspect_since: Arc::default(),
+            long_waits,
+        })
+    }
+
+    /// The same process for one of several installations. Its server cannot use up the others' long waits.
+    pub(crate) fn for_installation(&self, name: Arc<str>) -> Arc<Self> {
+        Arc::new(Self {
+            host: self.host.clone(),
+            installation: Some(name),
+            suspect: Arc::clone(&self.suspect),
+            suspect_since: Arc::clone(&self.suspect_since),
+            long_waits: Semaphore::new(LONG_WAITS),
+        })
+    }
+
+    pub(crate) fn installation(&self) -> Option<&str> {
+        self.installation.as_deref()
+    }
+
+    /// The span of a new task. Its level is `error`, so that the name appears at every log level.
+    pub(crate) fn span(&self) -> Span {
+        let named = |name| tracing::error_span!(parent: None, "installation", name);
+        self.installation().map_or_else(Span::none, named)
+    }
+
+    fn is_plain(&self) -> bool {
+        self.host.is_none() && self.installation.is_none()
+    }
+
+    fn wrapped<T: 'static + Send>(&self, task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+        let task = Box::pin(task.instrument(self.span()));
+        match &self.host {
+            Some(host) => Box::pin(gated(host.gate(), task)),
+            None => task,
+        }
     }
 
     pub(crate) fn random(&self) -> u64 {
@@ -86,9 +130,10 @@ impl Process {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        match &self.host {
-            Some(host) => tokio::spawn(gated(host.gate(), Box::pin(task))),
-            None => tokio::spawn(task),
+        if self.is_plain() {
+            tokio::spawn(task)
+        } else {
+            tokio::spawn(self.wrapped(Box::pin(task)))
         }
     }
 
@@ -97,10 +142,7 @@ impl Process {
         set: &mut JoinSet<T>,
         task: impl Future<Output = T> + Send + 'static,
     ) -> AbortHandle {
-        match &self.host {
-            Some(host) => set.spawn(gated(host.gate(), Box::pin(task))),
-            None => set.spawn(task),
-        }
+        if self.is_plain() { set.spawn(task) } else { set.spawn(self.wrapped(Box::pin(task))) }
     }
 
     /// Returns a set with this one task, which stops when the set is dropped.

@@ -15,6 +15,7 @@ pub(crate) mod holdings;
 mod listen;
 mod measure;
 pub(crate) mod observer;
+pub(crate) mod places;
 mod restarts;
 pub(crate) mod run;
 mod running;
@@ -32,6 +33,7 @@ use std::time::Duration;
 
 use awa_driver::core::rules::UNSUPPORTED_LIMIT;
 use awa_driver::core::runtime::batcher::BatcherConfig;
+use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::scheduler::SchedulerConfig;
 use awa_driver::core::{Field, QueueName, Span, UserError, in_range, limits};
 use awa_driver::{Connector, Error};
@@ -63,6 +65,9 @@ pub struct Worker {
     pub(crate) unsupported_limit: Span,
     maintenance: Option<Maintenance>,
     direct: Option<Result<Connector, Error>>,
+    heartbeats: HeartbeatTimes,
+    /// Set if the concurrency is shared with the workers of other installations.
+    places: Option<places::Member>,
     #[cfg(feature = "cron")]
     pub(crate) schedules: schedules::Schedules,
     /// First invalid setting; `start` returns it.
@@ -74,6 +79,8 @@ impl Worker {
     #[must_use]
     pub fn new(client: Client) -> Self {
         Self {
+            heartbeats: client.heartbeats(),
+            places: None,
             client,
             queues: BTreeMap::new(),
             handlers: Handlers::default(),
@@ -112,6 +119,22 @@ impl Worker {
         }
         self.queues.insert(name, concurrency);
         Ok(())
+    }
+
+    pub(crate) fn sharing(mut self, places: Arc<places::SharedPlaces>, member: usize) -> Self {
+        self.places = Some(places.join(member, &self.queues));
+        self
+    }
+
+    /// The names of the schedules that this worker declares.
+    #[cfg(not(feature = "cron"))]
+    pub(crate) const fn schedule_names(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    #[cfg(not(feature = "cron"))]
+    pub(crate) const fn without_schedules(self, _names: &[String]) -> Self {
+        self
     }
 
     fn noting(mut self, said: Result<(), UserError>) -> Self {
@@ -165,7 +188,7 @@ impl Worker {
     /// attempts end and other workers retry the jobs; [`death`](crate::engine::death) explains
     /// which of those attempts count. To avoid running a job twice at
     /// once, the worker aborts its handlers and releases their jobs after 20 s without a confirmed
-    /// heartbeat; from the third time that this stops the same job, the attempt counts as failed.
+    /// heartbeat ([`Worker::heartbeat_timeout`]); from the third time that this stops the same job, the attempt counts as failed.
     /// A handler that blocks its thread cannot be aborted and may overlap the next
     /// attempt; its result is rejected, and the worker logs a warning. See
     /// [`Attempt::stopping`](crate::Attempt::stopping).
@@ -191,7 +214,7 @@ impl Worker {
         let stats = Arc::new(watch::channel(WorkerStats::default()).0);
         let (events, inbox) = mpsc::unbounded_channel();
         let (wake, wakes) = mpsc::channel(WAKES_KEPT);
-        let seed = self.client.seed();
+        let (seed, copies) = (self.client.seed(), Copies::unchecked());
         let batching = BatcherConfig::from_settings(batching, self.concurrency(), seed);
         let scheduler = self.scheduler(seed);
 
@@ -199,7 +222,8 @@ impl Worker {
         let is_published = self.maintenance.unwrap_or_default().publish(&self.client).await;
         let (queues, kinds) = (self.queues.keys(), self.handlers.kinds());
         let (heartbeats, lease) =
-            heartbeat::start(&self.client, &dedicated.driver, queues, kinds).await?;
+            heartbeat::start(&self.client, &dedicated.driver, self.heartbeats, queues, kinds)
+                .await?;
         let maintenance = self.reserve_maintenance().await;
         #[cfg(feature = "cron")]
         let schedules =
@@ -210,7 +234,6 @@ impl Worker {
         let progress = Arc::new(ProgressStore::new(self.client.clone(), lease.worker()));
         let of_ends = (Arc::clone(&stats), Arc::clone(&progress));
         let (ends, flusher) = completions::start(&self.client, batching, lease.clone(), of_ends);
-        let copies = Copies::unchecked();
         let plan = claims::Plan {
             client: self.client.clone(),
             scheduler,
@@ -224,6 +247,7 @@ impl Worker {
                 (&heartbeats, &lease),
             )),
             queues: self.queues,
+            places: self.places,
             lease,
             stats: Arc::clone(&stats),
         };
@@ -280,6 +304,7 @@ impl Worker {
             cancels: heartbeats.cancels().clone(),
             holdings: lease.holdings().clone(),
             times: heartbeats.times(),
+            shares_places: self.places.is_some(),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::time::Span;
 const HEARD_WITHIN: Span = Span::from_secs(10);
 /// The shortest time until force is used: a second longer than a worker's lease. By then it has heard, or has
 /// stopped its handlers because no heartbeat was confirmed.
-const FORCE_AFTER_MIN: Span = Span::from_us(HeartbeatTimes::DEFAULT.lease.us() as u64 + 1_000_000);
+const FORCE_AFTER_MIN: Span = CancelRequest::force_after_lease(HeartbeatTimes::DEFAULT.lease);
 
 /// A request to cancel an attempt. It names this attempt only: the job's next one has another
 /// lease.
@@ -24,6 +24,12 @@ pub struct CancelRequest {
 }
 
 impl CancelRequest {
+    /// The shortest time from a request to the end by force, for a worker with this lease.
+    #[must_use]
+    pub const fn force_after_lease(lease: Span) -> Span {
+        Span::from_us(lease.us() as u64 + 1_000_000)
+    }
+
     /// Time from a request to the end by force.
     #[must_use]
     pub const fn force_after(grace: Span) -> Span {

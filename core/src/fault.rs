@@ -81,6 +81,14 @@ pub enum UserError {
     BatchFinished,
     /// The attempt had already ended.
     AttemptEnded,
+    /// The name cannot be used for an installation.
+    InstallationName { name: String },
+    /// The list of installations has no such name.
+    UnknownInstallation { name: String },
+    /// The worker for this installation was built on another client than the one that it was given.
+    OtherClient { name: String },
+    /// The text is neither a job id nor an installation's name with one.
+    NotJobRef { text: String },
     /// Two features cannot be combined; `why` names them.
     Unsupported { why: &'static str },
     /// The queue cannot be removed, because it has these numbers of live jobs, retained failures and schedules.
@@ -195,6 +203,9 @@ texts! {
         Group = "group",
         /// The length of a group's pause.
         Pause = "duration",
+        HeartbeatTimeout = "the heartbeat timeout",
+        Installation = "installation",
+        Installations = "the list of installations",
     }
 }
 
@@ -302,6 +313,10 @@ impl fmt::Display for UserError {
             }
             Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),
             Self::HasOrderedJobs { queue } => write!(f, "queue {queue:?} has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first"),
+            Self::InstallationName { name } => write!(f, "{name:?} cannot name an installation: use up to 63 letters, digits, hyphens and underscores, and begin with a letter or digit"),
+            Self::UnknownInstallation { name } => write!(f, "there is no installation {name:?} in the list"),
+            Self::OtherClient { name } => write!(f, "the worker for installation {name:?} must use the client that it is given"),
+            Self::NotJobRef { text } => write!(f, "{text:?} is not a job: write an id such as 42, or an installation and an id such as eu/42"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
             Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),

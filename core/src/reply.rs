@@ -295,6 +295,8 @@ replies! {
     ScheduleStatusesRead { now: Instant, schedules: Vec<crate::ScheduleStatus> };
     /// Queues that are marked as removed, by name, each with its number of finished and pruned jobs at that time.
     RemovalsRead(removals: Vec<(QueueName, i64)>);
+    /// The leases that workers have declared, by worker.
+    DeclaredLeasesRead(leases: Vec<(crate::WorkerId, Span)>);
     /// Whether anything changed, or why nothing was stored.
     LimitsChanged(changed: Result<bool, UserError>);
     /// A queue's settings and state.

@@ -20,6 +20,7 @@ pub mod listening;
 pub mod maintenance_schedule;
 pub mod notify_debounce;
 pub mod overdue;
+pub mod places;
 pub mod policy;
 pub mod reconciler;
 pub mod scheduler;

@@ -46,6 +46,7 @@ mod rows {
     pub(super) mod recovery;
     pub(super) mod schedules;
     pub(super) mod storage;
+    pub(super) mod workers;
 }
 mod table;
 mod text;
@@ -60,4 +61,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry limits] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits] }

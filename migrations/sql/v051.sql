@@ -1,5 +1,5 @@
--- v051: schedules that skip overlapping runs or await validation, and removed queues. Additive: older programs ignore these
--- objects, and activation excludes older workers once a schedule skips.
+-- v051: schedules that skip overlapping runs or await validation, removed queues and heartbeat timeouts. Additive: older
+-- programs ignore these objects, and activation excludes older workers once a schedule skips or a timeout is raised.
 
 alter table {schema}.schedules
   add column if not exists skip_overlap boolean not null default false,
@@ -14,6 +14,8 @@ alter table {schema}.schedules
 
 -- Whether the worker has the `cron` feature.
 alter table {schema}.workers add column if not exists fires_schedules boolean not null default false;
+-- How long it runs jobs after a confirmed heartbeat, if that is longer than the default. This activates the installation.
+alter table {schema}.workers add column if not exists lease_us bigint;
 
 -- Queues that are marked as removed, each with its number of finished and pruned jobs at that time. A column of queues or
 -- queue_lanes would need a lock that producers hold while they wait for this transaction's earlier migrations.

@@ -320,6 +320,8 @@ fn workers() -> Result<Vec<Step>, UserError> {
         Step::ReportTimes { worker, report: 3, of: vec![times()] },
         Step::ReadTimes { within: Span::from_secs(300) },
         Step::FindSilent { after: Span::from_secs(10) },
+        Step::DeclareLease { worker: WorkerId(7), lease: Span::from_secs(60) },
+        Step::ReadDeclaredLeases,
         Step::ListWorkers,
         Step::FindAbandoned { worker, limit: 100, except: vec![BatchId(4096)] },
         Step::LockSilent { worker, beat_at },

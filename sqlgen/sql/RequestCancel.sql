@@ -2,8 +2,8 @@
 -- open are left alone. Of two requests for one attempt the shorter times hold.
 --
 -- $1 to $6: see leaf/named_claims.sql; each attempt once. $7 bigint: microseconds of grace. $8 bigint: microseconds until
--- the attempts are ended by force. $9 text: the channel. Workers of earlier releases ignore the payloads, which have no
--- lane.
+-- the attempts are ended by force, unless a worker's lease needs more (CancelRequest::force_after_lease). $9 text: the
+-- channel. Workers of earlier releases ignore the payloads, which have no lane.
 --
 -- Columns: see FindDueCancels.sql; told, which notifies.
 with {clock},
@@ -18,7 +18,8 @@ appended as (
   select p.job_id, p.run_lease, p.claim_slot, p.batch_id, p.receipt_id, p.worker_id, $7, {clock_after}
     from proved p
    cross join clock
-   cross join (select $8::bigint as us) as span
+   cross join lateral (
+     select greatest($8::bigint, (select w.lease_us + 1000000 from {schema}.workers w where w.worker_id = p.worker_id)) as us) as span
       on conflict (job_id, run_lease) do update
      set grace_us = least(r.grace_us, excluded.grace_us), force_at = least(r.force_at, excluded.force_at)
   returning r.*

@@ -152,6 +152,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::RequestsSettled => Reply::RequestsSettled(only(rows)?.get("settled")?),
         Kind::TimesRead => Reply::TimesRead(each(rows, kind_times)?),
         Kind::SilentFound => Reply::SilentFound(each(rows, silent_worker)?),
+        Kind::DeclaredLeasesRead => Reply::DeclaredLeasesRead(each(rows, declared_lease)?),
         Kind::WorkersListed => Reply::WorkersListed(each(rows, listed_worker)?),
         Kind::Closed => Reply::Closed(closed(rows)?),
         Kind::ReceiptsFound => Reply::ReceiptsFound(closed(rows)?),
@@ -367,6 +368,10 @@ fn listed_worker<R: Row>(row: &R) -> Result<ListedWorker, Misshapen> {
         kinds: row.get("kinds")?,
     };
     Ok(ListedWorker { process, silent_for: span(row.get("silent_us")?) })
+}
+
+fn declared_lease<R: Row>(row: &R) -> Result<(WorkerId, Span), Misshapen> {
+    Ok((WorkerId(row.get("worker_id")?), span(row.get("lease_us")?)))
 }
 
 fn silent_worker<R: Row>(row: &R) -> Result<SilentWorker, Misshapen> {

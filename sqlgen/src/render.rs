@@ -195,6 +195,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadTimes { within } => sql.plan_and_bind(sql!("ReadTimes"), values![within.us()]),
         // Not prepared: that would come before `WaitBriefly`, and wait for a locked table for ever.
         Step::FindSilent { after } => sql.plan_and_bind(sql!("FindSilent"), values![after.us()]),
+        Step::DeclareLease { worker, lease } => {
+            sql.bind(sql!("DeclareLease"), values![worker.0, lease.us()])
+        }
+        Step::ReadDeclaredLeases => sql.plan_and_bind(sql!("ReadDeclaredLeases"), values![]),
         Step::ListWorkers => sql.bind(sql!("ListWorkers"), values![]),
         Step::FindAbandoned { worker, limit, except } => {
             workers::find_abandoned(sql, *worker, *limit, except)

@@ -76,6 +76,11 @@ impl Client {
         Self { process: Process::new(Some(host)), ..self }
     }
 
+    /// The same client, with its installation's name in logs and metrics.
+    pub(crate) fn named(self, name: Arc<str>) -> Self {
+        Self { process: self.process.for_installation(name), ..self }
+    }
+
     /// A client on tokio-postgres that has not connected yet.
     pub(crate) fn unchecked(
         connector: Connector,
@@ -89,7 +94,7 @@ impl Client {
         Ok(Self::new(Arc::new(sessions), sql, options))
     }
 
-    async fn checked(self) -> Result<Self, Error> {
+    pub(crate) async fn checked(self) -> Result<Self, Error> {
         // Awa's own pool stays empty until it is used. On a borrowed pool, a producer opens no other connection.
         let within = self.options().answer_within;
         let mut connection = match self.sessions() {

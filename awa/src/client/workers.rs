@@ -1,9 +1,10 @@
 //! Lists worker processes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::ListWorkers;
+use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases};
 use awa_driver::core::{ListedWorker, WorkerId, WorkerProcess};
 
 use crate::client::Client;
@@ -28,8 +29,11 @@ pub struct WorkerStatus {
     /// s.
     pub silent_for: Duration,
     /// Whether the worker is considered dead. After 30 s without a heartbeat, its jobs are retried
-    /// by other workers.
+    /// by other workers; a longer `heartbeat_timeout` adds to that time.
     pub is_silent: bool,
+    /// How long its handlers run without a confirmed heartbeat
+    /// ([`Worker::heartbeat_timeout`](crate::Worker::heartbeat_timeout)).
+    pub heartbeat_timeout: Duration,
 }
 
 impl Client {
@@ -39,10 +43,11 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
-        let silent_after = self.heartbeats().silent_after;
+        let (listed, leases) = self.run_settled((ListWorkers, ReadDeclaredLeases)).await?;
+        let (usual, leases) = (self.heartbeats(), BTreeMap::from_iter(leases));
         let status = |ListedWorker { process, silent_for }: ListedWorker| {
             let WorkerProcess { worker, host, process, version, queues, kinds } = process;
-            let is_silent = silent_for > silent_after;
+            let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));
             WorkerStatus {
                 worker,
                 host,
@@ -51,10 +56,10 @@ impl Client {
                 queues,
                 kinds,
                 silent_for: silent_for.into(),
-                is_silent,
+                is_silent: silent_for > times.silent_after,
+                heartbeat_timeout: times.lease.into(),
             }
         };
-        let listed = self.run_settled(ListWorkers).await?;
         let mut all: Vec<_> = listed.into_iter().map(status).collect();
         all.sort_by(|a, b| (&a.host, a.process).cmp(&(&b.host, b.process)));
         Ok(all)

@@ -21,11 +21,17 @@ type Labels = Vec<(&'static str, String)>;
 
 /// Gauges that this process has set. They go to 0 when this is dropped: another process reports them then.
 #[derive(Default)]
-struct Gauges(BTreeMap<(&'static str, Labels), Gauge>);
+struct Gauges(BTreeMap<(&'static str, Labels), Gauge>, Labels);
 
 impl Gauges {
+    /// All its gauges carry the name of the client's installation, if it has one.
+    fn of(client: &Client) -> Self {
+        Self(BTreeMap::new(), client.metric_labels(&[]))
+    }
+
     fn set(&mut self, name: &'static str, labels: &[(&'static str, &str)], value: f64) {
-        let labels: Labels = labels.iter().map(|(name, of)| (*name, (*of).to_owned())).collect();
+        let labels = labels.iter().map(|(name, of)| (*name, (*of).to_owned()));
+        let labels: Labels = labels.chain(self.1.iter().cloned()).collect();
         let known = self.0.entry((name, labels));
         known.or_insert_with_key(|(name, labels)| gauge!(*name, labels)).set(value);
     }
@@ -69,7 +75,7 @@ pub(super) async fn report(client: Client, mut stats: watch::Receiver<Maintenanc
     let mut names = limits::Names::default();
     // The rings are looked at as soon as this process leads. An error: maintenance has ended.
     while stats.wait_for(|stats| stats.leading && !stats.rings.is_empty()).await.is_ok() {
-        let (mut gauges, mut limits) = (Gauges::default(), limits::LimitGauges::default());
+        let (mut gauges, mut limits) = (Gauges::of(&client), limits::LimitGauges::default());
         loop {
             match client.queues().await {
                 Ok(queues) => {
@@ -82,8 +88,8 @@ pub(super) async fn report(client: Client, mut stats: watch::Receiver<Maintenanc
             }
             let done = stats.borrow().clone();
             done.rings.iter().for_each(|(ring, report)| gauges.ring(*ring, report));
-            counter!("awa_rescued_total").absolute(done.rescued);
-            counter!("awa_pruned_slots_total").absolute(done.pruned);
+            counter!("awa_rescued_total", &gauges.1).absolute(done.rescued);
+            counter!("awa_pruned_slots_total", &gauges.1).absolute(done.pruned);
             let resigned = stats.wait_for(|stats| !stats.leading);
             if tokio::time::timeout(REPORT_EVERY, resigned).await.is_ok() {
                 break;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{FindSilent, ReadHistory, WaitBriefly};
+use awa_driver::core::ask::{FindSilent, ReadDeclaredLeases, ReadHistory, WaitBriefly};
 use awa_driver::core::ops::{FindSilentAttempts, InHistory, RescueOne, RescueSilent, Rescued};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::runtime::silence::{Silence, Sweep};
@@ -33,19 +33,21 @@ impl Shared {
     async fn look_for_silent_by(&self, client: &Client) -> Result<(), Error> {
         let after = self.silence().reported_after();
         let looked = match client.run((WaitBriefly, FindSilent { after })).await {
-            Ok(Ok(((), found))) if found.is_empty() => Ok(Ok((found, None))),
+            Ok(Ok(((), found))) if found.is_empty() => Ok(Ok((found, None, Vec::new()))),
             Ok(Ok(((), found))) => {
-                let read = client.run((WaitBriefly, ReadHistory { creates: true })).await;
-                read.map(|read| read.map(|((), history)| (found, history)))
+                let steps = (WaitBriefly, ReadHistory { creates: true }, ReadDeclaredLeases);
+                let read = client.run(steps).await;
+                read.map(|read| read.map(|((), history, leases)| (found, history, leases)))
             }
             Ok(Err(refusal)) => Ok(Err(refusal)),
             Err(error) => Err(error),
         };
         let now = self.clock.now();
         match looked {
-            Ok(Ok((found, history))) => {
+            Ok(Ok((found, history, leases))) => {
                 let mut silence = self.silence();
                 silence.handle_history(history);
+                silence.handle_leases(leases);
                 silence.handle_looked(found, now);
             }
             // While their table is locked, no worker can send a heartbeat.

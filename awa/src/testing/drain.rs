@@ -105,6 +105,7 @@ impl Worker {
         Runner {
             progress: Arc::new(ProgressStore::new(self.client.clone(), worker)),
             holdings: Holdings::new(self.client.heartbeats()),
+            shares_places: false,
             client: self.client,
             handlers: Arc::new(self.handlers),
             ends: Ends { general: ends.clone(), others: ends },

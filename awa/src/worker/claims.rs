@@ -4,6 +4,7 @@ mod eras;
 mod limited;
 mod obstacles;
 mod polls;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use crate::worker::copies::Copies;
 use crate::worker::heartbeat::HeldLease;
 use crate::worker::listen::Woken;
 use crate::worker::measure;
+use crate::worker::places::Member;
 use crate::worker::run::Runner;
 use eras::{Era, KnownHistory};
 use limited::{Limited, LimitedDone};
@@ -53,6 +55,7 @@ pub(crate) struct Plan {
     pub(crate) client: Client,
     pub(crate) scheduler: SchedulerConfig,
     pub(crate) queues: BTreeMap<QueueName, u32>,
+    pub(crate) places: Option<Member>,
     pub(crate) runner: Arc<Runner>,
     pub(crate) deadline: Option<Duration>,
     pub(crate) lease: HeldLease,
@@ -94,7 +97,8 @@ pub(crate) async fn start(
         let lanes = plan.client.find_lanes(name).await?;
         lanes_of.push(lanes.iter().map(|l| l.lane).collect());
         waiting.push(VecDeque::new());
-        specs.push(QueueSpec { limit: *limit, lanes: lanes.iter().map(spec).collect() });
+        let limit = if plan.places.is_some() { 0 } else { *limit };
+        specs.push(QueueSpec { limit, lanes: lanes.iter().map(spec).collect() });
     }
     let (clock, process) = (HostClock::start(), Arc::clone(plan.client.process()));
     let claimer = Claimer {
@@ -104,6 +108,7 @@ pub(crate) async fn start(
         lanes_of,
         windows: Windows::default(),
         limited: Limited::default(),
+        is_congested: false,
         history: KnownHistory::default(),
         waiting,
         talking: JoinSet::new(),
@@ -130,6 +135,8 @@ struct Claimer {
     lane_discovery: LaneDiscovery,
     windows: Windows<Era>,
     limited: Limited,
+    /// Whether it takes no shared places, because the flushers are full.
+    is_congested: bool,
     history: KnownHistory,
     /// Claimed jobs that wait for a place, by queue, in the order of their claims, with the time
     /// when the claim began.
@@ -150,11 +157,19 @@ impl Claimer {
     ) {
         let (mut drains, holdings) = (false, self.plan.lease.holdings().clone());
         loop {
+            self.share_places(self.clock.now());
             if self.act() {
                 break;
             }
             self.claim_limited();
-            let mut due = [self.scheduler.next_wake(), None, self.limited_wake()];
+            let now = self.clock.now();
+            self.share_places(now);
+            let mut due = [
+                self.scheduler.next_wake(),
+                None,
+                self.limited_wake(),
+                self.demand_changes_at(now),
+            ];
             if !drains {
                 self.look();
                 due[1] = self.lane_discovery.next_wake();
@@ -192,6 +207,7 @@ impl Claimer {
                     }
                 }
                 closed = holdings.closed(), if !self.limited.is_empty() => self.note_closed(closed),
+                () = shared::dealt(self.plan.places.as_ref()) => {}
                 Some(woken) = wakes.recv() => self.wake(woken),
                 Some(ended) = self.running.join_next() => {
                     if let Err(error) = ended && error.is_panic() {
@@ -421,7 +437,7 @@ impl Claimer {
         if let Some(name) = self.plan.queues.keys().nth(queue.0) {
             for job in &jobs {
                 let kind = self.plan.runner.handlers.label(&job.kind);
-                measure::claimed(name, kind, job.run_at, attempted_at);
+                measure::claimed(&self.plan.client, name, kind, job.run_at, attempted_at);
             }
             self.plan.runner.times.claimed(name, &jobs, attempted_at);
         }

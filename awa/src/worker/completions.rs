@@ -45,6 +45,10 @@ pub(crate) struct Ends {
 }
 
 impl Ends {
+    pub(crate) fn is_full(&self) -> bool {
+        self.general.capacity() == 0 || self.others.capacity() == 0
+    }
+
     /// Waits while the flushers are full. `false`: the worker was dropped.
     pub(crate) async fn send(&self, end: Finished, claimed_at: Instant) -> bool {
         let way = if end.path() == Path::General { &self.general } else { &self.others };

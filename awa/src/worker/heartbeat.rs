@@ -4,20 +4,23 @@
 //! runtime could stop them, the worker's jobs would be given to others while they run.
 
 mod route;
+mod timeout;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker, WaitBriefly};
+use awa_driver::core::ask::{
+    Activate, Beat, DeclareLease, FindWorkerCancels, RemoveWorker, WaitBriefly,
+};
 use awa_driver::core::runtime::Tick;
-use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
+use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, HeartbeatTimes, Lease};
 use awa_driver::core::{AttemptId, QueueName, Span, WorkerId, WorkerProcess};
 use awa_driver::{ClientError, Driver, Era, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tracing::instrument::WithSubscriber as _;
+use tracing::instrument::{Instrument as _, WithSubscriber as _};
 
 use self::route::Route;
 use crate::catch_panic::operate;
@@ -66,21 +69,23 @@ pub(crate) struct HeldLease {
 pub(crate) async fn start(
     client: &Client,
     driver: &Arc<dyn Driver>,
+    times: HeartbeatTimes,
     queues: impl Iterator<Item = &QueueName>,
     kinds: Vec<String>,
 ) -> Result<(Heartbeats, HeldLease), Error> {
     let process = describe(client, queues, kinds);
-    let (times, clock) = (client.heartbeats(), HostClock::start());
+    let (usual, clock) = (client.heartbeats(), HostClock::start());
     let (tell, lease) = watch::channel(None);
     let (confirm, confirmed) = watch::channel(Instant::now());
     let (ending, ended) = oneshot::channel::<()>();
     let (starting, started) = oneshot::channel();
     let worker = process.worker;
-    let (cancels, holdings) = (Cancels::new(worker), Holdings::new(times));
+    let (cancels, holdings) = (Cancels::new(worker), Holdings::new(usual));
     let sender = Sender {
         route: Route::new(client, driver),
         heartbeat: Heartbeat::new(times, client.seed()),
         process,
+        declared_lease: (times != usual).then_some(times.lease),
         clock,
         lease: tell,
         confirmed: confirm,
@@ -271,6 +276,8 @@ struct Sender {
     route: Route,
     heartbeat: Heartbeat,
     process: WorkerProcess,
+    /// The lease, if it is longer than usual.
+    declared_lease: Option<Span>,
     clock: HostClock,
     lease: watch::Sender<Option<Lease>>,
     confirmed: watch::Sender<Instant>,
@@ -296,11 +303,13 @@ type Starting = oneshot::Sender<Result<(), Error>>;
 
 impl Sender {
     fn run_on_thread(self, starting: Starting, ending: oneshot::Sender<()>) -> Result<(), Error> {
-        let blocked = blocking::watch(self.process.worker).with_current_subscriber();
+        let span = self.route.client.process().span();
+        let blocked = blocking::watch(self.process.worker).instrument(span.clone());
+        let blocked = blocked.with_current_subscriber();
         let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
                 runtime.spawn(blocked);
-                runtime.block_on(self.run_guarded(starting, ending));
+                runtime.block_on(self.run_guarded(starting, ending).instrument(span));
             }
             Err(error) => drop(starting.send(Err(not_started(error)))),
         };
@@ -389,8 +398,10 @@ impl Sender {
     fn send(&self) -> impl Future<Output = Result<Answer, Error>> + use<> {
         let (route, beat) = (self.route.clone(), Beat { process: self.process.clone() });
         let worker = self.process.worker;
+        let declare = self.declared_lease.map(|lease| DeclareLease { worker, lease });
+        let steps = (declare.as_ref().map(|_| Activate), beat, declare);
         async move {
-            let ((silent_for, receipts), era) = route.run(beat).await?;
+            let ((_, (silent_for, receipts), _), era) = route.run(steps).await?;
             if receipts.is_empty() {
                 return Ok(Answer { silent_for, cancels: Some(Vec::new()), era });
             }
@@ -405,8 +416,6 @@ impl Sender {
 
 #[cfg(test)]
 mod tests {
-    use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
-
     use super::*;
 
     /// The thread panicked while the worker had a lease. Handlers are stopped once, nothing else is claimed, and the

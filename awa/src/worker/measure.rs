@@ -5,6 +5,8 @@ use std::time::Duration;
 use awa_driver::core::ops::Finished;
 use awa_driver::core::{Ending, Instant};
 
+use crate::client::Client;
+
 /// The outcome of an attempt, as a label.
 pub(super) fn outcome_of(end: &Finished) -> &'static str {
     match &end.ending {
@@ -22,24 +24,32 @@ mod reported {
     use awa_driver::core::QueueName;
     use metrics::{counter, histogram};
 
-    use super::{Duration, Instant};
+    use super::{Client, Duration, Instant};
 
     /// A job that was due at `run_at` was claimed at `at`.
-    pub(in crate::worker) fn claimed(queue: &QueueName, kind: &str, run_at: Instant, at: Instant) {
+    pub(in crate::worker) fn claimed(
+        client: &Client,
+        queue: &QueueName,
+        kind: &str,
+        run_at: Instant,
+        at: Instant,
+    ) {
         let waited = Duration::from(at.since(run_at)).as_secs_f64();
-        let labels = [("queue", queue.as_str().to_owned()), ("kind", kind.to_owned())];
+        let labels = client.metric_labels(&[("queue", queue.as_str()), ("kind", kind)]);
         histogram!("awa_wait_seconds", &labels).record(waited);
     }
 
     /// An attempt has ended. `ran`: its handler was called.
     pub(in crate::worker) fn ended(
+        client: &Client,
         queue: Option<&str>,
         kind: &str,
         outcome: &'static str,
         ran: Option<Duration>,
     ) {
-        let queue = queue.unwrap_or_default().to_owned();
-        let labels = [("queue", queue), ("kind", kind.to_owned()), ("outcome", outcome.to_owned())];
+        let queue = queue.unwrap_or_default();
+        let labels =
+            client.metric_labels(&[("queue", queue), ("kind", kind), ("outcome", outcome)]);
         counter!("awa_attempts_total", &labels).increment(1);
         if let Some(ran) = ran {
             histogram!("awa_run_seconds", &labels).record(ran.as_secs_f64());
@@ -51,9 +61,10 @@ mod reported {
 mod reported {
     use awa_driver::core::QueueName;
 
-    use super::{Duration, Instant};
+    use super::{Client, Duration, Instant};
 
     pub(in crate::worker) const fn claimed(
+        _: &Client,
         _: &QueueName,
         _kind: &str,
         _run_at: Instant,
@@ -62,6 +73,7 @@ mod reported {
     }
 
     pub(in crate::worker) const fn ended(
+        _: &Client,
         _queue: Option<&str>,
         _kind: &str,
         _outcome: &'static str,

@@ -64,6 +64,7 @@ pub(crate) struct Runner {
     pub(crate) cancels: Cancels,
     pub(crate) holdings: Holdings,
     pub(crate) times: Arc<Times>,
+    pub(crate) shares_places: bool,
 }
 
 impl Runner {
@@ -143,8 +144,17 @@ impl Runner {
             self.progress.promises.add_pause(job.attempt_id(), failure, &finished);
         }
         self.progress.promises.add(&attempt, &finished);
-        if self.ends.send(Finished { progress, ..finished }, job.claimed_at).await {
-            let _ = self.events.send(over());
+        self.hand_over(Finished { progress, ..finished }, &job, over).await;
+    }
+
+    /// Passes an outcome to the flushers and frees its place. While they are full, keeping the place stops further claims.
+    /// Other installations need a shared place, so their worker stops claiming by itself.
+    async fn hand_over(&self, end: Finished, job: &HeldJob, freed: impl FnOnce() -> PlaceFreed) {
+        if self.shares_places {
+            let _ = self.events.send(freed());
+            self.ends.send(end, job.claimed_at).await;
+        } else if self.ends.send(end, job.claimed_at).await {
+            let _ = self.events.send(freed());
         }
     }
 
@@ -187,9 +197,7 @@ impl Runner {
         let attempt = self.attempt(job, None, self.shared());
         self.observe(queue, &attempt, &finished, None);
         self.progress.promises.add(&attempt, &finished);
-        if self.ends.send(finished, job.claimed_at).await {
-            let _ = self.events.send(PlaceFreed { queue, ran: None });
-        }
+        self.hand_over(finished, job, || PlaceFreed { queue, ran: None }).await;
     }
 
     fn shared(&self) -> Shared {
@@ -239,7 +247,13 @@ impl Runner {
     /// Reports an outcome to the metrics and the observers.
     fn report(&self, queue: QueueNo, attempt: &Attempt, end: &Finished, ran: Option<Ran>) {
         let (kind, duration) = (self.handlers.label(attempt.kind()), ran.map(|(_, ran)| ran));
-        measure::ended(self.queue_name(queue), kind, measure::outcome_of(end), duration);
+        measure::ended(
+            &self.client,
+            self.queue_name(queue),
+            kind,
+            measure::outcome_of(end),
+            duration,
+        );
         self.observe(queue, attempt, end, ran);
     }
 

@@ -101,7 +101,7 @@ impl RunningWorker {
             claimer.and((&mut self.flusher).await)
         };
         match tokio::time::timeout_at(end_by, both).await {
-            Ok(ended) => ended.map_err(|error| ShutdownError(Cause::Panicked(error)))?,
+            Ok(ended) => ended.map_err(ShutdownError::panicked)?,
             // Tasks still under way are dropped with the worker.
             Err(_) => {
                 let unstored = self.stats.borrow().unstored();
@@ -146,6 +146,10 @@ enum Cause {
 }
 
 impl ShutdownError {
+    pub(crate) const fn panicked(error: tokio::task::JoinError) -> Self {
+        Self(Cause::Panicked(error))
+    }
+
     /// The number of attempts whose outcomes were not stored in time; their jobs are retried within
     /// a minute. `None` if the error is a panic.
     #[must_use]

@@ -94,6 +94,15 @@ impl Worker {
         let set = self.schedules.declared(name).map(|own| own.skip_overlap = true);
         self.noting(set)
     }
+
+    pub(crate) fn schedule_names(&self) -> Vec<String> {
+        self.schedules.own.iter().map(|own| own.name().to_owned()).collect()
+    }
+
+    pub(crate) fn without_schedules(mut self, names: &[String]) -> Self {
+        self.schedules.own.retain(|own| !names.iter().any(|name| name == own.name()));
+        self
+    }
 }
 
 /// The schedules that a worker declares, and its state of firing all stored ones.

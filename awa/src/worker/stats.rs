@@ -43,6 +43,20 @@ impl WorkerStats {
         }
     }
 
+    pub(crate) const fn plus(self, other: Self) -> Self {
+        Self {
+            claimed: self.claimed + other.claimed,
+            completed: self.completed + other.completed,
+            failed: self.failed + other.failed,
+            failed_for_good: self.failed_for_good + other.failed_for_good,
+            snoozed: self.snoozed + other.snoozed,
+            cancelled: self.cancelled + other.cancelled,
+            handed_back: self.handed_back + other.handed_back,
+            stale: self.stale + other.stale,
+            rejected: self.rejected + other.rejected,
+        }
+    }
+
     /// Claimed attempts without an end that is known to be stored.
     pub(super) fn unstored(&self) -> u64 {
         let ended = self.completed + self.failed + self.snoozed + self.cancelled;

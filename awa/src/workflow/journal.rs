@@ -15,7 +15,6 @@ use serde::de::DeserializeOwned;
 
 use super::relations::Mark;
 use super::{decode, encode};
-use crate::client::Client;
 use crate::failure::{Failure, FailureError, IntoFailure};
 use crate::handler::Attempt;
 use crate::job::turn::Turn;
@@ -168,10 +167,6 @@ impl Attempt {
 
     pub(crate) fn journal(&self) -> &Journal {
         &self.shared().journal
-    }
-
-    pub(super) fn client(&self) -> &Client {
-        &self.shared().store().client
     }
 
     /// What to store with the attempt's success, if the job is tracked or has used a promise.

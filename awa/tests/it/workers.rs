@@ -7,6 +7,7 @@ mod deploys;
 mod extensions;
 mod failover;
 mod heartbeats;
+mod installations;
 mod observers;
 mod outage;
 mod overlooked;

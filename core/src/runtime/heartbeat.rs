@@ -23,7 +23,7 @@ use super::{Backoff, Tick, earlier};
 use crate::time::Span;
 
 /// Intervals of heartbeats, and of what happens without them. All processes of an installation must
-/// use the same ones.
+/// use the same ones, except that a worker may declare a longer lease ([`HeartbeatTimes::with_lease`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeartbeatTimes {
     /// How often a worker sends a heartbeat.
@@ -56,6 +56,21 @@ impl HeartbeatTimes {
             reported_after: times(beat_every, 2),
             watched_for: times(beat_every, 4),
             removed_after: times(beat_every, 120),
+        }
+    }
+
+    /// The times of a worker that has declared `lease`. Everything that waits for the lease to end waits
+    /// correspondingly longer, and never less than usual.
+    #[must_use]
+    pub fn with_lease(self, lease: Span) -> Self {
+        let extra = (lease.us() as u64).saturating_sub(self.lease.us() as u64);
+        let longer = |span: Span| Span::from_us((span.us() as u64).saturating_add(extra));
+        Self {
+            lease: longer(self.lease),
+            silent_after: longer(self.silent_after),
+            watched_for: longer(self.watched_for),
+            removed_after: longer(self.removed_after),
+            ..self
         }
     }
 }

@@ -27,6 +27,7 @@ mod choice;
 mod contention;
 mod inputs;
 mod limited;
+mod shared;
 
 /// A queue by its place in the list that the scheduler was made with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -187,6 +188,10 @@ struct Queue {
     limit: u32,
     /// Whether the queue has stored limits.
     is_limited: bool,
+    /// When the limited claim in flight was sent.
+    limited_asked_at: Option<Tick>,
+    /// Whether `limit` is the queue's current part of a shared concurrency.
+    is_shared: bool,
     running: u32,
     /// Claimed jobs without a place yet.
     waiting: u32,
@@ -212,6 +217,11 @@ struct Queue {
 impl Queue {
     const fn in_hand(&self) -> u32 {
         self.running.saturating_add(self.waiting)
+    }
+
+    fn add_claim_time(&mut self, took: Span) {
+        let (average, took) = (self.claim_time.us() as u64, took.us() as u64);
+        self.claim_time = Span::from_us(average - average / 8 + took / 8);
     }
 
     /// The number of waiting jobs that can begin now.
@@ -359,6 +369,8 @@ impl Scheduler {
             scheduler.queues.push(Queue {
                 limit: spec.limit,
                 is_limited: false,
+                limited_asked_at: None,
+                is_shared: false,
                 running: 0,
                 waiting: 0,
                 waits_since: None,
@@ -402,7 +414,7 @@ impl Scheduler {
     /// Claims in flight.
     #[must_use]
     pub const fn claims_in_flight(&self) -> u32 {
-        self.claims_in_flight
+        self.claims_in_flight + self.limited_in_flight
     }
 
     fn lane_index(&self, lane: LaneId) -> Option<usize> {

@@ -19,6 +19,8 @@
 //! A look reports a worker after 10 s of silence, and looks are up to 10 s apart. So a dead worker's jobs
 //! are given to others after 30 to 41 s, or later if the server could not be reached meanwhile.
 //!
+//! All these times are longer for a worker that has declared a longer lease ([`Silence::handle_leases`]).
+//!
 //! The rescue then asks again, under the fences of the worker's claims, whether the last heartbeat is
 //! still the one that was watched ([`crate::ops::RescueSilent`]).
 //!
@@ -64,13 +66,14 @@ pub struct Silence {
     times: HeartbeatTimes,
     watched: BTreeMap<WorkerId, Watched>,
     history: Option<HistoryId>,
+    leases: BTreeMap<WorkerId, Span>,
 }
 
 impl Silence {
     /// Knows of no worker.
     #[must_use]
     pub const fn new(times: HeartbeatTimes) -> Self {
-        Self { times, watched: BTreeMap::new(), history: None }
+        Self { times, watched: BTreeMap::new(), history: None, leases: BTreeMap::new() }
     }
 
     /// The silence from which on looks must report a worker, so that it can be watched in time.
@@ -93,6 +96,11 @@ impl Silence {
         self.history
     }
 
+    /// Records the declared leases, before the look that they belong to. They must have been read after it.
+    pub fn handle_leases(&mut self, leases: Vec<(WorkerId, Span)>) {
+        self.leases = leases.into_iter().collect();
+    }
+
     /// Records a look: all workers that have been silent for [`Silence::reported_after`].
     pub fn handle_looked(&mut self, found: Vec<SilentWorker>, now: Tick) {
         let mut before = core::mem::take(&mut self.watched);
@@ -102,9 +110,10 @@ impl Silence {
                 same.map_or((now, false, Tick(0)), |w| (w.since, w.is_clear, w.search_from));
             let silent_for = found.silent_for.max(now.since(since));
             let at = |limit: Span| now.after(rest(limit, silent_for));
-            let silent_at = at(self.times.silent_after).max(since.after(self.times.watched_for));
-            let removed_at = at(self.times.removed_after).max(silent_at);
             let worker = found.worker;
+            let times = self.leases.get(&worker).map_or(self.times, |l| self.times.with_lease(*l));
+            let silent_at = at(times.silent_after).max(since.after(times.watched_for));
+            let removed_at = at(times.removed_after).max(silent_at);
             let watched = Watched { found, since, silent_at, removed_at, is_clear, search_from };
             self.watched.insert(worker, watched);
         }

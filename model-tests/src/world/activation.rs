@@ -97,6 +97,7 @@ impl World {
         let mut all = [
             ("carried attempts", self.open_claims(&view, |c| c.carried.is_some()).len()),
             ("extended attempts", t.leases.seen(&view).count()),
+            ("workers with a longer heartbeat timeout", self.declared_leases(&view).len()),
             ("queues with limits", t.flows.seen(&view).filter(has_limits).count()),
             (
                 "jobs held back by limits",

@@ -43,7 +43,9 @@ impl World {
         for (receipt, worker) in open {
             let by = self.xid(s);
             let known = self.tables.cancels.take(&view, by, |c| c.receipt == receipt).pop();
-            let force_at = now.after(CancelRequest::force_after(grace));
+            let lease = worker.and_then(|worker| self.declared_leases(&view).remove(&worker));
+            let after_lease = lease.map_or(Span::ZERO, CancelRequest::force_after_lease);
+            let force_at = now.after(CancelRequest::force_after(grace).max(after_lease));
             let new = CancelRow { force_at, receipt, worker, grace };
             let row = known.map_or(new.clone(), |known| CancelRow {
                 force_at: known.force_at.min(force_at),

@@ -104,6 +104,10 @@ impl World {
                 self.report_times(s, (*worker, *report), of)
             }
             Step::ReadTimes { within } => Ok(self.read_times(s, *within)),
+            Step::DeclareLease { worker, lease } => self.declare_lease(s, *worker, *lease),
+            Step::ReadDeclaredLeases => Ok(Reply::DeclaredLeasesRead(
+                self.declared_leases(&self.view(s)).into_iter().collect(),
+            )),
             Step::FindSilent { after } => Ok(self.find_silent(s, *after)),
             Step::ListWorkers => Ok(self.list_workers(s)),
             Step::FindAbandoned { worker, limit, except } => {

@@ -236,7 +236,8 @@ impl World {
             let p = &w.process;
             row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",
             process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL,
-            queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds), fires_schedules = w.fires_schedules }
+            queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds), fires_schedules = w.fires_schedules,
+            lease_us = or_null(w.lease.map(|lease| lease.us())) }
         }
         for c in t.cancels.seen(&view) {
             let r = c.receipt;

@@ -51,7 +51,7 @@ row! {
     Claim { slot: Slot, batch: BatchId, ready: Segment, lane: LaneId, claimed_at: Instant,
         deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId>, is_older: bool,
         carried: Option<Receipt> }
-    WorkerRow { beat_at: Instant, process: WorkerProcess, fires_schedules: bool }
+    WorkerRow { beat_at: Instant, process: WorkerProcess, fires_schedules: bool, lease: Option<Span> }
     /// A request to cancel an attempt.
     CancelRow { force_at: Instant, receipt: Receipt, worker: Option<WorkerId>, grace: Span }
     TimeReport { worker: WorkerId, report: i64, at: Instant, of: Vec<KindTimes> }

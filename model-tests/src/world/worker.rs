@@ -21,9 +21,31 @@ impl World {
         let before = self.tables.workers.take(&view, by, |w| w.process.worker == worker);
         let silent_for = before.first().map(|w| self.now.since(w.beat_at));
         let fires_schedules = before.iter().any(|w| w.fires_schedules);
-        let row = WorkerRow { beat_at: self.now, process: process.clone(), fires_schedules };
+        let lease = before.first().and_then(|w| w.lease);
+        let row = WorkerRow { beat_at: self.now, process: process.clone(), fires_schedules, lease };
         self.tables.workers.insert(by, row);
         Ok(Reply::Beaten { silent_for, cancels: self.cancels_of(&view, worker) })
+    }
+
+    pub(crate) fn declare_lease(
+        &mut self,
+        s: SessionId,
+        worker: WorkerId,
+        lease: Span,
+    ) -> Done<Reply> {
+        let differs = |w: &WorkerRow| w.process.worker == worker && w.lease != Some(lease);
+        if self.tables.workers.seen(&self.view(s)).any(differs) {
+            self.lock(s, Key::Worker(worker))?;
+            let (view, by) = (self.view(s), self.xid(s));
+            for row in self.tables.workers.take(&view, by, differs) {
+                self.tables.workers.insert(by, WorkerRow { lease: Some(lease), ..row });
+            }
+        }
+        Ok(Reply::Executed)
+    }
+
+    pub(crate) fn declared_leases(&self, view: &View) -> BTreeMap<WorkerId, Span> {
+        self.tables.workers.seen(view).filter_map(|w| Some((w.process.worker, w.lease?))).collect()
     }
 
     pub(crate) fn find_silent(&self, s: SessionId, after: Span) -> Reply {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{Beat, FindLanes, FindSilent, ReadHistory};
+use awa::engine::ask::{Activate, Beat, DeclareLease, FindLanes, FindSilent, ReadHistory};
 use awa::engine::ops::{Claim, InHistory, RescueSilent};
 use awa::engine::{QueueName, Span, Window, WorkerId, WorkerProcess};
 use awa::testing::{self, Memory, World};
@@ -80,4 +80,32 @@ async fn a_failover_between_the_watch_and_the_rescue_stops_the_rescue() {
         client.run(InHistory::new(history, rescue)).await.unwrap().unwrap();
         assert_eq!(running(&client).await, left);
     }
+}
+
+/// The worker has stopped sending heartbeats, and may run its job for the whole declared lease.
+#[tokio::test(start_paused = true)]
+async fn the_leader_and_a_forced_cancellation_wait_for_a_declared_lease() {
+    let declare = (Activate, DeclareLease { worker: WORKER, lease: Span::from_secs(90) });
+    for loses_a_heartbeat in [false, true] {
+        let (memory, client) = working().await;
+        client.run(declare.clone()).await.unwrap().unwrap();
+        let leader = MaintenanceService::start(client.clone(), Maintenance::default());
+        if loses_a_heartbeat {
+            sleep(80 * SECOND).await;
+            lose_a_heartbeat(&memory, &client).await;
+        }
+        sleep(90 * SECOND).await;
+        assert_eq!(running(&client).await, 1);
+        assert_eq!(client.workers().await.unwrap()[0].is_silent, loses_a_heartbeat);
+        sleep(25 * SECOND).await;
+        assert_eq!(running(&client).await, 0);
+        leader.shutdown().await;
+    }
+
+    let (_, client) = working().await;
+    client.run(declare).await.unwrap().unwrap();
+    let (job, asked) = (awa::JobId(1), tokio::time::Instant::now());
+    let outcomes = client.cancel(&[job], Duration::ZERO).await.unwrap();
+    assert_eq!(outcomes[&job], awa::CancelOutcome::Forced);
+    assert!(asked.elapsed() > 90 * SECOND, "the paused clock has passed the lease");
 }

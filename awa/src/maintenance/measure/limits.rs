@@ -62,7 +62,7 @@ impl LimitGauges {
         let limited = client.limited_queues().await?;
         let limited: BTreeMap<_, _> =
             limited.iter().filter_map(|of| Some((&of.queue, of.limits.as_ref()?))).collect();
-        let (mut gauges, mut backlogged) = (Gauges::default(), Vec::new());
+        let (mut gauges, mut backlogged) = (Gauges::of(client), Vec::new());
         for status in queues {
             let Some(limits) = limited.get(&status.queue) else { continue };
             gauges.limits(status, limits);
@@ -79,7 +79,7 @@ impl LimitGauges {
                 gauges
                     .insert(queue, names.largest(queue, client.list_groups(queue, LISTED).await?));
             }
-            let mut groups = Gauges::default();
+            let mut groups = Gauges::of(client);
             gauges.iter().for_each(|(queue, largest)| groups.groups(queue, largest));
             self.groups.replace(groups);
         }

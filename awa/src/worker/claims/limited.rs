@@ -33,6 +33,11 @@ impl Limited {
     pub(super) fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }
+
+    /// When the queue's next claim is due if there is room.
+    pub(super) fn due_at(&self, queue: QueueNo) -> Option<Tick> {
+        self.queues.get(&queue)?.claims.next_wake(true)
+    }
 }
 
 struct Queue {
@@ -154,7 +159,7 @@ impl Claimer {
         closed: Vec<ReceiptId>,
         learned: Option<(Era, Window)>,
     ) {
-        self.scheduler.begin_limited_claim(queue, rows);
+        self.scheduler.begin_limited_claim(queue, rows, self.clock.now());
         let (name, first_lane) =
             (self.plan.runner.queues[queue.0].clone(), self.lanes_of[queue.0].first().copied());
         let (client, lease, history) =

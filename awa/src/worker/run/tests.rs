@@ -110,6 +110,7 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
     let runner = Runner {
         progress: Arc::new(ProgressStore::new(client.clone(), WorkerId(7))),
         holdings: Holdings::new(client.heartbeats()),
+        shares_places: false,
         client,
         handlers: Arc::new(handlers),
         ends: Ends { general: sender.clone(), others: sender },

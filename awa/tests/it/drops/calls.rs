@@ -175,6 +175,8 @@ const INSTALLATION: &[Case] = cases! { |s|
     "doctor::diagnose", Any, Nothing
         => awa::diagnose(&s.url, SCHEMA, ClientOptions::default(), DiagnoseOptions::default());
     "Worker::start RunningWorker::shutdown", Any, Nothing => start_and_stop(s);
+    "Installations::client", Any, Nothing => async { listed(s)?.client("only").await };
+    "Installations::start RunningWorkers::shutdown", Any, Nothing => start_and_stop_listed(s);
     "MaintenanceService::shutdown", Any, Stepwise => maintain(s);
 };
 
@@ -212,6 +214,16 @@ async fn hold(stage: &Stage) -> anyhow::Result<()> {
 
 async fn start_and_stop(stage: &Stage) -> anyhow::Result<()> {
     idle_worker(&stage.client).start().await?.shutdown(HOUR).await?;
+    Ok(())
+}
+
+fn listed(stage: &Stage) -> Result<awa::Installations, awa::Error> {
+    awa::Installations::new().with("only", &stage.url, SCHEMA)
+}
+
+async fn start_and_stop_listed(stage: &Stage) -> anyhow::Result<()> {
+    let all = awa::Installations::new().with_client("only", stage.client.clone())?;
+    all.start(|client| idle_worker(&client)).await?.shutdown(HOUR).await?;
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::Worker;
+use awa::{DeactivateOutcome, Maintenance, MaintenanceService, UserError, Worker};
 use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
 use tokio::sync::mpsc;
@@ -70,6 +70,55 @@ async fn a_worker_without_its_database_is_alive_and_not_ready() {
     until("it is ready again", || health.is_ready()).await;
     working.shutdown(WAIT_MAX).await.unwrap();
     assert!(health.is_live() && health.is_stopping() && !health.is_ready(), "{health}");
+}
+
+/// The outage is longer than the usual lease of 2 s and the 3 s after which the leader, who has no outage, usually rescues.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
+    let (faulty, beat) = (Faulty::new().await, Duration::from_millis(500));
+    let bench = &faulty.bench;
+    let observer = bench.client.clone().with_heartbeats_every(beat);
+    let leader = MaintenanceService::start(observer.clone(), Maintenance::default());
+    let client = faulty.client().await.with_heartbeats_every(beat);
+    let (go, wait) = tokio::sync::watch::channel(false);
+    let worker = |timeout| {
+        let wait = wait.clone();
+        let worker = Worker::new(client.clone()).queue("q", 1).maintenance(None);
+        worker.heartbeat_timeout(timeout).fallback(move |_| {
+            let mut wait = wait.clone();
+            async move { Ok(wait.wait_for(|go| *go).await.map(drop)?) }
+        })
+    };
+    for invalid in [beat, Duration::from_secs(3_601)] {
+        let error = worker(invalid).start().await.err().unwrap();
+        assert!(error.to_string().contains("heartbeat timeout"), "{error}");
+    }
+    let older =
+        "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds)
+                 values (1, now() + interval '1 h', 'old', 1, '', '{}', '{}')";
+    bench.execute(older).await;
+    let refused = worker(WAIT_MAX).start().await.err().unwrap();
+    assert!(
+        matches!(refused.as_user_error(), Some(UserError::OlderPrograms { .. })),
+        "{refused:#}"
+    );
+    bench.execute("delete from S.workers").await;
+
+    let working = worker(WAIT_MAX).start().await.unwrap();
+    bench.enqueue(1).await;
+    until("the job is claimed", || working.stats().claimed == 1).await;
+    assert!(matches!(observer.deactivate().await.unwrap(), DeactivateOutcome::InUse { .. }));
+    faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
+    bench
+        .until("select count(*) from S.workers where beat_at < now() - interval '7 s'", |n| n == 1)
+        .await;
+    let listed = &observer.workers().await.unwrap()[0];
+    assert_eq!((listed.is_silent, listed.heartbeat_timeout), (false, WAIT_MAX));
+    faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
+    go.send_replace(true);
+    until("the job completes", || working.stats().completed == 1).await;
+    let stats = working.shutdown(WAIT_MAX).await.unwrap();
+    assert_eq!((stats.claimed, leader.stats().rescued), (1, 0));
 }
 
 /// A worker that was dropped runs no job any more.

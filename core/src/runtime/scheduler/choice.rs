@@ -38,9 +38,7 @@ impl Scheduler {
     }
 
     fn is_drained(&self) -> bool {
-        self.in_hand() == 0
-            && self.claims_in_flight + self.limited_in_flight == 0
-            && !self.polling.in_flight
+        self.in_hand() == 0 && self.claims_in_flight() == 0 && !self.polling.in_flight
     }
 
     fn poll_drain(&mut self, now: Tick) -> Option<SchedulerAction> {
@@ -132,7 +130,7 @@ impl Scheduler {
         self.rows(queue) >= (self.room(queue) / 4).max(1).min(u32::from(self.config.claim_rows))
     }
 
-    fn ready_lanes(&self, queue: usize) -> impl Iterator<Item = (usize, &Lane)> {
+    pub(super) fn ready_lanes(&self, queue: usize) -> impl Iterator<Item = (usize, &Lane)> {
         let lanes = self.queues[queue].lanes.iter().map(|&place| (place, &self.lanes[place]));
         lanes.filter(move |(_, lane)| lane.is_ready() && !self.queues[queue].is_limited)
     }
@@ -217,11 +215,11 @@ impl Scheduler {
         first.map(|(place, _)| place)
     }
 
-    /// Whether a poll of the queue could bring anything.
+    /// Whether a poll of the queue could bring anything. A shared queue gets places only once it knows of jobs.
     fn is_pollable(&self, queue: usize) -> bool {
-        let Queue { lanes, is_limited, .. } = &self.queues[queue];
+        let Queue { lanes, is_limited, is_shared, .. } = &self.queues[queue];
         !is_limited
-            && self.rows(queue) > 0
+            && (*is_shared || self.rows(queue) > 0)
             && lanes.iter().any(|&place| self.lanes[place].is_unknown())
     }
 

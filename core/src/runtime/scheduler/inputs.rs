@@ -55,9 +55,7 @@ impl Scheduler {
         queue.waits_since = queue.waits_since.or((claimed.rows > 0).then_some(now));
         queue.waiting = queue.waiting.saturating_add(claimed.rows.into());
         if claimed.rows > 0 {
-            let took = now.since(self.lanes[place].asked_at);
-            let (average, took) = (queue.claim_time.us() as u64, took.us() as u64);
-            queue.claim_time = Span::from_us(average - average / 8 + took / 8);
+            queue.add_claim_time(now.since(self.lanes[place].asked_at));
         }
         let lane = &mut self.lanes[place];
         lane.backoff.succeeded();
@@ -221,6 +219,9 @@ impl Scheduler {
             return Err(Fault::Negative { what: "jobs that run", value });
         }
         queue.running -= jobs;
+        if queue.is_shared {
+            queue.limit = queue.limit.saturating_sub(jobs);
+        }
         if let Some(ran) = ran {
             queue.run_times.add(jobs, ran);
         }

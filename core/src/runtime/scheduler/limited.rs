@@ -22,8 +22,9 @@ impl Scheduler {
     }
 
     /// Reserves `rows` places for a limited claim, until [`Scheduler::handle_limited_claimed`].
-    pub fn begin_limited_claim(&mut self, queue: QueueNo, rows: u16) {
+    pub fn begin_limited_claim(&mut self, queue: QueueNo, rows: u16, now: Tick) {
         self.limited_in_flight += 1;
+        self.queues[queue.0].limited_asked_at = Some(now);
         self.queues[queue.0].asked += u32::from(rows);
     }
 
@@ -41,6 +42,9 @@ impl Scheduler {
         self.limited_in_flight -= 1;
         let queue = &mut self.queues[queue.0];
         queue.asked -= u32::from(asked);
+        if let Some(sent) = queue.limited_asked_at.take().filter(|_| rows > 0) {
+            queue.add_claim_time(now.since(sent));
+        }
         queue.waits_since = queue.waits_since.or((rows > 0).then_some(now));
         queue.waiting += u32::from(rows);
         if rows > asked {
@@ -66,7 +70,7 @@ mod tests {
         let queues = (0..6).map(|id| QueueSpec { limit: 3, lanes: alloc::vec![lane(id)] });
         let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), queues.collect());
         (0..5).for_each(|no| scheduler.set_limited(QueueNo(no), true));
-        (0..4).for_each(|no| scheduler.begin_limited_claim(QueueNo(no), 3));
+        (0..4).for_each(|no| scheduler.begin_limited_claim(QueueNo(no), 3, Tick(0)));
         (0..6).for_each(|id| scheduler.handle_wake(Wake::Lane(LaneId(id))));
         assert!(matches!(
             scheduler.poll(Tick(0)),
