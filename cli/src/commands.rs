@@ -7,8 +7,10 @@ mod completions;
 mod copies;
 pub(crate) mod dead_letter;
 pub(crate) mod doctor;
+pub(crate) mod drain;
 mod enqueue;
 pub(crate) mod hold;
+mod installations;
 mod limits;
 mod moves;
 mod pause;
@@ -45,6 +47,10 @@ type Done = Result<ExitCode, Failed>;
 /// The installation to connect to, and the form of the answer.
 struct Place {
     url: Option<String>,
+    /// The installations that are selected from a list, if one is in use.
+    list: Vec<installations::list::Listed>,
+    /// Takes the answer instead of standard output, if the command runs on several installations.
+    answer: Option<installations::Answer>,
     behind_pooler: bool,
     connections: usize,
     schema: String,
@@ -56,7 +62,11 @@ impl Place {
     /// The connection string; empty if none is set, which leaves it to the environment and
     /// defaults.
     fn url(&self) -> String {
-        self.url.clone().or_else(|| std::env::var("DATABASE_URL").ok()).unwrap_or_default()
+        let listed = self.list.first().map(|listed| listed.url.clone());
+        listed
+            .or_else(|| self.url.clone())
+            .or_else(|| std::env::var("DATABASE_URL").ok())
+            .unwrap_or_default()
     }
 
     fn client_options(&self) -> ClientOptions {
@@ -69,7 +79,11 @@ impl Place {
     }
 
     fn say(&self, text: &str, value: &impl Serialize) -> Result<(), Failed> {
-        say(self.json, text, value)
+        let Some(answer) = &self.answer else { return say(self.json, text, value) };
+        let value =
+            serde_json::to_value(value).map_err(|e| Failed::other("write the output", e))?;
+        answer.set(text, value);
+        Ok(())
     }
 }
 
@@ -80,6 +94,8 @@ fn shown(name: &str) -> String {
 
 pub(crate) async fn run(options: Options) -> Done {
     let place = Place {
+        list: installations::list::select(&options.selection, options.database_url.is_some())?,
+        answer: None,
         url: options.database_url,
         behind_pooler: options.behind_pooler,
         connections: options.connections as usize,
@@ -87,23 +103,26 @@ pub(crate) async fn run(options: Options) -> Done {
         json: options.json,
         progress: Progress::new(options.json, options.quiet),
     };
-    match options.command {
+    if place.list.len() > 1 && !installations::takes_list(&options.command) {
+        return installations::run_each(&place, &options.command).await;
+    }
+    run_on(place, options.command).await
+}
+
+async fn run_on(place: Place, command: Command) -> Done {
+    match command {
         Command::Demo(_) if place.behind_pooler => {
             let why = "it holds a lock for as long as it runs, which no transaction pooler allows";
             Err(Failed::other("run the demo", format!("{why}: connect to the server directly")))
         }
-        Command::Demo(demo) => crate::demo::play(demo.keep, place.json, place.url).await,
+        Command::Demo(demo) => {
+            let listed = place.list.into_iter().next().map(|listed| listed.url);
+            crate::demo::play(demo.keep, place.json, listed.or(place.url)).await
+        }
         Command::Migrate(options) if options.sql => script::print(&place, &options),
         Command::Migrate(_) => migrate(&place).await,
         Command::Grants { access, to } => grants(&place, access.into(), &to),
-        Command::DeclareQueue { queue, shards } => {
-            let shards = place.client().await?.declare_queue(&queue, shards).await?;
-            place.say(
-                &format!("Queue {} is declared with {}.", shown(&queue), counted(shards, "shard")),
-                &json!({ "queue": queue, "shards": shards }),
-            )?;
-            Ok(ExitCode::SUCCESS)
-        }
+        Command::DeclareQueue { queue, shards } => declare_queue(&place, &queue, shards).await,
         Command::Completions { shell } => completions::print(&place, shell),
         Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
         Command::Enqueue { input, token } => {
@@ -115,7 +134,8 @@ pub(crate) async fn run(options: Options) -> Done {
         Command::Counts { queues } if queues.is_empty() => queues::queues(&place, false).await,
         Command::Counts { queues } => counts(&place, &queues).await,
         Command::Queues { watch } => queues::queues(&place, watch).await,
-        Command::Doctor(options) => doctor::doctor(&place, options).await,
+        Command::Doctor(options) => doctor::doctor(&place, &options).await,
+        Command::Drain(options) => drain::drain(&place, &options).await,
         Command::Workers => workers::list(&place).await,
         Command::List(list) => self::list(&place, list).await,
         Command::Show { job } => show::show(&place, JobId(job)).await,
@@ -148,6 +168,15 @@ fn grants(place: &Place, access: awa::Access, role: &str) -> Done {
     let schema = awa::SchemaName::new(&place.schema)?;
     let script = awa::grants_script(&schema, &awa::RoleName::new(role)?, access);
     place.say(&script, &json!({ "sql": script }))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn declare_queue(place: &Place, queue: &str, shards: i64) -> Done {
+    let shards = place.client().await?.declare_queue(queue, shards).await?;
+    place.say(
+        &format!("Queue {} is declared with {}.", shown(queue), counted(shards, "shard")),
+        &json!({ "queue": queue, "shards": shards }),
+    )?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -22,7 +22,7 @@ const THREADS_WITHIN: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let options = options::help::parse();
-    suggest::init(&options.schema);
+    suggest::init(&options);
     if matches!(options.command, options::Command::Work(_))
         && init::inherits_orphans()
         && let Some(code) = init::run()

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod documented;
 pub(crate) mod help;
+pub(crate) mod installations;
 mod jobs;
 pub(crate) mod limits;
 #[cfg(test)]
@@ -10,6 +11,7 @@ mod reference;
 pub(crate) mod schedules;
 pub(crate) mod serve;
 pub(crate) mod times;
+mod work;
 pub(crate) mod workflows;
 
 use std::time::Duration;
@@ -21,6 +23,7 @@ use awa::{Access, ClientOptions, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
 pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
+pub(crate) use work::Work;
 
 use crate::commands::doctor::Doctor;
 use crate::commands::hold::HoldPruning;
@@ -43,6 +46,8 @@ pub(crate) struct Options {
     /// then the `PG*` variables.
     #[arg(long, global = true, value_name = "URL", help_heading = COMMON)]
     pub(crate) database_url: Option<String>,
+    #[command(flatten)]
+    pub(crate) selection: installations::Selection,
     /// Schema that contains the installation.
     #[arg(long, global = true, env = SCHEMA_VARIABLE, default_value = "awa", help_heading = COMMON)]
     pub(crate) schema: String,
@@ -120,6 +125,11 @@ pub(crate) enum Command {
     Workflows(workflows::Workflows),
     /// Start a worker that runs a shell command for each job.
     Work(Work),
+    /// Wait until no work is left, so that an installation can be retired.
+    ///
+    /// Stop its producers first, and keep its workers running. This command changes nothing. It waits
+    /// for every unfinished job, including scheduled ones, and for schedules to be paused or removed.
+    Drain(crate::commands::drain::Drain),
     /// Start the web dashboard.
     #[command(after_help = serve::HELP)]
     Serve(serve::Serve),
@@ -148,6 +158,7 @@ pub(crate) enum Command {
     /// Show one job: its args, what it is waiting for, its steps, result and dependencies.
     Show {
         /// Id of a job or a batch.
+        #[arg(value_parser = installations::job_id)]
         job: i64,
     },
     /// Cancel waiting or running jobs.
@@ -156,6 +167,7 @@ pub(crate) enum Command {
     /// Run a scheduled or retryable job now, or at another time.
     Reschedule {
         /// Job id.
+        #[arg(value_parser = installations::job_id)]
         job: i64,
         /// New run time, such as 2026-11-30T08:15:00+01:00, or a delay such as 10m. Default: now.
         #[arg(long, value_name = "TIME", value_parser = times::future)]
@@ -276,79 +288,6 @@ pub(crate) struct Demo {
     pub(crate) keep: bool,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = WORK_HELP)]
-pub(crate) struct Work {
-    /// Queues to serve.
-    #[arg(required = true)]
-    pub(crate) queues: Vec<String>,
-    /// Command to run with `sh -c` for each job.
-    ///
-    /// It receives the job's args on standard input, and `AWA_JOB_ID`, `AWA_KIND` and `AWA_ATTEMPT`
-    /// in its environment. `DATABASE_URL`, `AWA_DIRECT_URL`, `PGPASSWORD`, `PGPASSFILE` and
-    /// `PGSERVICEFILE` are not inherited; to give the command database access, use another variable, as in
-    /// `DATABASE_URL=$APP_DATABASE_URL ./handler`.
-    #[arg(long, value_name = "CMD", value_parser = command)]
-    pub(crate) exec: String,
-    /// Send many jobs to each command process in turn, for programs that start slowly.
-    #[arg(long)]
-    pub(crate) reuse: bool,
-    /// With --reuse, replace each process after this many jobs, for programs that leak memory.
-    #[arg(
-        long,
-        value_name = "JOBS",
-        requires = "reuse",
-        value_parser = clap::value_parser!(u64).range(1..)
-    )]
-    pub(crate) max_jobs_per_process: Option<u64>,
-    /// Concurrent jobs per queue, 1 to 10000.
-    #[arg(
-        long,
-        value_name = "JOBS",
-        default_value_t = 4,
-        value_parser = clap::value_parser!(u32).range(1..=10_000)
-    )]
-    pub(crate) concurrency: u32,
-    /// Exit once no jobs are available or running, without waiting for scheduled, retryable or suspended jobs.
-    #[arg(long)]
-    pub(crate) drain: bool,
-    /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the
-    /// attempt fails.
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value_t = 900,
-        value_parser = times::seconds_in(1..=365 * 86_400)
-    )]
-    pub(crate) deadline_s: u64,
-    /// Grace period for shutdown, 0 to 31536000.
-    ///
-    /// Set it below your supervisor's kill timeout (Docker 10 s, Kubernetes 30 s, systemd 90 s).
-    /// Below 8, commands get less time, but storing results can still take 8 s.
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value_t = 8,
-        value_parser = times::seconds_in(0..=365 * 86_400)
-    )]
-    pub(crate) grace_s: u64,
-    /// Connection string for heartbeats and `LISTEN` that bypasses a transaction pooler. It must
-    /// lead to the same database. Default: `$AWA_DIRECT_URL`.
-    #[arg(long, value_name = "URL")]
-    pub(crate) direct_url: Option<String>,
-    /// Serve HTTP health probes at this address, such as 0.0.0.0:8080.
-    ///
-    /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is
-    /// unreachable.
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) health: Option<std::net::SocketAddr>,
-    /// Copy the commands' output to standard error, line by line.
-    #[arg(long)]
-    pub(crate) pass_output: bool,
-    #[command(flatten)]
-    pub(crate) retention: Retention,
-}
-
 const SHARDS_MAX: i64 = bounds::SHARDS_MAX as i64;
 
 const WORK_HELP: &str = include_str!("work_help.txt");
@@ -358,7 +297,7 @@ const WORK_HELP: &str = include_str!("work_help.txt");
 #[command(group = clap::ArgGroup::new("goal").required(true).multiple(true))]
 pub(crate) struct Move {
     /// Job id.
-    #[arg(group = "jobs")]
+    #[arg(group = "jobs", value_parser = installations::job_id)]
     pub(crate) job: Option<i64>,
     /// Move all waiting jobs in this queue.
     #[arg(long, value_name = "QUEUE", group = "jobs")]

@@ -1,25 +1,33 @@
-//! Adds `--schema` to the commands that messages suggest. Many of them come from the library, which
+//! Adds the flags that select the installation to the commands that messages suggest. Many of them come from the library, which
 //! knows neither the command line nor `$AWA_SCHEMA`.
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-use crate::options::SCHEMA_VARIABLE;
+use crate::options::{Options, SCHEMA_VARIABLE};
 
-/// The flag that selects this process's schema. Unset if a plain `awa` does.
+/// The flags that select this process's installation. Unset if a plain `awa` does.
 static FLAG: OnceLock<String> = OnceLock::new();
 
-pub(crate) fn init(schema: &str) {
+pub(crate) fn init(Options { schema, selection, .. }: &Options) {
     let is_default = std::env::var_os(SCHEMA_VARIABLE).is_none_or(|default| default == "awa");
-    if schema != "awa" || !is_default {
-        FLAG.get_or_init(|| flag(schema));
+    let schema = (schema != "awa" || !is_default).then(|| flag("schema", schema));
+    let list =
+        selection.installations.as_ref().map(|path| flag("installations", &path.to_string_lossy()));
+    let names: BTreeSet<_> =
+        selection.on.iter().chain(selection.of_jobs.iter().flatten()).collect();
+    let on = names.first().filter(|_| names.len() == 1).map(|name| flag("on", name));
+    let flags: Vec<_> = [schema, list, on].into_iter().flatten().collect();
+    if !flags.is_empty() {
+        FLAG.get_or_init(|| flags.join(" "));
     }
 }
 
-fn flag(schema: &str) -> String {
-    if schema.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c)) {
-        format!("--schema={schema}")
+fn flag(name: &str, value: &str) -> String {
+    if value.chars().all(|c| c.is_ascii_alphanumeric() || "_.-/".contains(c)) {
+        format!("--{name}={value}")
     } else {
-        format!("--schema='{}'", schema.replace('\'', r"'\''"))
+        format!("--{name}='{}'", value.replace('\'', r"'\''"))
     }
 }
 
@@ -54,6 +62,6 @@ mod tests {
         let text = "run `awa show 1` or `awa --schema x migrate`, not awa itself";
         let expected =
             r"run `awa --schema='it'\''s' show 1` or `awa --schema x migrate`, not awa itself";
-        assert_eq!(insert(&flag("it's"), text), expected);
+        assert_eq!(insert(&flag("schema", "it's"), text), expected);
     }
 }

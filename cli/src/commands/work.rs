@@ -6,6 +6,7 @@ mod probes;
 mod results;
 mod reuse;
 mod wake_ups;
+mod working;
 
 use std::collections::BTreeSet;
 use std::env::{self, VarError};
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::engine::{Fault, Ring};
-use awa::{Client, Maintenance, RunningWorker, Worker, WorkerStats};
+use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
 use indicatif::ProgressBar;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -30,9 +31,11 @@ use exec_pool::{ExecPool, Summary};
 use results::Results;
 use reuse::{Processes, SharedOutput};
 use wake_ups::WakeUps;
+use working::{View, Working};
 
 /// Interval at which `--drain` checks whether jobs are left.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+const RECONNECT_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) async fn work(place: &Place, options: Work) -> Done {
     let mut signals = Signals::listen()?;
@@ -50,12 +53,18 @@ pub(super) async fn work(place: &Place, options: Work) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Where the jobs come from.
+enum Source {
+    One(Client),
+    Listed(Installations),
+}
+
 /// A running worker.
 struct Started {
-    client: Client,
+    source: Source,
     queues: BTreeSet<String>,
     pool: Arc<ExecPool>,
-    working: RunningWorker,
+    working: Working,
     /// Takes the connections of probes.
     probed: Option<TcpListener>,
 }
@@ -66,10 +75,19 @@ impl Started {
             Some(address) => Some(probes::listen(address).await?),
             None => None,
         };
-        let client = place.client().await?;
+        let source = match place.list.as_slice() {
+            [] => Source::One(place.client().await?),
+            [_, _, ..] if direct_url(options)?.is_some() => {
+                let why = "a direct URL leads to one installation: select it with --on";
+                return Err(Failed::input(why));
+            }
+            [_, ..] => Source::Listed(place.installations()?),
+        };
         let queues: BTreeSet<String> = options.queues.iter().cloned().collect();
-        let backlog = if options.drain {
-            match left(&client, &queues).await {
+        let backlog = if options.drain
+            && let Source::One(client) = &source
+        {
+            match left(client, &queues).await {
                 Ok(left) => Some(left),
                 Err(error) if is_passing(&error) => None,
                 Err(error) => return Err(error.into()),
@@ -83,15 +101,18 @@ impl Started {
             reused: options.reuse.then(|| processes(options, &bar)),
             results: Results::new(),
             passes_output: options.pass_output,
-            client: client.clone(),
             not_run: AtomicU64::new(0),
             stopping: watch::channel(false).0,
             hurry: watch::channel(false).0,
             bar,
             said_short: AtomicBool::new(false),
         });
-        let working = worker(&client, options, &pool)?.start().await?;
-        Ok(Self { client, queues, pool, working, probed })
+        let configure = configure(options, Arc::clone(&pool))?;
+        let working = match &source {
+            Source::One(client) => Working::One(Box::new(configure(client.clone()).start().await?)),
+            Source::Listed(all) => Working::Listed(all.start(configure).await?),
+        };
+        Ok(Self { source, queues, pool, working, probed })
     }
 
     /// Works until a signal comes or, for a drain, until no jobs are left.
@@ -101,14 +122,14 @@ impl Started {
         options: &Work,
         signals: &mut Signals,
     ) -> Result<Summary, Failed> {
-        let Self { client, queues, pool, working, probed } = self;
+        let Self { source, queues, pool, working, probed } = self;
         // Probes are answered until the worker has stopped.
         let _probes =
-            JoinSet::from_iter(probed.map(|listener| probes::serve(listener, working.health())));
+            JoinSet::from_iter(probed.map(|listener| probes::serve(listener, working.view())));
         let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
-        let watching = tokio::spawn(show_progress(working.watch(), Arc::clone(&pool)));
+        let watching = tokio::spawn(show_progress(working.view(), Arc::clone(&pool)));
         let ended = tokio::select! {
-            drained = drained(&client, &queues, &pool), if options.drain => drained,
+            drained = all_drained(&source, &queues, &pool, working.view()), if options.drain => drained,
             () = signals.next() => {
                 pool.stopping.send_replace(true);
                 if told {
@@ -146,28 +167,36 @@ fn processes(options: &Work, bar: &ProgressBar) -> Processes {
     Processes::new(options.max_jobs_per_process, grace, options.pass_output.then_some(output))
 }
 
-fn worker(client: &Client, options: &Work, pool: &Arc<ExecPool>) -> Result<Worker, Failed> {
+/// Returns the function that sets up an installation's worker.
+fn configure(
+    options: &Work,
+    pool: Arc<ExecPool>,
+) -> Result<impl Fn(Client) -> Worker + Send + Sync + use<>, Failed> {
     let maintenance = Maintenance {
         failed_retention: options.retention.of(Ring::Queue),
         dead_letter_retention: options.retention.of(Ring::DeadLetter),
         ..Maintenance::default()
     };
-    let pool = Arc::clone(pool);
-    let mut worker = Worker::new(client.clone())
-        .deadline(Some(Duration::from_secs(options.deadline_s)))
-        .maintenance(Some(maintenance))
-        .fallback(move |attempt| {
-            let pool = Arc::clone(&pool);
-            async move { pool.attempt(attempt).await }
-        });
-    if let Some(url) = direct_url(options)? {
-        worker = worker.direct_url(url);
-    }
-    // All queues as given, so that a repeated one is refused.
-    for queue in &options.queues {
-        worker = worker.queue(queue, options.concurrency);
-    }
-    Ok(worker)
+    let Work { deadline_s, concurrency, heartbeat_timeout, .. } = *options;
+    let (direct_url, queues) = (direct_url(options)?, options.queues.clone());
+    Ok(move |client| {
+        let pool = Arc::clone(&pool);
+        let mut worker = Worker::new(client)
+            .deadline(Some(Duration::from_secs(deadline_s)))
+            .maintenance(Some(maintenance))
+            .fallback(move |attempt| {
+                let pool = Arc::clone(&pool);
+                async move { pool.attempt(attempt).await }
+            });
+        if let Some(url) = &direct_url {
+            worker = worker.direct_url(url.as_str());
+        }
+        if let Some(timeout) = heartbeat_timeout {
+            worker = worker.heartbeat_timeout(timeout);
+        }
+        // All queues as given, so that a repeated one is refused.
+        queues.iter().fold(worker, |worker, queue| worker.queue(queue, concurrency))
+    })
 }
 
 /// The flag, or else the variable. An empty value means none, so that it can override the variable.
@@ -219,6 +248,34 @@ fn is_passing(error: &awa::Error) -> bool {
         || error.sqlstate().is_some_and(|state| is_passing(state.code()))
 }
 
+/// Waits until no installation has jobs left, and for those that cannot be reached yet.
+async fn all_drained(
+    source: &Source,
+    queues: &BTreeSet<String>,
+    pool: &ExecPool,
+    view: View,
+) -> Result<(), Failed> {
+    let all = match source {
+        Source::One(client) => return drained(client, queues, pool).await,
+        Source::Listed(all) => all,
+    };
+    // A job can enqueue on an installation that was checked before, so the last round must see no activity.
+    let mut before = None;
+    while before.replace(view.stats()) != before {
+        for name in all.names() {
+            let client = loop {
+                match all.client(name).await {
+                    // The worker reports it.
+                    Err(error) if is_passing(&error) => tokio::time::sleep(RECONNECT_AFTER).await,
+                    client => break client.map_err(|error| Failed::other(name, error))?,
+                }
+            };
+            drained(&client, queues, pool).await.map_err(|error| Failed::other(name, error))?;
+        }
+    }
+    Ok(())
+}
+
 /// Waits until no jobs are left. A check that fails in passing is repeated; the error is reported
 /// once until a check succeeds.
 async fn drained(
@@ -250,7 +307,7 @@ async fn drained(
 /// Shuts the worker down and lets commands finish. The next signal kills them, and one more ends
 /// the wait.
 async fn shut_down(
-    working: RunningWorker,
+    working: Working,
     grace: Duration,
     pool: &ExecPool,
     signals: &mut Signals,
@@ -281,10 +338,11 @@ async fn shut_down(
 }
 
 /// Updates the progress bar, for a person at a terminal.
-async fn show_progress(mut stats: watch::Receiver<WorkerStats>, pool: Arc<ExecPool>) {
+async fn show_progress(view: View, pool: Arc<ExecPool>) {
     let bar: &ProgressBar = &pool.bar;
-    while stats.changed().await.is_ok() {
-        let stats = *stats.borrow_and_update();
+    while !bar.is_hidden() {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let stats = view.stats();
         if let Some(length) = bar.length() {
             // More jobs may come than there were at the beginning.
             bar.set_length(length.max(stats.claimed));

@@ -11,7 +11,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers list show"),
     ("Change jobs", "retry cancel discard reschedule run-now move dead-letter"),
-    ("Control queues", "pause resume limit keep-dead-letters retention"),
+    ("Control queues", "pause resume limit keep-dead-letters retention drain"),
     ("Back up and roll back", "hold-pruning accept-copy deactivate"),
     ("Maintain storage", "rotate prune explain rebuild-counts"),
 ];
@@ -25,7 +25,10 @@ pub(crate) fn parse() -> Options {
     );
     let mut command = command.help_template(template);
     let matches = command.get_matches_mut();
-    Options::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
+    let options = Options::from_arg_matches(&matches);
+    let mut options = options.unwrap_or_else(|error| error.format(&mut command).exit());
+    options.selection.read_job_refs(&matches);
+    options
 }
 
 fn topics(root: &Command) -> String {

@@ -81,6 +81,7 @@ pub(crate) struct List {
 pub(crate) struct Which {
     /// Job ids.
     #[arg(conflicts_with_all = ["queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(value_parser = super::installations::job_id)]
     pub(crate) jobs: Vec<i64>,
     #[command(flatten)]
     pub(crate) conditions: Conditions,

@@ -91,6 +91,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "axum",
             "clap",
             "clap_complete",
+            "futures-util",
             // For the probes of Kubernetes.
             "hyper",
             "hyper-util",

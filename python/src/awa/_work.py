@@ -36,6 +36,8 @@ class Attempt:
     args: Any
     failed_job: FailedJob | None = None
     """Set if this job is a failure hook."""
+    installation: str | None = None
+    """The installation's name, if the worker has a list of them. Job ids repeat between installations."""
     # Not a field, so that it is absent from comparisons and `dataclasses.asdict`.
     _result = b""
 
@@ -64,6 +66,8 @@ class RetryAfter(Exception):
     """
 
     def __init__(self, delay: timedelta, message: str = "the handler requested a retry", *, pause_group: bool = False) -> None:
+        if not isinstance(delay, timedelta):
+            raise TypeError(f"the delay must be a timedelta, such as timedelta(seconds=30), not {delay!r}")
         if delay < timedelta(0):
             raise ValueError(f"the delay must not be negative: {delay!r}")
         super().__init__(delay, message)
@@ -89,7 +93,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
                 raise SystemExit("awa.work did not receive a job: run it under `awa work --exec .. --reuse`")
             hook = job.get("failed_job")
             failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
-            attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"], failed)
+            attempt = Attempt(job["job"], job["kind"], job["attempt"], job["args"], failed, job.get("installation"))
             _refresh_django(loop, check=True)
             code, error, retry = _run(handlers, attempt, loop)
             _flush_output()

@@ -68,6 +68,7 @@ pub(super) fn start(
             .env("AWA_FAILED_ERROR", failed.error.unwrap_or_default());
     }
     command
+        .envs(attempt.client().installation().map(|name| ("AWA_INSTALLATION", name)))
         .env("AWA_JOB_ID", attempt.job().0.to_string())
         .env("AWA_KIND", attempt.kind())
         .env("AWA_ATTEMPT", attempt.number().to_string())
@@ -89,8 +90,10 @@ pub(super) fn command(exec: &str, result: &ResultFile) -> Command {
         .env_remove("AWA_FAILED_JOB_ID")
         .env_remove("AWA_FAILED_STATE")
         .env_remove("AWA_FAILED_ERROR")
+        .env_remove("AWA_INSTALLATION")
         // Commands must not see the worker's own credentials.
         .env_remove("DATABASE_URL")
+        .env_remove("AWA_INSTALLATIONS")
         .env_remove("AWA_DIRECT_URL")
         .env_remove("PGPASSWORD")
         .env_remove("PGPASSFILE")

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, WorkerStats};
+use awa::{Attempt, Failure, WorkerStats};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -33,7 +33,6 @@ pub(super) struct ExecPool {
     pub(super) results: Results,
     /// Whether the commands' output is passed on.
     pub(super) passes_output: bool,
-    pub(super) client: Client,
     /// Attempts whose command could not be run.
     pub(super) not_run: AtomicU64,
     /// Turns true when the worker is told to stop.
@@ -123,7 +122,7 @@ impl ExecPool {
     }
 
     async fn hand_back(&self, attempt: &Attempt, why: &'static str) -> Result<(), Failure> {
-        match self.client.hand_back(attempt, why).await {
+        match attempt.client().hand_back(attempt, why).await {
             // The handler's result is ignored after that. If the attempt had ended before, the
             // result is refused as stale.
             Ok(_) => Err(Failure::retry(why)),

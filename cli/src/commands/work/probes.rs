@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use awa::Health;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -13,6 +12,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+use super::working::View;
 use crate::output::Failed;
 
 /// Time limit of a connection: a probe that takes longer has failed.
@@ -29,7 +29,7 @@ pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
 }
 
 /// Answers probes for as long as it is awaited.
-pub(super) async fn serve(listener: TcpListener, health: Health) {
+pub(super) async fn serve(listener: TcpListener, health: View) {
     let mut answering = JoinSet::new();
     loop {
         if answering.len() >= CONNECTIONS {
@@ -43,7 +43,7 @@ pub(super) async fn serve(listener: TcpListener, health: Health) {
     }
 }
 
-async fn answer_one(stream: TcpStream, health: Health) {
+async fn answer_one(stream: TcpStream, health: View) {
     let answer = service_fn(|request| {
         let response = respond(&request, &health);
         async move { Ok::<_, Infallible>(response) }
@@ -54,7 +54,7 @@ async fn answer_one(stream: TcpStream, health: Health) {
     let _ = tokio::time::timeout(ANSWER_WITHIN, connection).await;
 }
 
-fn respond(request: &Request<Incoming>, health: &Health) -> Response<String> {
+fn respond(request: &Request<Incoming>, health: &View) -> Response<String> {
     let is_well = match request.uri().path() {
         "/livez" => health.is_live(),
         "/readyz" => health.is_ready(),

@@ -177,8 +177,10 @@ impl Process {
                 json!({ "job": job, "state": state, "error": failed.error })
             )
         });
+        let named = |name| format!("\"installation\":{},", json!(name));
+        let installation = attempt.client().installation().map_or_else(String::new, named);
         let line = format!(
-            "{{\"job\":{job},\"kind\":{kind},\"attempt\":{number},{hook}\"args\":{args}}}\n"
+            "{{\"job\":{job},{installation}\"kind\":{kind},\"attempt\":{number},{hook}\"args\":{args}}}\n"
         );
         let (mut response, mut has_exited) = (None, false);
         loop {

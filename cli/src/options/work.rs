@@ -1,0 +1,86 @@
+//! Options of `awa work`.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use super::{Retention, WORK_HELP, command, times};
+
+#[derive(Debug, Args)]
+#[command(after_help = WORK_HELP)]
+pub(crate) struct Work {
+    /// Queues to serve.
+    #[arg(required = true)]
+    pub(crate) queues: Vec<String>,
+    /// Command to run with `sh -c` for each job.
+    ///
+    /// It receives the job's args on standard input, and `AWA_JOB_ID`, `AWA_KIND` and `AWA_ATTEMPT`
+    /// in its environment, and `AWA_INSTALLATION` if a list is in use. `DATABASE_URL`, `AWA_INSTALLATIONS`, `AWA_DIRECT_URL`, `PGPASSWORD`, `PGPASSFILE` and
+    /// `PGSERVICEFILE` are not inherited; to give the command database access, use another variable, as in
+    /// `DATABASE_URL=$APP_DATABASE_URL ./handler`.
+    #[arg(long, value_name = "CMD", value_parser = command)]
+    pub(crate) exec: String,
+    /// Send many jobs to each command process in turn, for programs that start slowly.
+    #[arg(long)]
+    pub(crate) reuse: bool,
+    /// With --reuse, replace each process after this many jobs, for programs that leak memory.
+    #[arg(
+        long,
+        value_name = "JOBS",
+        requires = "reuse",
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
+    pub(crate) max_jobs_per_process: Option<u64>,
+    /// Concurrent jobs per queue, 1 to 10000. Several installations share them.
+    #[arg(
+        long,
+        value_name = "JOBS",
+        default_value_t = 4,
+        value_parser = clap::value_parser!(u32).range(1..=10_000)
+    )]
+    pub(crate) concurrency: u32,
+    /// Exit once no jobs are available or running, without waiting for scheduled, retryable or suspended jobs.
+    #[arg(long)]
+    pub(crate) drain: bool,
+    /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the
+    /// attempt fails.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 900,
+        value_parser = times::seconds_in(1..=365 * 86_400)
+    )]
+    pub(crate) deadline_s: u64,
+    /// Grace period for shutdown, 0 to 31536000.
+    ///
+    /// Set it below your supervisor's kill timeout (Docker 10 s, Kubernetes 30 s, systemd 90 s).
+    /// Below 8, commands get less time, but storing results can still take 8 s.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 8,
+        value_parser = times::seconds_in(0..=365 * 86_400)
+    )]
+    pub(crate) grace_s: u64,
+    /// How long commands keep running while the database confirms no heartbeat, 20s to 1h. Default: 20s.
+    ///
+    /// Choose at least 10 s more than your longest failover. If this worker dies, its jobs wait
+    /// correspondingly longer. A value above the default activates the installation.
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
+    pub(crate) heartbeat_timeout: Option<Duration>,
+    /// Connection string for heartbeats and `LISTEN` that bypasses a transaction pooler. It must
+    /// lead to the same database. Default: `$AWA_DIRECT_URL`.
+    #[arg(long, value_name = "URL")]
+    pub(crate) direct_url: Option<String>,
+    /// Serve HTTP health probes at this address, such as 0.0.0.0:8080.
+    ///
+    /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is
+    /// unreachable.
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) health: Option<std::net::SocketAddr>,
+    /// Copy the commands' output to standard error, line by line.
+    #[arg(long)]
+    pub(crate) pass_output: bool,
+    #[command(flatten)]
+    pub(crate) retention: Retention,
+}

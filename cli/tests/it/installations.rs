@@ -1,0 +1,121 @@
+//! Commands on a list of installations.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+
+use crate::common::commands::Marks;
+use crate::common::{Bench, Ended, awa, unique_name};
+
+/// Two installations, `eu` and `us`, and a file that lists them.
+struct Shards {
+    eu: Bench,
+    us: Bench,
+    file: PathBuf,
+}
+
+impl Shards {
+    fn new(more: &str) -> Self {
+        let (eu, us) = (Bench::new(), Bench::new());
+        let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(unique_name());
+        std::fs::write(&file, format!("eu = {}\n{more}us = {}\n", eu.url, us.url)).unwrap();
+        Self { eu, us, file }
+    }
+
+    fn run(&self, args: &[&str]) -> Ended {
+        let mut command = awa(args);
+        command.args(["--schema", &self.eu.schema]).env("AWA_INSTALLATIONS", &self.file);
+        command.output().unwrap().into()
+    }
+}
+
+impl Drop for Shards {
+    fn drop(&mut self) {
+        std::fs::remove_file(&self.file).unwrap();
+    }
+}
+
+#[test]
+fn commands_reach_every_installation_and_report_the_unreachable() {
+    let shards = Shards::new("down = host=/nonexistent dbname=shop\n");
+    for command in [
+        &["migrate"][..],
+        &["declare-queue", "mail"],
+        &["pause", "mail", "--reason", "r", "--by", "ada"],
+    ] {
+        let ended = shards.run(command);
+        assert!(
+            ended.out.starts_with("eu:\n  ") && ended.out.contains("\nus:\n  "),
+            "{}",
+            ended.out
+        );
+        assert!(ended.err.contains("awa: down: "), "{}", ended.err);
+        assert_eq!(ended.code, Some(1));
+    }
+    let listed = shards.run(&["queues", "--json"]).json();
+    let [eu, down, us] = [0, 1, 2].map(|place| &listed["installations"][place]);
+    assert_eq!(
+        (&down["name"], &down["exit_code"], down["error"].is_string()),
+        (&json!("down"), &json!(1), true)
+    );
+    assert!([eu, us].iter().all(|of| of["result"]["mail"]["paused"][0]["by"] == "ada"));
+
+    shards.run(&["resume", "mail", "--on", "eu"]).done();
+    shards.run(&["resume", "mail", "--on", "eu", "--on", "us"]).done();
+    assert_eq!(shards.run(&["resume", "mail", "--on", "eu", "--on", "us"]).code, Some(3));
+
+    let set = [
+        "schedule",
+        "set",
+        "nightly",
+        "--cron",
+        "@daily",
+        "--queue",
+        "q",
+        "--job",
+        r#"{"kind":"k"}"#,
+    ];
+    shards.run(&set).fails(2, &["--on", "eu, down, us"]);
+    shards.eu.run(&set).done();
+    shards.us.run(&set).done();
+    let doctor = shards.run(&["doctor"]);
+    assert!(doctor.out.contains("nightly is stored on eu and us"), "{}", doctor.out);
+    assert_eq!(doctor.code, Some(2));
+}
+
+#[test]
+fn a_job_is_addressed_with_its_installation() {
+    let shards = Shards::new("");
+    let ids = [&shards.eu, &shards.us].map(|bench| bench.enqueue(r#"{"kind":"k"}"#));
+    assert_eq!(ids, [[1], [1]]);
+    shards.run(&["cancel", "1"]).fails(2, &["--on"]);
+    shards.run(&["cancel", "eu/1", "us/1"]).fails(2, &["same installation"]);
+    shards.run(&["cancel", "eu/1", "2"]).fails(2, &["same installation"]);
+    shards.run(&["cancel", "eu/1", "--on", "us"]).fails(2, &["same installation"]);
+    shards.run(&["cancel", "asia/1"]).fails(65, &["asia", "eu, us"]);
+    shards.eu.run(&["cancel", "us/1"]).fails(2, &["no list"]);
+    shards.run(&["cancel", "us/1"]).done();
+    assert_eq!((shards.eu.count("available"), shards.us.count("cancelled")), (1, 1));
+    assert_eq!(shards.run(&["show", "eu/1", "--json"]).done().json()["state"], "available");
+    let explicit = ["show", "1", "--json", "--database-url", &shards.us.url];
+    assert_eq!(shards.run(&explicit).done().json()["state"], "cancelled");
+}
+
+#[test]
+fn one_worker_drains_all_installations() {
+    let (shards, marks) = (Shards::new(""), Marks::new());
+    shards.eu.enqueue(r#"{"kind":"k"}"#);
+    shards.us.enqueue("{\"kind\":\"k\"}\n{\"kind\":\"k\",\"in_s\":3600}");
+    let drain = |name| shards.run(&["drain", "--on", name, "--timeout", "0s"]);
+    assert_eq!((drain("eu").code, drain("us").code), (Some(5), Some(5)));
+
+    let exec =
+        format!("echo $AWA_INSTALLATION/$AWA_JOB_ID$AWA_INSTALLATIONS >> {}", marks.quoted());
+    let work = ["work", "q", "--drain", "--json", "--heartbeat-timeout", "1min", "--exec", &exec];
+    assert_eq!(shards.run(&work).done().json()["completed"], 2);
+    let mut ran = marks.lines();
+    ran.sort();
+    assert_eq!(ran, ["eu/1", "us/1"]);
+    assert_eq!(drain("eu").done().out, "No work is left.\n");
+    assert_eq!(drain("us").out, "Timed out waiting for\n  queue q: 1 scheduled\n");
+}
