@@ -18,6 +18,7 @@ mod features;
 mod journal;
 mod limits;
 mod load;
+mod patroni;
 mod pgoutput;
 mod plan;
 mod reads;
@@ -35,7 +36,7 @@ use awa::Client;
 use awa_devpg::proxy::Proxy;
 use awa_devpg::{Options, Server};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use admin::Admin;
@@ -84,6 +85,9 @@ pub(crate) struct Soak {
     /// PostgreSQL's major version; any that is there unless told.
     #[arg(long)]
     postgres: Option<u32>,
+    /// Instead of random faults: a switchover and a killed primary, on Patroni and etcd in synchronous mode.
+    #[arg(long)]
+    patroni: bool,
     /// The file that keeps the changes of all jobs; deleted if nothing is wrong. So is the file
     /// beside it, with `.events` appended, that keeps what handlers observed.
     #[arg(long, default_value = "target/bench/soak.log")]
@@ -94,63 +98,31 @@ impl Soak {
     /// Runs the soak. Returns false if any promise was broken, and prints the violations.
     pub(crate) async fn run(self) -> Result<bool> {
         let lasts = Duration::from_secs(self.minutes * 60);
+        if self.patroni {
+            return self.run_on_patroni(lasts).await;
+        }
         let plan = plan::draw(self.seed, lasts);
         println!("seed {}, {} minutes, {} faults:", self.seed, self.minutes, plan.len());
         for planned in &plan {
             println!("  {planned}");
         }
         let (server, spare) = (self.server("on")?, self.server("off")?);
-        let url = server.url().to_owned();
-        let slot = install(&url).await?;
-        let journal = Journal::create(&self.journal)?;
-        let events = Arc::new(Events::create(&self.beside_journal(".events"))?);
-        let admin = Admin::new(&url, spare.url(), self.beside_journal(".dump")).await?;
-        let audit = Audit {
-            auditor: Auditor::new(FAILED_RETENTION),
-            witness: Witness::default(),
-            workflows: workflows::audit::Audit::default(),
-            limits: limits::Audit::default(),
-            register: Register::default(),
-            events: Arc::clone(&events),
-            journal,
-            slot,
-            violations: Vec::new(),
+        let (url, proxy) = (server.url(), Proxy::to(&server)?);
+        let (slot, proxied) = (install(url).await?, proxy.url());
+        let admin = Admin::new(url, spare.url(), self.beside_journal(".dump")).await?;
+        let mut run = Run::start(&self, slot, url, &proxied).await?;
+        let ground = Arc::new(Ground { url: url.to_owned(), proxy, crew: Arc::clone(&run.crew) });
+        let faults = async {
+            let began = Instant::now();
+            ground.inflict(&plan, began).await?;
+            tokio::time::sleep_until(began + lasts).await;
+            Ok(())
         };
-        let (ended, all_ended) = watch::channel(false);
-        let mut audit = tokio::spawn(audit.follow(all_ended));
-
-        let client = Client::connect(&url, SCHEMA).await?;
-        for queue in QUEUES {
-            client.declare_queue(queue, load::SHARDS).await?;
-        }
-        limits::install(&client).await?;
-        let proxy = Proxy::to(&server)?;
-        let crew = Crew::start(&proxy.url(), WORKERS, events.file.try_clone()?)?;
-        let ground = Arc::new(Ground { url: url.clone(), proxy, crew });
         let (stop, stopped) = watch::channel(false);
-        let load_and_drain = async {
-            let told = self.load(&ground, &plan, lasts, events, stop).await?;
-            println!("{}  load and faults have ended; the queue drains", At::now());
-            anyhow::Ok((told, drain::drained(&url, DRAIN_WITHIN).await))
-        };
-        let all =
-            async { tokio::try_join!(load_and_drain, admin.work(stopped), admin.compare_reads()) };
-        let ((told, drained), backups, reads) = tokio::select! {
-            done = all => done?,
-            Err(error) = ground.crew.supervise() => return Err(error),
-            early = &mut audit => {
-                early??;
-                bail!("the audit ended before the run");
-            }
-        };
-        ground.crew.stop().await?;
-        ended.send_replace(true);
-        let mut audit = audit.await??;
-        if !drained {
-            println!("the queue did not drain within {} s", DRAIN_WITHIN.as_secs());
-        }
-        audit.compare(&Client::connect(&url, SCHEMA).await?, &told).await?;
-        audit.judge_observations(!lasts.is_zero())?;
+        let load = self.load([url, &proxied], Arc::clone(&run.events), stop, faults);
+        let all = async { tokio::try_join!(load, admin.work(stopped), admin.compare_reads()) };
+        let (told, backups, reads) = run.during(all).await?;
+        let mut audit = run.finish(&told, !lasts.is_zero()).await?;
         audit.judge_administration(&backups, &reads);
         audit.verdict(self.seed, plan.len())
     }
@@ -174,39 +146,97 @@ impl Soak {
         })?)
     }
 
-    /// Runs producers, operators and faults until all of them have ended.
+    /// Runs producers and operators until `faults` have ended, and waits for the queue to drain. Only producers use the
+    /// second connection string.
     async fn load(
         &self,
-        ground: &Arc<Ground>,
-        plan: &[plan::Planned],
-        lasts: Duration,
+        [url, proxied]: [&str; 2],
         events: Arc<Events>,
         stop: watch::Sender<bool>,
+        faults: impl Future<Output = Result<()>>,
     ) -> Result<Arc<Told>> {
-        let began = Instant::now();
-        let told = Arc::new(Told::default());
-        let stopped = stop.subscribe();
+        let (told, stopped, seed) = (Arc::new(Told::default()), stop.subscribe(), self.seed);
         let mut busy = JoinSet::new();
         for number in 1..=PRODUCERS {
-            let url = ground.proxy.url();
-            busy.spawn(load::produce(url, self.seed, number, Arc::clone(&told), stopped.clone()));
+            let url = proxied.to_owned();
+            busy.spawn(load::produce(url, seed, number, Arc::clone(&told), stopped.clone()));
         }
-        let (url, seed) = (&ground.url, self.seed);
-        Producers::new(ground.proxy.url(), Arc::clone(&told), events)
+        Producers::new(proxied.to_owned(), Arc::clone(&told), events)
             .spawn(&mut busy, seed, &stopped);
         for sequence in 200..200 + PRODUCERS {
-            let (url, chance) = (ground.proxy.url(), chance::Chance::new(seed, sequence));
+            let (url, chance) = (proxied.to_owned(), chance::Chance::new(seed, sequence));
             busy.spawn(workflows::produce(url, chance, Arc::clone(&told), stopped.clone()));
         }
-        busy.spawn(load::operate(url.clone(), seed, Arc::clone(&told), stopped.clone()));
-        busy.spawn(load::turn(url.clone(), seed, Arc::clone(&told), stopped));
-        ground.inflict(plan, began).await?;
-        tokio::time::sleep_until(began + lasts).await;
+        busy.spawn(load::operate(url.to_owned(), seed, Arc::clone(&told), stopped.clone()));
+        busy.spawn(load::turn(url.to_owned(), seed, Arc::clone(&told), stopped));
+        faults.await?;
         stop.send_replace(true);
         while let Some(ended) = busy.join_next().await {
             ended??;
         }
+        println!("{}  load and faults have ended; the queue drains", At::now());
+        if !drain::drained(url, DRAIN_WITHIN).await {
+            println!("the queue did not drain within {} s", DRAIN_WITHIN.as_secs());
+        }
         Ok(told)
+    }
+}
+
+/// The workers and the audit of a run.
+struct Run {
+    url: String,
+    events: Arc<Events>,
+    crew: Arc<Crew>,
+    audit: JoinHandle<Result<Audit>>,
+    ended: watch::Sender<bool>,
+}
+
+impl Run {
+    async fn start(soak: &Soak, slot: Slot, url: &str, workers_url: &str) -> Result<Self> {
+        let journal = Journal::create(&soak.journal)?;
+        let events = Arc::new(Events::create(&soak.beside_journal(".events"))?);
+        let audit = Audit {
+            auditor: Auditor::new(FAILED_RETENTION),
+            witness: Witness::default(),
+            workflows: workflows::audit::Audit::default(),
+            limits: limits::Audit::default(),
+            register: Register::default(),
+            events: Arc::clone(&events),
+            journal,
+            slot,
+            violations: Vec::new(),
+        };
+        let (ended, all_ended) = watch::channel(false);
+        let audit = tokio::spawn(audit.follow(all_ended));
+        let client = Client::connect(url, SCHEMA).await?;
+        for queue in QUEUES {
+            client.declare_queue(queue, load::SHARDS).await?;
+        }
+        limits::install(&client).await?;
+        let crew = Arc::new(Crew::start(workers_url, WORKERS, events.file.try_clone()?)?);
+        Ok(Self { url: url.to_owned(), events, crew, audit, ended })
+    }
+
+    /// Awaits `work`, unless a worker or the audit fails first.
+    async fn during<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            done = work => done,
+            Err(error) = self.crew.supervise() => Err(error),
+            early = &mut self.audit => {
+                early??;
+                bail!("the audit ended before the run");
+            }
+        }
+    }
+
+    /// Stops the workers, and judges what Awa, the producers and the handlers report.
+    async fn finish(self, told: &Told, had_load: bool) -> Result<Audit> {
+        self.crew.stop().await?;
+        self.ended.send_replace(true);
+        let mut audit = self.audit.await??;
+        audit.compare(&Client::connect(&self.url, SCHEMA).await?, told).await?;
+        audit.judge_observations(had_load)?;
+        Ok(audit)
     }
 }
 

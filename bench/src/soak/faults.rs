@@ -31,7 +31,7 @@ pub(crate) struct Ground {
     pub(crate) url: String,
     /// The proxy through which workers and producers reach the server.
     pub(crate) proxy: Proxy,
-    pub(crate) crew: Crew,
+    pub(crate) crew: Arc<Crew>,
 }
 
 impl Ground {
