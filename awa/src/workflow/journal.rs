@@ -100,7 +100,7 @@ impl Attempt {
     /// [`AttemptTransaction::commit`](crate::AttemptTransaction::commit).
     ///
     /// This never activates the installation. The result of an untracked job is kept too, for
-    /// [`Client::workflow`].
+    /// [`Client::workflow`](crate::Client::workflow).
     ///
     /// # Errors
     /// The value is too large or not valid JSON. Returned from the handler, this fails the job
@@ -137,7 +137,7 @@ impl Attempt {
     ///
     /// A step runs at least once: a worker can die between its effect and the write. For exactly
     /// once, see [`Attempt::begin_step`]. A job has at most 1,000 steps, signals, waits and sleeps, each
-    /// with its own name. Their first use [activates](Client::is_activated) the installation. Jobs
+    /// with its own name. Their first use [activates](crate::Client::is_activated) the installation. Jobs
     /// with [`Until::Started`] or [`Until::InTurn`] cannot use them, because a replay would miss
     /// the changes of deduplicated enqueues.
     ///
