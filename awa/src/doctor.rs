@@ -3,7 +3,9 @@
 //! The server is asked by read-only statements that are no steps of the engine (`awa_driver::Look`). Each subject has a module
 //! with a pure function from the answers to findings.
 
+mod activity;
 mod backups;
+mod failing;
 mod failures;
 mod finding;
 mod jobs;
@@ -20,6 +22,7 @@ mod workers;
 
 use std::time::Duration;
 
+pub use activity::{ActivitySample, JobError};
 use awa_driver::core::SchemaName;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;

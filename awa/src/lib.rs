@@ -168,6 +168,7 @@ mod compat;
 mod cron;
 mod doctor;
 pub mod engine;
+mod error_pattern;
 mod error_summary;
 mod failure;
 mod handler;
@@ -194,10 +195,10 @@ pub use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
 };
 pub use awa_driver::core::{
-    DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState, JobTimes, Kind,
-    ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule, ScheduleState,
-    ScheduleStatus, SchemaName, StoredRetention, TerminalFilter, UnreadableJob, Until, UserError,
-    WorkerId,
+    ActivityRange, DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState,
+    JobTimes, Kind, ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule,
+    ScheduleState, ScheduleStatus, SchemaName, StoredRetention, TerminalFilter, UnreadableJob,
+    Until, UserError, WorkerId,
 };
 pub use awa_driver::{
     Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,
@@ -211,7 +212,11 @@ pub use client::{
 pub use compat::*;
 #[cfg(feature = "cron")]
 pub use cron::definition::NewSchedule;
-pub use doctor::{DiagnoseOptions, Finding, Problem, Severity, UnsupportedKind, diagnose};
+pub use doctor::{
+    ActivitySample, DiagnoseOptions, Finding, JobError, Problem, Severity, UnsupportedKind,
+    diagnose,
+};
+pub use error_pattern::error_pattern;
 pub use error_summary::error_summary;
 pub use failure::{Failure, IntoFailure, Reason};
 pub use handler::Attempt;
@@ -221,6 +226,8 @@ pub use installations::{InstallationStatus, Installations, JobRef, RunningWorker
 pub use job::digest::key_digest;
 pub use job::time::system_time;
 pub use job::{Job, JobArgs};
+#[cfg(feature = "metrics")]
+pub use maintenance::measure::enable_leader_metrics;
 pub use maintenance::{Maintenance, MaintenanceService, MaintenanceStats};
 pub use worker::observer::{AttemptOutcome, OutcomeKind};
 pub use worker::{Health, RunningWorker, ShutdownError, Worker, WorkerStats};

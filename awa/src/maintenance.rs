@@ -1,11 +1,12 @@
 //! Keeps an installation in shape: promotes, rescues, rotates, prunes and rolls up. One process
 //! leads; `awa-core`'s election, duties and ring policy decide.
 
+mod activity;
 mod cancels;
 pub(crate) mod candidacy;
 mod keys;
 #[cfg(feature = "metrics")]
-mod measure;
+pub(crate) mod measure;
 mod promotion;
 mod pruning;
 mod requests;
@@ -145,6 +146,7 @@ impl MaintenanceService {
             maintenance,
             clock,
             blockers: Mutex::default(),
+            quiet: Mutex::default(),
             looked_at: Mutex::new(Some(keys::anywhere(seed))),
             requests: Mutex::new(requests::Progress::START),
             sequences: Mutex::default(),
@@ -223,6 +225,7 @@ struct Shared {
     clock: HostClock,
     /// The last unique key that was looked at; `None`: begin with the first.
     looked_at: Mutex<Option<JobKey>>,
+    quiet: Mutex<Option<activity::Quiet>>,
     requests: Mutex<requests::Progress>,
     sequences: Mutex<SequenceRepair<Witness>>,
     overdue: Mutex<rescue::Overdue>,

@@ -30,6 +30,8 @@ fn main() -> ExitCode {
         return code;
     }
     output::start_log(matches!(options.command, options::Command::Demo(_)));
+    // Only `awa work --health` has an exporter.
+    awa::enable_leader_metrics(false);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {

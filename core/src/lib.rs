@@ -8,6 +8,7 @@
 extern crate alloc;
 
 mod activation;
+mod activity;
 pub mod admission;
 mod cancel_request;
 mod compat;
@@ -62,6 +63,7 @@ pub mod time;
 pub mod visibility;
 
 pub use activation::*;
+pub use activity::*;
 pub use cancel_request::*;
 #[allow(deprecated)]
 pub use compat::machine;

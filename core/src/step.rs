@@ -37,6 +37,7 @@ mod gate;
 mod properties;
 mod rows {
     pub(super) mod activation;
+    pub(super) mod activity;
     pub(super) mod attempts;
     pub(super) mod carry;
     pub(super) mod dead_letters;
@@ -61,4 +62,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity] }

@@ -1,7 +1,7 @@
 //! Queries about the server and its catalog. They are not steps, so only PostgreSQL answers them.
 
-use awa_core::{Slot, Xid};
-use awa_sqlgen::{Inspection, Sql};
+use awa_core::{QueueName, Slot, Xid};
+use awa_sqlgen::{Inspection, Sql, Survey};
 use tokio_postgres::error::SqlState;
 
 use crate::checkout::{Checkout, number, unexpected};
@@ -32,6 +32,16 @@ impl Checkout<'_> {
     /// Runs one of the doctor's queries, which only read and time out after 3 s. Each row is a JSON object.
     pub async fn inspect(&mut self, look: Inspection) -> Result<Vec<String>, Error> {
         let rows = self.query(&format!("look at {look}"), &self.sql().inspect(look)).await?;
+        Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
+    }
+
+    /// Like [`Checkout::inspect`], for a survey of `queue`, or of all queues.
+    pub async fn survey(
+        &mut self,
+        survey: Survey,
+        queue: Option<&QueueName>,
+    ) -> Result<Vec<String>, Error> {
+        let rows = self.query(&format!("read {survey}"), &self.sql().survey(survey, queue)).await?;
         Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
     }
 

@@ -26,7 +26,7 @@ mod session;
 #[doc(hidden)]
 pub use awa_connect::Repeats;
 pub use awa_core as core;
-pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement};
+pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement, Survey};
 pub use begin::{Begin, Begun, PostgresTransaction};
 pub use checkout::Checkout;
 pub use compat::*;

@@ -164,6 +164,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v052.sql"),
     },
+    Migration {
+        version: 53,
+        name: "activity samples",
+        oldest: 35,
+        template: include_str!("../sql/v053.sql"),
+    },
 ];
 
 /// The version that this build needs.
@@ -392,7 +398,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 52);
+        assert_eq!(LATEST, 53);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

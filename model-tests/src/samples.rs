@@ -36,6 +36,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(promises::all()?);
     steps.extend(schedules_and_removals()?);
     steps.extend(limits::all()?);
+    steps.extend(activity());
     Ok(steps)
 }
 
@@ -435,6 +436,17 @@ fn schedules_and_removals() -> Result<[Step; 7], UserError> {
         Step::MarkRemoved { queue, finished: Some(12) },
         Step::ReadRemovals,
     ])
+}
+
+fn activity() -> [Step; 2] {
+    let mut outcomes = awa_core::KindOutcomes::default();
+    (outcomes.completed, outcomes.retried) = (3, 1);
+    outcomes.count_error("HTTP 503".to_owned());
+    let (span, of) = (Span::from_secs(60), vec![(times(), outcomes)]);
+    [
+        Step::ReportAttempts { worker: WorkerId(7), report: 4, span, of },
+        Step::SampleActivity { idle: span },
+    ]
 }
 
 fn schedule() -> Result<Schedule, UserError> {

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::{
-    Client, DiagnoseOptions, Error, Finding, JobId, JobRow, JobState, ListFilter, QueueStatus,
-    Severity, StoredRetention, UnreadableJob, WaitReason, WorkerStatus, Workflow,
+    ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, JobError, JobId,
+    JobRow, JobState, ListFilter, QueueStatus, Severity, StoredRetention, UnreadableJob,
+    WaitReason, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -151,6 +152,13 @@ pub(crate) struct OneJob {
 /// A page of a list.
 pub(crate) type Jobs = Vec<Result<JobRow, UnreadableJob>>;
 
+/// The errors of failed or retryable jobs.
+pub(crate) struct Errors {
+    pub(crate) all: Vec<JobError>,
+    /// Whether they are a uniform sample of the jobs.
+    pub(crate) is_sample: bool,
+}
+
 /// The readings of all pages.
 pub(crate) struct Feed {
     queues: Shared<(), Queues>,
@@ -162,6 +170,8 @@ pub(crate) struct Feed {
     workers: Shared<(), Workers>,
     lists: Shared<ListFilter, Jobs>,
     jobs: Shared<JobId, OneJob>,
+    activity: Shared<(Option<String>, ActivityRange), Vec<ActivitySample>>,
+    errors: Shared<(Option<String>, JobState), Errors>,
 }
 
 impl Default for Feed {
@@ -177,6 +187,8 @@ impl Default for Feed {
             workers: Shared::new(second),
             lists: Shared::new(seconds),
             jobs: Shared::new(second),
+            activity: Shared::new(10 * second),
+            errors: Shared::new(seconds),
         }
     }
 }
@@ -252,11 +264,44 @@ impl Feed {
         self.lists.get(filter, async move { client.list(wanted).await }).await
     }
 
+    pub(crate) async fn activity(
+        &self,
+        client: &Client,
+        queue: Option<&str>,
+        range: ActivityRange,
+    ) -> Reading<Vec<ActivitySample>> {
+        let (client, queue) = (client.clone(), queue.map(str::to_owned));
+        let key = (queue.clone(), range);
+        self.activity.get(key, async move { client.activity(queue.as_deref(), range).await }).await
+    }
+
+    /// The errors of a `fraction` of the retryable jobs, or else of the failed jobs.
+    pub(crate) async fn errors(
+        &self,
+        client: &Client,
+        queue: Option<&str>,
+        state: JobState,
+        fraction: f64,
+    ) -> Reading<Errors> {
+        let (client, queue) = (client.clone(), queue.map(str::to_owned));
+        let key = (queue.clone(), state);
+        let read = async move {
+            let all = if state == JobState::Retryable {
+                client.sample_retryable_errors(queue.as_deref(), fraction).await?
+            } else {
+                client.sample_failed_errors(queue.as_deref(), fraction).await?
+            };
+            Ok(Errors { all, is_sample: fraction < 1.0 })
+        };
+        self.errors.get(key, read).await
+    }
+
     /// Forgets the readings that a change of jobs makes wrong, so that its author sees what came of it.
     pub(crate) async fn forget_jobs(&self) {
         self.queues.last.lock().await.clear();
         self.workers.last.lock().await.clear();
         self.lists.last.lock().await.clear();
+        self.errors.last.lock().await.clear();
         self.jobs.last.lock().await.clear();
     }
 

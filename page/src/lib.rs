@@ -20,6 +20,7 @@
 
 mod act;
 mod bulk;
+mod chart;
 mod conditions;
 mod feed;
 mod flow;
@@ -27,6 +28,7 @@ mod guard;
 mod layout;
 mod limited;
 mod live;
+mod metrics;
 mod searches;
 mod secrets;
 mod views;
@@ -248,6 +250,8 @@ pub fn router(client: Client, settings: Settings) -> Router {
         // The same page under a name: a router that is mounted at `/awa` doesn't answer `/awa/`.
         .route("/now", get(views::now))
         .route("/queues", get(views::queues))
+        .route("/queue", get(views::queue))
+        .route("/metrics", get(metrics::metrics))
         .route("/jobs", get(views::jobs))
         .route("/jobs/{job}", get(views::job))
         .route("/failures", get(views::failures))

@@ -1,10 +1,12 @@
 //! The pages, each as the database is now.
 
+mod activity;
 mod failures;
 mod job;
 mod jobs;
 mod limits;
 mod now;
+mod queue;
 mod queues;
 mod ring;
 mod workers;
@@ -21,8 +23,15 @@ use crate::conditions::Fields;
 use crate::layout::{Section, Viewer};
 use crate::live::{Updates, answer};
 
-pub(crate) async fn now(State(app): State<Arc<App>>, viewer: Viewer) -> Response {
-    let render = |app: Arc<App>, viewer| async move { now::page(&app, &viewer).await };
+pub(crate) async fn now(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let render = move |app: Arc<App>, viewer| {
+        let asked = asked.clone();
+        async move { now::page(&app, &viewer, &asked).await }
+    };
     answer(app, viewer, Section::Now, Updates::EachSecond, render).await
 }
 
@@ -37,8 +46,27 @@ pub(crate) async fn queues(
     answer(app, viewer, Section::Queues, Updates::EachSecond, render).await
 }
 
-pub(crate) async fn failures(State(app): State<Arc<App>>, viewer: Viewer) -> Response {
-    let render = |app: Arc<App>, viewer| async move { failures::page(&app, &viewer).await };
+pub(crate) async fn queue(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let render = move |app: Arc<App>, viewer| {
+        let asked = asked.clone();
+        async move { queue::page(&app, &viewer, &asked).await }
+    };
+    answer(app, viewer, Section::Queues, Updates::Slow, render).await
+}
+
+pub(crate) async fn failures(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let render = move |app: Arc<App>, viewer| {
+        let asked = asked.clone();
+        async move { failures::page(&app, &viewer, &asked).await }
+    };
     answer(app, viewer, Section::Failures, Updates::Slow, render).await
 }
 

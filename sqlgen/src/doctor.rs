@@ -2,12 +2,14 @@
 //! no decision of the engine depends on.
 
 mod remedy;
+mod survey;
 
 use std::fmt::Display;
 
 use awa_core::SchemaName;
 use awa_core::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
 pub use remedy::Remedy;
+pub use survey::Survey;
 
 use crate::Sql;
 use crate::template::{Template, Words, quoted, quoted_literal, template};
@@ -71,6 +73,8 @@ pub enum Inspection {
     Orders,
     /// Parked jobs whose queue has lost its limits.
     Stranded,
+    /// The share of failures among each queue's latest attempts.
+    FailingQueues,
 }
 
 impl From<Look> for Inspection {
@@ -87,6 +91,7 @@ impl Display for Inspection {
             Self::OlderLeader => f.write_str("the leader's version"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
+            Self::FailingQueues => f.write_str("failed attempts"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -173,6 +178,7 @@ impl Sql {
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
+            Inspection::FailingQueues => template!("doctor/FailingQueues"),
             Inspection::Publications => template!("doctor/Publications"),
             Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
             Inspection::Schedules(silent_us) => {

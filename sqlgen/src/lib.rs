@@ -24,7 +24,7 @@ mod template;
 use std::sync::Arc;
 
 use awa_core::{SchemaName, Step};
-pub use doctor::{Inspection, Look, Mend, Remedy};
+pub use doctor::{Inspection, Look, Mend, Remedy, Survey};
 pub use encode::Values;
 pub use read::read;
 pub use registry::{TABLES, Table};

@@ -61,6 +61,7 @@ pub const TABLES: &[Table] = &[
     plain("requests"),
     plain("request_outcomes"),
     plain("time_reports"),
+    plain("activity_samples"),
     plain("retentions"),
     plain("prune_yields"),
     plain("truncations"),

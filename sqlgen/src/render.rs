@@ -192,6 +192,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReportTimes { worker, report, of } => {
             workers::report_times(sql, *worker, *report, of)
         }
+        Step::ReportAttempts { worker, report, span, of } => {
+            workers::report_attempts(sql, (*worker, *report), *span, of)
+        }
+        Step::SampleActivity { idle } => workers::sample_activity(sql, *idle),
         Step::ReadTimes { within } => sql.plan_and_bind(sql!("ReadTimes"), values![within.us()]),
         // Not prepared: that would come before `WaitBriefly`, and wait for a locked table for ever.
         Step::FindSilent { after } => sql.plan_and_bind(sql!("FindSilent"), values![after.us()]),

@@ -105,6 +105,8 @@ problems! {
     OrderBlocked = "order_blocked",
     /// A queue's stored limits were deleted by hand, so the jobs that they held back cannot run. Subject: the queue.
     LimitsMissing = "limits_missing",
+    /// A high share of a queue's latest attempts failed. Subject: the queue.
+    AttemptsFail = "attempts_fail",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).
@@ -129,6 +131,23 @@ pub struct Finding {
     /// to you: the command then only shows the details.
     pub mend: Option<String>,
     pub(super) sentence: String,
+    /// The kind of the jobs whose error the sentence quotes, and the sentence without the quote.
+    pub(super) quote: Option<(String, String)>,
+}
+
+impl Finding {
+    /// The kind of the jobs whose error the description quotes, if it quotes one. Errors may contain
+    /// job args. `*` stands for any of the kinds that a worker did not report by name.
+    #[must_use]
+    pub fn quoted_kind(&self) -> Option<&str> {
+        self.quote.as_ref().map(|(kind, _)| kind.as_str())
+    }
+
+    /// The description without the error that it quotes.
+    #[must_use]
+    pub fn without_quote(&self) -> &str {
+        self.quote.as_ref().map_or(&self.sentence, |(_, without)| without)
+    }
 }
 
 impl fmt::Display for Finding {

@@ -102,11 +102,11 @@ pub(super) fn unknown(scene: &Scene<'_>, kinds: Vec<UnsupportedKind>) -> Vec<Fin
         let jobs = counted(jobs, "job");
         let since = scene.since(since_us);
         let sentence = format!(
-            "Workers could not run {jobs} of kind {kind:?} in queue {queue:?}; the oldest has been waiting {since}: {}.",
-            one_line(&why)
+            "Workers could not run {jobs} of kind {kind:?} in queue {queue:?}; the oldest has been waiting {since}"
         );
         let list = Command::new(scene.schema, "list --state=scheduled");
-        Finding::new(Problem::UnknownKind, Severity::Warning, &kind, sentence)
+        Finding::new(Problem::UnknownKind, Severity::Warning, &kind, format!("{sentence}."))
+            .quoting(&kind, format!("{sentence}: {}.", one_line(&why)))
             .begun(since_us)
             .mended_by(list.option("queue", &queue).option("kind", &kind))
     });

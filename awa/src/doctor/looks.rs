@@ -13,8 +13,8 @@ use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 use super::{
-    DiagnoseOptions, backups, failures, jobs, limits, pins, retention, ring, schedules, server,
-    workers,
+    DiagnoseOptions, backups, failing, failures, jobs, limits, pins, retention, ring, schedules,
+    server, workers,
 };
 
 /// The clock and the role.
@@ -114,6 +114,7 @@ impl Examination<'_> {
         // The jobs of a copy wait for that reason alone, and the workers in its tables are those of the original.
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
+            self.judge(Inspection::FailingQueues, failing::judge).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;
             self.judge(Look::Maintenance, workers::leaderless).await?;
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;

@@ -39,7 +39,13 @@ impl Finding {
         subject: impl Into<String>,
         sentence: String,
     ) -> Self {
-        Self { problem, severity, subject: subject.into(), since: None, mend: None, sentence }
+        let subject = subject.into();
+        Self { problem, severity, subject, since: None, mend: None, sentence, quote: None }
+    }
+
+    /// The same finding, with a `sentence` that quotes an error of a job of this kind.
+    pub(super) fn quoting(self, kind: &str, sentence: String) -> Self {
+        Self { quote: Some((kind.to_owned(), self.sentence)), sentence, ..self }
     }
 
     /// The same finding, which has been so since an instant in microseconds since 1970.

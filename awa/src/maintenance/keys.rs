@@ -16,14 +16,17 @@ const PAGES_MAX: usize = 100;
 impl Shared {
     /// Looks at a page of unique keys, and at the next ones for as long as a tenth of a page could be deleted. So the table
     /// stays in proportion to the keys that are held, and those cost little.
-    /// Also deletes old outcomes of requests.
+    /// Also deletes old outcomes of requests, and samples the queues' activity.
     pub(super) async fn forget_keys(&self) -> Result<(), Error> {
         for page in 0..PAGES_MAX {
             let after = *self.looked_at.lock().unwrap_or_else(PoisonError::into_inner);
             let forget = ForgetKeys { after, limit: FORGET_KEYS_MAX };
             // In one transaction, because an idle system should have few.
             let forget = (forget, (page == 0).then_some(FORGET_REQUESTS));
-            let ((forgotten, last), _) = self.client.run_settled(forget).await?;
+            let ((forgotten, last), _) = match page {
+                0 => self.sample_with(forget).await?,
+                _ => self.client.run_settled(forget).await?,
+            };
             *self.looked_at.lock().unwrap_or_else(PoisonError::into_inner) = last;
             if last.is_none() || forgotten < FORGET_KEYS_MAX / 10 {
                 break;

@@ -4,6 +4,7 @@
 mod limits;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_driver::core::runtime::policy::RingReport;
@@ -16,6 +17,17 @@ use crate::client::{Client, QueueStatus};
 
 /// Time between two reports.
 const REPORT_EVERY: Duration = Duration::from_secs(15);
+
+/// Global, like the recorder of `metrics`.
+static IS_ENABLED: AtomicBool = AtomicBool::new(true);
+
+/// Sets whether maintenance that this process starts from now on reports the leader's metrics.
+/// Default: `true`.
+///
+/// The gauges cost a few queries every 15 s, so turn them off if no exporter is installed.
+pub fn enable_leader_metrics(enabled: bool) {
+    IS_ENABLED.store(enabled, Ordering::Relaxed);
+}
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -72,6 +84,9 @@ impl Drop for Gauges {
 
 /// Reports queues and rings whenever this process leads, for as long as it is awaited.
 pub(super) async fn report(client: Client, mut stats: watch::Receiver<MaintenanceStats>) {
+    if !IS_ENABLED.load(Ordering::Relaxed) {
+        return;
+    }
     let mut names = limits::Names::default();
     // The rings are looked at as soon as this process leads. An error: maintenance has ended.
     while stats.wait_for(|stats| stats.leading && !stats.rings.is_empty()).await.is_ok() {

@@ -254,6 +254,9 @@ impl Runner {
             measure::outcome_of(end),
             duration,
         );
+        if let Some(queue) = self.queue_name(queue).filter(|_| !end.interrupted) {
+            self.times.ended(queue, attempt.kind(), &end.ending);
+        }
         self.observe(queue, attempt, end, ran);
     }
 

@@ -1,4 +1,4 @@
-//! Counts how long attempts run and how long their jobs waited, and reports both to the server, where operators see them.
+//! Counts how long attempts run, how long their jobs waited and how they ended, and reports that to the server, where operators see it.
 //!
 //! A report follows a heartbeat, once a minute at most and only if a job ran, in a transaction of its own on the client's connections: so it
 //! can't hold a heartbeat up. Without an answer it is sent again a minute later with the same number, and counted once. A worker that is killed
@@ -7,12 +7,15 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ask::{ReportTimes, WaitBriefly};
-use awa_driver::core::{ClaimedJob, Instant, JobTimes, KindTimes, QueueName, WorkerId};
+use awa_driver::core::ask::{ReportAttempts, WaitBriefly};
+use awa_driver::core::{
+    ClaimedJob, Ending, Instant, JobTimes, KindOutcomes, KindTimes, QueueName, WorkerId,
+};
 use tokio::sync::watch;
 
 use crate::catch_panic::operate;
 use crate::client::Client;
+use crate::error_pattern;
 
 /// Heartbeats between two reports at least: a minute.
 const BEATS: u32 = 12;
@@ -30,34 +33,41 @@ pub(crate) struct Times {
 #[derive(Debug, Default)]
 struct Report {
     number: i64,
-    of: Vec<KindTimes>,
+    span: Duration,
+    of: Vec<(KindTimes, KindOutcomes)>,
 }
 
-/// By queue and kind, ascending.
 #[derive(Debug, Default)]
-struct Counted(Vec<KindTimes>);
+struct Counted {
+    /// When the first job was counted.
+    since: Option<tokio::time::Instant>,
+    /// By queue and kind, ascending.
+    kinds: Vec<(KindTimes, KindOutcomes)>,
+}
 
 impl Counted {
-    /// The times of a kind. Allocates only for the first job of a kind since the last report.
-    fn of(&mut self, queue: &str, kind: &str) -> &mut JobTimes {
+    /// The counts of a kind. Allocates only for the first job of a kind since the last report.
+    fn of(&mut self, queue: &str, kind: &str) -> &mut (KindTimes, KindOutcomes) {
         let place = match self.find(queue, kind) {
             Ok(place) => place,
-            Err(place) if self.0.len() < KINDS_MAX => self.insert(place, queue, kind),
+            Err(place) if self.kinds.len() < KINDS_MAX => self.insert(place, queue, kind),
             Err(_) => match self.find(queue, KindTimes::OTHERS) {
                 Ok(place) => place,
                 Err(place) => self.insert(place, queue, KindTimes::OTHERS),
             },
         };
-        &mut self.0[place].times
+        &mut self.kinds[place]
     }
 
     fn find(&self, queue: &str, kind: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|known| (&*known.queue, &*known.kind).cmp(&(queue, kind)))
+        self.kinds.binary_search_by(|(known, _)| (&*known.queue, &*known.kind).cmp(&(queue, kind)))
     }
 
     fn insert(&mut self, place: usize, queue: &str, kind: &str) -> usize {
         let (queue, kind) = (queue.to_owned(), kind.to_owned());
-        self.0.insert(place, KindTimes { queue, kind, times: JobTimes::default() });
+        let times = KindTimes { queue, kind, times: JobTimes::default() };
+        self.kinds.insert(place, (times, KindOutcomes::default()));
+        self.since.get_or_insert_with(tokio::time::Instant::now);
         place
     }
 }
@@ -71,13 +81,27 @@ impl Times {
     pub(super) fn claimed(&self, queue: &QueueName, jobs: &[ClaimedJob], at: Instant) {
         let mut new = self.counted();
         for job in jobs {
-            new.of(queue.as_str(), &job.kind).wait.add(at.since(job.run_at));
+            new.of(queue.as_str(), &job.kind).0.times.wait.add(at.since(job.run_at));
         }
     }
 
     /// Counts how long a handler ran.
     pub(super) fn ran(&self, queue: &QueueName, kind: &str, ran: Duration) {
-        self.counted().of(queue.as_str(), kind).run.add(ran.into());
+        self.counted().of(queue.as_str(), kind).0.times.run.add(ran.into());
+    }
+
+    /// Counts a success or a failure. Other outcomes say nothing about a queue's health.
+    pub(super) fn ended(&self, queue: &str, kind: &str, ending: &Ending) {
+        let (error, is_final) = match ending {
+            Ending::Completed => return self.counted().of(queue, kind).1.completed += 1,
+            Ending::Retry { error, .. } => (error_pattern(error), false),
+            Ending::Failed { error } => (error_pattern(error), true),
+            Ending::Snooze { .. } | Ending::Cancelled { .. } => return,
+        };
+        let mut counted = self.counted();
+        let (_, outcomes) = counted.of(queue, kind);
+        *if is_final { &mut outcomes.failed } else { &mut outcomes.retried } += 1;
+        outcomes.count_error(error);
     }
 
     /// Reports what is new after a heartbeat was `confirmed`, until no more heartbeats are sent.
@@ -101,14 +125,16 @@ impl Times {
     pub(super) async fn report(&self, client: &Client, worker: WorkerId) -> bool {
         let mut report = self.report.lock().await;
         if report.of.is_empty() {
-            report.of = std::mem::take(&mut self.counted().0);
+            let Counted { since, kinds } = std::mem::take(&mut *self.counted());
+            (report.span, report.of) = (since.map_or(Duration::ZERO, |at| at.elapsed()), kinds);
             report.number += i64::from(!report.of.is_empty());
         }
         if report.of.is_empty() {
             return false;
         }
-        let (number, of) = (report.number, report.of.clone());
-        let store = client.run_settled((WaitBriefly, ReportTimes { worker, report: number, of }));
+        let (number, span, of) = (report.number, report.span.into(), report.of.clone());
+        let store =
+            client.run_settled((WaitBriefly, ReportAttempts { worker, report: number, span, of }));
         match operate("report run and waiting times", store).await {
             Ok(((), ())) => report.of.clear(),
             Err(error) => client.log_failed("reporting run and waiting times", &error),
@@ -128,7 +154,8 @@ mod tests {
         let [first, other] = ["a", "b"].map(|queue| QueueName::new(queue).unwrap());
         (0..1_000).for_each(|n| times.ran(&first, &format!("kind {n}"), second));
         (0..10).for_each(|n| times.ran(&other, &format!("kind {n}"), second));
-        let counted = &times.counted().0;
+        let counted: Vec<_> =
+            times.counted().kinds.iter().map(|(known, _)| known.clone()).collect();
         assert!(counted.is_sorted() && counted.len() == KINDS_MAX + 2);
         let of = |queue| counted.iter().filter(move |known| known.queue == queue);
         assert_eq!(of("a").map(|known| known.times.run.count()).sum::<u64>(), 1_000);

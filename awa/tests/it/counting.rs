@@ -1,5 +1,6 @@
 //! Exact counts and their rollup.
 
+mod activity;
 mod changed_by_hand;
 mod counts;
 mod discards;

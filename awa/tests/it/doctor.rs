@@ -1,5 +1,6 @@
 //! The doctor: each test causes a fault on a real server, reads the sentence and, where the command is SQL, runs it.
 
+mod failing;
 mod jobs;
 mod late;
 mod limits;

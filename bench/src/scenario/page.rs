@@ -33,8 +33,10 @@ const SLOTS: u64 = 10;
 const BATCH: u64 = 100;
 /// Time of one measurement of the worker.
 const FLOW_FOR: Duration = Duration::from_secs(20);
-const PATHS: [&str; 12] = [
+const PATHS: [&str; 14] = [
     "/",
+    "/?range=week",
+    "/metrics",
     "/queues",
     "/jobs?state=failed",
     "/jobs?state=available",

@@ -2,6 +2,7 @@
 
 pub(crate) mod exec;
 mod exec_pool;
+mod metrics;
 mod probes;
 mod results;
 mod reuse;
@@ -28,6 +29,7 @@ use crate::options::Work;
 use crate::output::Failed;
 use crate::progress::Unit;
 use exec_pool::{ExecPool, Summary};
+use metrics::Exporter;
 use results::Results;
 use reuse::{Processes, SharedOutput};
 use wake_ups::WakeUps;
@@ -65,14 +67,14 @@ struct Started {
     queues: BTreeSet<String>,
     pool: Arc<ExecPool>,
     working: Working,
-    /// Takes the connections of probes.
-    probed: Option<TcpListener>,
+    /// Takes the connections of probes and scrapes.
+    probed: Option<(TcpListener, Exporter)>,
 }
 
 impl Started {
     async fn new(place: &Place, options: &Work) -> Result<Self, Failed> {
         let probed = match options.health {
-            Some(address) => Some(probes::listen(address).await?),
+            Some(address) => Some((probes::listen(address).await?, Exporter::install()?)),
             None => None,
         };
         let source = match place.list.as_slice() {
@@ -124,8 +126,9 @@ impl Started {
     ) -> Result<Summary, Failed> {
         let Self { source, queues, pool, working, probed } = self;
         // Probes are answered until the worker has stopped.
-        let _probes =
-            JoinSet::from_iter(probed.map(|listener| probes::serve(listener, working.view())));
+        let probes =
+            probed.map(|(listener, exporter)| probes::serve(listener, working.view(), exporter));
+        let _probes = JoinSet::from_iter(probes);
         let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
         let watching = tokio::spawn(show_progress(working.view(), Arc::clone(&pool)));
         let ended = tokio::select! {

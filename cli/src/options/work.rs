@@ -72,10 +72,10 @@ pub(crate) struct Work {
     /// lead to the same database. Default: `$AWA_DIRECT_URL`.
     #[arg(long, value_name = "URL")]
     pub(crate) direct_url: Option<String>,
-    /// Serve HTTP health probes at this address, such as 0.0.0.0:8080.
+    /// Serve HTTP health probes and metrics at this address, such as 0.0.0.0:8080.
     ///
     /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is
-    /// unreachable.
+    /// unreachable. `/metrics` is for Prometheus.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) health: Option<std::net::SocketAddr>,
     /// Copy the commands' output to standard error, line by line.

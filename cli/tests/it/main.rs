@@ -15,6 +15,7 @@ mod guards;
 mod imports;
 mod installations;
 mod limits;
+mod metrics;
 mod names;
 mod parsers;
 mod pgbouncer;

@@ -101,8 +101,13 @@ impl World {
             Step::Beat { process } => self.beat(s, process),
             Step::SaveProgress { worker, of } => Ok(self.save_progress(s, *worker, of)),
             Step::ReportTimes { worker, report, of } => {
-                self.report_times(s, (*worker, *report), of)
+                self.report_times(s, (*worker, *report), of.clone(), None)
             }
+            Step::ReportAttempts { worker, report, span, of } => {
+                let (times, outcomes) = of.iter().cloned().unzip();
+                self.report_times(s, (*worker, *report), times, Some((*span, outcomes)))
+            }
+            Step::SampleActivity { .. } => self.sample_activity(s),
             Step::ReadTimes { within } => Ok(self.read_times(s, *within)),
             Step::DeclareLease { worker, lease } => self.declare_lease(s, *worker, *lease),
             Step::ReadDeclaredLeases => Ok(Reply::DeclaredLeasesRead(

@@ -8,7 +8,7 @@
 use std::fmt::Display;
 
 use awa_core::limits::PROTOCOL;
-use awa_core::{Asked, JobKey, LaneId, QueueName, RequestOutcome, Segment};
+use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
 
 use super::World;
 use super::json::without_times;
@@ -102,6 +102,27 @@ fn arrays(jobs: &[&Taken]) -> Vec<(&'static str, String)> {
         ("run_leases", shared(jobs.iter().map(|t| t.run_lease.0))),
         ("attempts", shared(jobs.iter().map(|t| i64::from(t.attempt.0)))),
     ]
+}
+
+/// The columns of a report that only `ReportAttempts` fills.
+fn outcomes(reported: Option<&(Span, Vec<KindOutcomes>)>) -> Vec<(&'static str, String)> {
+    let names =
+        ["span_us", "completed", "retried", "failed", "error_places", "errors", "error_counts"];
+    let values = reported.map(|(span, of)| {
+        let errors = || {
+            of.iter().zip(1..).flat_map(|(kind, place)| kind.errors.iter().map(move |e| (place, e)))
+        };
+        [
+            span.us().to_string(),
+            array(of.iter().map(|kind| kind.completed)),
+            array(of.iter().map(|kind| kind.retried)),
+            array(of.iter().map(|kind| kind.failed)),
+            array(errors().map(|(place, _)| place)),
+            format!("{:?}", errors().map(|(_, (error, _))| error).collect::<Vec<_>>()),
+            array(errors().map(|(_, (_, count))| *count)),
+        ]
+    });
+    names.into_iter().zip(values.unwrap_or_else(|| names.map(|_| "null".to_owned()))).collect()
 }
 
 impl World {
@@ -279,7 +300,7 @@ impl World {
                     .zip(1..)
                     .flat_map(|(k, place)| k.times.stored().map(move |b| (place, b)))
             };
-            row! { out, "time_reports"; worker_id = r.worker.0, report = r.report, reported_at = "set",
+            row! { out, "time_reports", outcomes(r.outcomes.as_ref()); is_sampled = r.is_sampled, worker_id = r.worker.0, report = r.report, reported_at = "set",
             queues = format!("{:?}", r.of.iter().map(|k| &k.queue).collect::<Vec<_>>()),
             kinds = format!("{:?}", r.of.iter().map(|k| &k.kind).collect::<Vec<_>>()),
             places = array(buckets().map(|(place, _)| place)),

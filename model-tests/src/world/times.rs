@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use awa_core::limits::TIMES_KEPT_FOR;
-use awa_core::{JobTimes, KindTimes, Reply, Span, WorkerId};
+use awa_core::{JobState, JobTimes, KindOutcomes, KindTimes, Reply, Span, WorkerId};
 
-use super::lock::{Key, SessionId};
+use super::lock::{Key, Rel, SessionId};
 use super::rows::TimeReport;
 use super::{Done, World};
 
@@ -14,7 +14,8 @@ impl World {
         &mut self,
         s: SessionId,
         (worker, report): (WorkerId, i64),
-        of: &[KindTimes],
+        of: Vec<KindTimes>,
+        outcomes: Option<(Span, Vec<KindOutcomes>)>,
     ) -> Done<Reply> {
         // Another session may have sent the same report, and not have ended.
         self.lock(s, Key::TimeReport(worker, report))?;
@@ -23,10 +24,23 @@ impl World {
         let is_same = |r: &TimeReport| (r.worker, r.report) == (worker, report);
         let is_there = self.tables.time_reports.one(&view, is_same).is_some();
         if !is_there {
-            let row = TimeReport { worker, report, at: self.now, of: of.to_vec() };
+            let row = TimeReport { worker, report, at: self.now, of, outcomes, is_sampled: false };
             self.tables.time_reports.insert(by, row);
         }
         Ok(Reply::Marked)
+    }
+
+    /// Takes the new reports. The World keeps no samples, because no step reads them.
+    pub(crate) fn sample_activity(&mut self, s: SessionId) -> Done<Reply> {
+        self.read(s, &[Rel::Ready, Rel::Evidence])?;
+        let (view, by) = (self.view(s), self.xid(s));
+        let has_backlog = self.places(&view).iter().any(|found| found.state == JobState::Available);
+        let taken = self.tables.time_reports.take(&view, by, |r| !r.is_sampled);
+        let is_active = has_backlog || !taken.is_empty();
+        for report in taken {
+            self.tables.time_reports.insert(by, TimeReport { is_sampled: true, ..report });
+        }
+        Ok(Reply::Tried { locked: is_active })
     }
 
     pub(crate) fn read_times(&self, s: SessionId, within: Span) -> Reply {

@@ -97,6 +97,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "hyper-util",
             "indicatif",
             "jiff",
+            // For `/metrics`, without its own HTTP server.
+            "metrics-exporter-prometheus",
             "rustix",
             "serde",
             "serde_json",

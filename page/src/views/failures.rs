@@ -1,161 +1,240 @@
-//! Failures, grouped by queue, kind and error, those that can be retried for the shortest time first.
+//! Failed and retryable jobs, grouped by queue, kind and error, the largest group first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use awa::{Instant, JobRow, JobState, ListFilter};
+use awa::{Instant, JobFilter, JobState, ListFilter, QueueStatus, error_pattern};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::jobs::retry_within;
-use super::query;
-use crate::feed::Jobs;
+use super::{query, queue, queues};
+use crate::conditions::{Fields, text};
+use crate::feed::{Errors, Jobs};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, shown, span, thousands};
 use crate::{App, Retention};
 
-/// Failures that are grouped at most: the oldest, which expire first.
+/// The jobs of a state are all read up to this number, and sampled beyond it.
 const LIMIT: u16 = 10_000;
+/// The intended size of a sample.
+const SAMPLE: f64 = 5_000.0;
 /// Groups that are shown at most.
 const GROUPS_MAX: usize = 100;
 /// A piece of an error that is shorter than this says nothing about it.
 const PIECE_LEN_MIN: usize = 6;
-/// Pieces of an error that are compared with other errors: a stack trace has hundreds.
-const PIECES_MAX: usize = 16;
-
-/// Stands for a number.
+/// Stands for a masked part of an error.
 const MARK: char = '…';
 
-/// Failures of a kind whose errors differ in nothing but numbers.
-struct Group<'a> {
+/// Jobs in one state whose queue, kind and [error pattern](error_pattern) are the same.
+struct Group {
+    state: JobState,
+    queue: String,
+    kind: String,
+    pattern: String,
     jobs: i64,
-    /// The one that can be retried for the shortest time, and until when.
-    first: &'a JobRow,
-    expires: Instant,
+    /// Whether `jobs` is extrapolated from a sample.
+    is_estimate: bool,
+    /// When the first of its failed jobs may be pruned, if that is known.
+    expires: Option<Instant>,
 }
 
-pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
-    let section = Section::Failures;
-    let read = async {
-        let queues = app.feed.queues(&app.client).await?;
-        let filter =
-            ListFilter { oldest_first: true, ..ListFilter::newest(JobState::Failed, LIMIT) };
-        Ok((queues, app.feed.list(&app.client, filter).await?, app.retention().await?))
-    };
-    let (queues, failures, retention) = match read.await {
+/// The groups of one state.
+#[derive(Default)]
+struct Grouped {
+    groups: Vec<Group>,
+    /// The number of jobs in that state, and how many of them were read.
+    jobs: i64,
+    read: i64,
+}
+
+impl Grouped {
+    /// Groups jobs given as queue, kind, error and expiry.
+    fn new<'a>(
+        app: &App,
+        state: JobState,
+        jobs: impl Iterator<Item = (&'a str, &'a str, &'a str, Option<Instant>)>,
+    ) -> Self {
+        let mut groups = BTreeMap::new();
+        for (queue, kind, error, expires) in jobs {
+            let key = (queue, kind, error_pattern(app.error_of(kind, error)));
+            let (jobs, first) = groups.entry(key).or_insert((0, expires));
+            (*jobs, *first) = (*jobs + 1, expires.min(*first));
+        }
+        let groups = groups.into_iter().map(|((queue, kind, pattern), (jobs, expires))| {
+            let (queue, kind) = (queue.to_owned(), kind.to_owned());
+            Group { state, queue, kind, pattern, jobs, is_estimate: false, expires }
+        });
+        let groups: Vec<_> = groups.collect();
+        let read = groups.iter().map(|group| group.jobs).sum();
+        Self { groups, jobs: read, read }
+    }
+
+    fn of_list(app: &App, retention: Retention, failed: &Jobs) -> Self {
+        let jobs = failed.iter().flatten().map(|job| {
+            let error = job.last_error.as_deref().unwrap_or_default();
+            (&*job.queue, &*job.kind, error, retention.retryable_until(job))
+        });
+        Self { jobs: failed.len() as i64, ..Self::new(app, JobState::Failed, jobs) }
+    }
+
+    /// Groups the errors of some or all of this many `jobs`.
+    fn of_errors(app: &App, state: JobState, errors: &Errors, jobs: i64) -> Self {
+        let read = errors.all.iter().map(|job| (&*job.queue, &*job.kind, &*job.error, None));
+        let Self { mut groups, read, .. } = Self::new(app, state, read);
+        let jobs = jobs.max(read);
+        for group in groups.iter_mut().filter(|_| errors.is_sample) {
+            (group.jobs, group.is_estimate) = (group.jobs * jobs / read, true);
+        }
+        Self { groups, jobs, read }
+    }
+
+    /// Says so if the groups do not cover every job.
+    fn caveat(&self, state: JobState) -> Markup {
+        let (read, jobs) = (thousands(self.read), counted(self.jobs, &format!("{state} job")));
+        html! {
+            @if self.groups.iter().any(|group| group.is_estimate) {
+                p.lede { "Sizes are estimated from a sample of " (read) " of the " (jobs) ", so small groups may be missing." }
+            } @else if self.read < self.jobs {
+                p.lede { "The groups cover " (read) " of the " (jobs) "." }
+            }
+        }
+    }
+}
+
+/// Reads and groups the jobs of a state. `jobs` is their number, unless a counter is wrong.
+async fn read(
+    app: &App,
+    retention: Retention,
+    queue: Option<&QueueStatus>,
+    (state, jobs): (JobState, Option<i64>),
+) -> Result<Grouped, Arc<awa::Error>> {
+    let name = queue.map(|status| status.queue.as_str());
+    let many = jobs.filter(|jobs| *jobs > i64::from(LIMIT));
+    if state == JobState::Failed && many.is_none() {
+        let jobs = JobFilter { queue: queue.map(|of| of.queue.clone()), ..JobFilter::default() };
+        let filter = ListFilter { jobs, oldest_first: true, ..ListFilter::newest(state, LIMIT) };
+        return Ok(Grouped::of_list(app, retention, &*app.feed.list(&app.client, filter).await?));
+    }
+    if jobs == Some(0) {
+        return Ok(Grouped::default());
+    }
+    let fraction = many.map_or(1.0, |jobs| SAMPLE / jobs as f64);
+    let errors = app.feed.errors(&app.client, name, state, fraction).await?;
+    Ok(Grouped::of_errors(app, state, &errors, jobs.unwrap_or_default()))
+}
+
+pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
+    let (section, name) = (Section::Failures, text(asked, "queue"));
+    let (all, retention) = match tokio::try_join!(app.feed.queues(&app.client), app.retention()) {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
-    let groups = grouped(app, retention, &failures);
-    let has_all = failures.len() < usize::from(LIMIT);
-    let read = counted(failures.len() as i64, "failed job");
-    let title = match groups.first() {
-        // Jobs with smaller ids may have failed later, so the first to expire isn't known.
-        Some(_) if !has_all => {
-            // Unknown if somebody has changed the counts of a queue.
-            let counts = queues.all.iter().map(|queue| Some(queue.counts.as_ref().ok()?.failed));
-            match counts.sum::<Option<i64>>() {
-                Some(all) => format!("{} can be retried", counted(all, "failed job")),
-                None => format!("At least {read} can be retried"),
-            }
-        }
-        Some(first) if first.expires > queues.now => {
-            let left = span(first.expires.since(queues.now).into());
-            format!("{read} can be retried for at least {left}")
-        }
-        Some(_) => {
-            format!("{read} can be retried; some may be pruned at any time")
-        }
-        None => "No failed jobs".to_owned(),
+    let queue = queue::find(&all, name);
+    if queue.is_none() && !name.is_empty() {
+        return queue::not_found(section, name);
+    }
+    let chosen = queue.map_or(&all.all[..], std::slice::from_ref);
+    let of_state = |state: JobState| {
+        let jobs = chosen.iter().map(|queue| queues::count(queue, state.as_str())).sum();
+        read(app, retention, queue, (state, jobs))
     };
+    let (failed, retryable) =
+        match tokio::try_join!(of_state(JobState::Failed), of_state(JobState::Retryable)) {
+            Ok(read) => read,
+            Err(error) => return layout::unread(section, &error),
+        };
+    let title = heading(&failed, retryable.jobs, all.now);
+    let mut groups: Vec<_> = failed.groups.iter().chain(&retryable.groups).collect();
+    groups.sort_by_key(|group| (Reverse(group.jobs), group.expires));
+    let smaller = groups.split_off(groups.len().min(GROUPS_MAX));
     let main = html! {
         h1 { (title) }
-        @if !has_all { p.lede { "Showing the oldest " (thousands(failures.len() as i64)) "." } }
+        @if queue.is_some() {
+            p.lede {
+                "In queue " a href={ (viewer.root) "queue" (query(&[("name", name)])) } { (shown(name)) } ". "
+                a href={ (viewer.root) "failures" } { "Show all queues" }
+            }
+        }
+        (failed.caveat(JobState::Failed))
+        (retryable.caveat(JobState::Retryable))
         @if !groups.is_empty() {
             table.list.groups {
-                thead { tr { th.n { "Jobs" } th { "Kind" } th { "Queue" } th.n { "Retry within" } th { "Error" } th {} } }
-                tbody { @for group in groups.iter().take(GROUPS_MAX) { (row(app, viewer, group, &groups, queues.now)) } }
+                thead { tr { th.n { "Jobs" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Retry within" } th { "Error" } th {} } }
+                tbody { @for group in &groups { (row(app, viewer, group, &groups, all.now)) } }
             }
-            @if groups.len() > GROUPS_MAX { p.soft { (counted((groups.len() - GROUPS_MAX) as i64, "other group")) " with later expiry not shown." } }
-            p.soft { "Errors are grouped with numbers ignored. Failed jobs are retained for at least " (span(retention.failed)) ", dead letters for " (span(retention.dead_letter)) ". After that they may be pruned." }
+            @if !smaller.is_empty() {
+                p.soft {
+                    "Not shown: " (counted(smaller.len() as i64, "smaller group")) " with "
+                    (counted(smaller.iter().map(|group| group.jobs).sum::<i64>(), "job")) "."
+                }
+            }
+            p.soft {
+                "Errors are grouped by their cause, ignoring addresses, ids and numbers other than status codes. Retryable jobs run again automatically. "
+                "Failed jobs are retained for at least " (span(retention.failed)) ", dead letters for " (span(retention.dead_letter)) ". After that they may be pruned."
+            }
         }
     };
-    Page { status: StatusCode::OK, section, title, main, now: Some(queues.now) }
+    Page { status: StatusCode::OK, section, title, main, now: Some(all.now) }
 }
 
-/// The error without its numbers, each replaced by a mark. Words of hexadecimal digits, as in a UUID, are numbers, too.
-fn without_numbers(error: &str) -> String {
-    let mut text = String::with_capacity(error.len());
-    for word in error.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
-        let digits = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-        let is_hex = digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-            && digits.bytes().any(|byte| byte.is_ascii_digit());
-        for (place, c) in word.char_indices() {
-            if !(c.is_ascii_digit() || is_hex && place < digits.len()) {
-                text.push(c);
-            } else if !text.ends_with(MARK) {
-                text.push(MARK);
-            }
+fn heading(failed: &Grouped, retryable: i64, now: Instant) -> String {
+    let jobs = counted(failed.jobs, "failed job");
+    let first = match failed.groups.iter().filter_map(|group| group.expires).min() {
+        _ if failed.jobs == 0 => "No failed jobs".to_owned(),
+        // The list was cut off, which takes a wrong or outdated count.
+        Some(_) if failed.jobs == i64::from(LIMIT) => format!("At least {jobs} can be retried"),
+        Some(first) if first > now => {
+            format!("{jobs} can be retried for at least {}", span(first.since(now).into()))
         }
+        Some(_) => format!("{jobs} can be retried; some may be pruned at any time"),
+        None => format!("{jobs} can be retried"),
+    };
+    match (failed.jobs, retryable) {
+        (_, 0) => first,
+        (0, 1) => "1 job is waiting for a retry".to_owned(),
+        (0, _) => format!("{} are waiting for a retry", counted(retryable, "job")),
+        (_, 1) => format!("{first}; 1 more is waiting for a retry"),
+        _ => format!("{first}; {} more are waiting for a retry", thousands(retryable)),
     }
-    text
 }
 
-/// The piece of an error, between its numbers and line ends, by which jobs with the same error are found: the one that the fewest
-/// `others` contain, and of these the longest.
-fn telling_piece(error: &str, others: &[&str]) -> String {
-    let text = without_numbers(error);
-    let pieces = text.split(|c: char| c == MARK || c.is_control());
-    let pieces = pieces.filter(|piece| piece.len() >= PIECE_LEN_MIN).take(PIECES_MAX);
+/// The piece of a pattern, between its masked parts, by which the group's jobs are found: the piece that the fewest `others`
+/// contain, and of these the longest.
+fn telling_piece<'a>(pattern: &'a str, others: &[&str]) -> &'a str {
+    let pieces = pattern.split(|c: char| c == MARK || c.is_control());
+    let pieces = pieces.filter(|piece| piece.len() >= PIECE_LEN_MIN);
     let shared = |piece: &str| others.iter().filter(|other| other.contains(piece)).count();
-    let best = pieces.min_by_key(|piece| (shared(piece), Reverse(piece.len())));
-    best.unwrap_or_default().to_owned()
+    pieces.min_by_key(|piece| (shared(piece), Reverse(piece.len()))).unwrap_or_default()
 }
 
-fn grouped<'a>(app: &App, retention: Retention, failures: &'a Jobs) -> Vec<Group<'a>> {
-    let mut groups: BTreeMap<_, Group<'_>> = BTreeMap::new();
-    for job in failures.iter().filter_map(|row| row.as_ref().ok()) {
-        let error = job.last_error.as_deref().unwrap_or_default();
-        let error = without_numbers(app.error_of(&job.kind, error));
-        let Some(expires) = retention.retryable_until(job) else { continue };
-        let new = Group { jobs: 0, first: job, expires };
-        let group = groups.entry((&job.queue, &job.kind, error)).or_insert(new);
-        group.jobs += 1;
-        if expires < group.expires {
-            (group.first, group.expires) = (job, expires);
-        }
-    }
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| group.expires);
-    groups
-}
-
-fn row(app: &App, viewer: &Viewer, group: &Group<'_>, all: &[Group<'_>], now: Instant) -> Markup {
-    let error = group.first.last_error.as_deref().unwrap_or_default();
-    let (queue, kind) = (&group.first.queue, &group.first.kind);
+fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) -> Markup {
+    let Group { state, queue, kind, pattern, .. } = group;
     // All failures of a hidden kind are one group, and no address may hold their errors.
     let (piece, jobs) = if app.is_hidden(kind) {
-        (String::new(), String::new())
+        ("", String::new())
     } else {
-        let others = all.iter().take(GROUPS_MAX).map(|other| other.first);
-        let others = others.filter(|other| (&other.queue, &other.kind) == (queue, kind));
-        let errors: Vec<_> = others.filter_map(|other| other.last_error.as_deref()).collect();
-        (telling_piece(error, &errors), group.jobs.to_string())
+        let others =
+            all.iter().filter(|of| (&of.state, &of.queue, &of.kind) == (state, queue, kind));
+        let others: Vec<_> = others.map(|other| &*other.pattern).collect();
+        (telling_piece(pattern, &others), group.jobs.to_string())
     };
     let jobs = query(&[
-        ("state", "failed"),
+        ("state", state.as_str()),
         ("queue", queue),
         ("kind", kind),
-        ("error", &piece),
+        ("error", piece),
         ("group", &jobs),
     ]);
     html! {
         tr {
-            td.n data-l="Jobs" { b { (thousands(group.jobs)) } }
+            td.n data-l="Jobs" { b { @if group.is_estimate { "≈ " } (thousands(group.jobs)) } }
             td data-l="Kind" { (shown(kind)) }
             td data-l="Queue" { (shown(queue)) }
-            (retry_within(group.expires, now))
-            td.wide { code.cut { (shown(&without_numbers(app.error_of(kind, error)))) } }
+            td data-l="State" { (state.as_str()) }
+            @if let Some(expires) = group.expires { (retry_within(expires, now)) } @else { td {} }
+            td.wide { code.cut { (shown(pattern)) } }
             td.n { a href={ (viewer.root) "jobs" (jobs) } { "View" } }
         }
     }
@@ -167,18 +246,11 @@ mod tests {
 
     #[test]
     fn a_group_is_found_by_what_tells_it_from_others() {
-        let errors =
-            ["the command ended with 198: disk full", "the command ended with 198: no host"];
-        assert_eq!(errors.map(|error| telling_piece(error, &errors)), [": disk full", ": no host"]);
-    }
-
-    #[test]
-    fn errors_that_differ_in_numbers_are_the_same() {
-        assert_eq!(without_numbers("row 17: 3 of 4,000"), "row …: … of …,…");
-        assert_eq!(telling_piece("row 17: connection refused 3", &[]), ": connection refused ");
-        assert_eq!(telling_piece("17 of 4", &[]), "");
-        assert_eq!(telling_piece("first line\nthe second line", &[]), "the second line");
-        assert_eq!(without_numbers("no 550e8400-e29b-41d4 added"), "no …-…-… added");
-        assert_eq!(telling_piece("no user deadbeef99", &[]), "no user ");
+        let patterns = ["the upload of … bytes: disk full", "the upload of … bytes: no host"];
+        let pieces = patterns.map(|pattern| telling_piece(pattern, &patterns));
+        assert_eq!(pieces, [" bytes: disk full", " bytes: no host"]);
+        assert_eq!(telling_piece("row …: connection refused …", &[]), ": connection refused ");
+        assert_eq!(telling_piece("… of …", &[]), "");
+        assert_eq!(telling_piece("a column\tthe next column", &[]), "the next column");
     }
 }

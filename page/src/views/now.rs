@@ -1,18 +1,21 @@
-//! The first page: what needs a hand, the most urgent first.
+//! The first page: what needs a hand, the most urgent first, and the activity of all queues.
 
 use awa::{Finding, Problem, Severity};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::query;
+use super::{activity, query};
 use crate::App;
+use crate::conditions::Fields;
 use crate::feed::Findings;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{span, stamped};
 
-pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
+pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Now;
-    let read = match app.findings().await {
+    let Some(range) = activity::range(asked) else { return activity::unknown_range(section) };
+    let (read, charts) = tokio::join!(app.findings(), activity::charts(app, viewer, None, range));
+    let read = match read {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
@@ -30,6 +33,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
             @if has_notes { "Notes are informational and need no action. " }
             "These are the same checks as " code { (app.client.command_line("doctor")) } "."
         }
+        (charts)
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
 }
@@ -41,19 +45,42 @@ pub(super) fn told(
     read: &Findings,
     about: impl Fn(Problem) -> bool,
 ) -> Markup {
-    let all: Vec<_> = read.all.iter().filter(|finding| about(finding.problem)).collect();
+    listed(app, viewer, read, |finding| about(finding.problem))
+}
+
+/// The findings whose subject is this queue.
+pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str) -> Markup {
+    let problems = [
+        Problem::AttemptsFail,
+        Problem::OldestJobWaits,
+        Problem::FailuresExpire,
+        Problem::FailuresCopied,
+        Problem::OrderBlocked,
+        Problem::LimitsMissing,
+    ];
+    listed(app, viewer, read, |found| found.subject == queue && problems.contains(&found.problem))
+}
+
+fn listed(app: &App, viewer: &Viewer, read: &Findings, fits: impl Fn(&Finding) -> bool) -> Markup {
+    let all: Vec<_> = read.all.iter().filter(|finding| fits(finding)).collect();
     html! {
         @if !all.is_empty() { ol.findings { @for finding in all { (one(app, viewer, finding, read.now)) } } }
     }
 }
 
-/// A finding as a sentence. The reason why a job could not run may quote its args.
+/// A finding as a sentence. Errors may quote job args.
 fn sentence(app: &App, finding: &Finding) -> String {
     if finding.problem == Problem::UnknownKind && app.is_hidden(&finding.subject) {
         return format!(
             "Workers could not run some jobs of kind {:?}. The reason is hidden for jobs of this kind.",
             finding.subject
         );
+    }
+    // `*` stands for any kind.
+    let is_hidden =
+        |kind| app.is_hidden(kind) || kind == "*" && !app.settings.hidden_kinds.is_empty();
+    if finding.quoted_kind().is_some_and(is_hidden) {
+        return format!("{} The most common error is hidden.", finding.without_quote());
     }
     finding.to_string()
 }
@@ -85,6 +112,9 @@ fn see(finding: &Finding) -> Option<(&'static str, String)> {
     match finding.problem {
         Problem::OldestJobWaits | Problem::LimitsMissing => {
             Some(("View jobs", jobs("available", "queue")))
+        }
+        Problem::AttemptsFail => {
+            Some(("View failures", format!("failures{}", query(&[("queue", &finding.subject)]))))
         }
         Problem::OrderBlocked => Some(("View jobs", jobs("waiting_external", "queue"))),
         Problem::UnknownKind => Some(("View jobs", jobs("scheduled", "kind"))),

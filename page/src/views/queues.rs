@@ -1,8 +1,11 @@
 //! All queues: counts, how long jobs wait and run.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
+use std::ops::Deref;
+use std::sync::Arc;
 
-use awa::{Histogram, Pause, QueueStatus};
+use awa::{Histogram, Pause, Problem, QueueStatus};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -18,6 +21,20 @@ use crate::words::{counted, rate, shown, span, stamped, thousands};
 /// Queues on one page. An open page is rendered again each second.
 const PER_PAGE: usize = 200;
 
+/// The queues, and the names of those that the doctor reports as failing.
+struct Listed {
+    queues: Arc<Queues>,
+    failing: BTreeSet<String>,
+}
+
+impl Deref for Listed {
+    type Target = Queues;
+
+    fn deref(&self) -> &Queues {
+        &self.queues
+    }
+}
+
 /// How a queue does, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Health {
@@ -25,6 +42,8 @@ enum Health {
     Miscounted,
     /// Jobs wait, and no worker takes them.
     Deserted,
+    /// A high share of its attempts fail.
+    Failing,
     /// Its oldest job waits too long.
     Late,
     /// No worker takes its jobs, which have not waited for long yet.
@@ -36,13 +55,14 @@ enum Health {
 }
 
 impl Health {
-    fn of(queue: &QueueStatus, read: &Queues) -> Self {
+    fn of(queue: &QueueStatus, read: &Listed) -> Self {
         let is_late = limited::is_late(queue);
         let is_throttled = read.limited.get(queue.queue.as_str()).is_some_and(|of| of.is_throttled);
         match queue {
             _ if queue.counts.is_err() => Self::Miscounted,
             _ if !queue.pauses.is_empty() => Self::Paused,
             _ if queue.workers == 0 && is_late => Self::Deserted,
+            _ if read.failing.contains(queue.queue.as_str()) => Self::Failing,
             _ if is_throttled => Self::Throttled,
             _ if is_late => Self::Late,
             _ if queue.workers == 0 && queue.oldest_waiting.is_some() => Self::Unworked,
@@ -52,7 +72,7 @@ impl Health {
 
     const fn needs_a_hand(self) -> bool {
         match self {
-            Self::Miscounted | Self::Deserted | Self::Late => true,
+            Self::Miscounted | Self::Deserted | Self::Failing | Self::Late => true,
             Self::Unworked | Self::Paused | Self::Throttled | Self::KeepsUp => false,
         }
     }
@@ -73,7 +93,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
         return layout::failed(section, StatusCode::BAD_REQUEST, "Invalid page", why);
     };
     let read = match app.feed.queues(&app.client).await {
-        Ok(read) => read,
+        Ok(queues) => Listed { queues, failing: failing(app).await },
         Err(error) => return layout::unread(section, &error),
     };
     let pages = read.all.len().div_ceil(PER_PAGE).max(1);
@@ -101,8 +121,15 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
 }
 
+/// The failing queues according to the last findings. The list does not wait for new findings.
+async fn failing(app: &App) -> BTreeSet<String> {
+    let findings = app.last_findings().await;
+    let all = findings.iter().flat_map(|findings| &findings.all);
+    all.filter(|it| it.problem == Problem::AttemptsFail).map(|it| it.subject.clone()).collect()
+}
+
 /// The heading: queues that need a hand by name, and how many others do well.
-fn finding(read: &Queues) -> String {
+fn finding(read: &Listed) -> String {
     let all = &read.all;
     let of = |wanted: fn(Health) -> bool| {
         all.iter().filter(move |queue| wanted(Health::of(queue, read)))
@@ -150,14 +177,14 @@ fn finding(read: &Queues) -> String {
 }
 
 /// Queues that need a hand come first, then by name.
-fn urgent_first(read: &Queues) -> Vec<&QueueStatus> {
+fn urgent_first(read: &Listed) -> Vec<&QueueStatus> {
     let mut all: Vec<_> = read.all.iter().collect();
     all.sort_by_key(|queue| Health::of(queue, read));
     all
 }
 
 /// A count, or a dash for one that is wrong.
-fn count(queue: &QueueStatus, name: &str) -> Option<i64> {
+pub(super) fn count(queue: &QueueStatus, name: &str) -> Option<i64> {
     match &queue.counts {
         Ok(counts) => counts.named().into_iter().find(|(known, _)| *known == name).map(|(_, n)| n),
         Err(wrong) => {
@@ -170,7 +197,7 @@ fn count(queue: &QueueStatus, name: &str) -> Option<i64> {
 fn table(
     app: &App,
     viewer: &Viewer,
-    read: &Queues,
+    read: &Listed,
     groups: Option<&Groups>,
     skipped: usize,
 ) -> Markup {
@@ -216,7 +243,7 @@ fn row(
     app: &App,
     viewer: &Viewer,
     queue: &QueueStatus,
-    read: &Queues,
+    read: &Listed,
     groups: Option<&Groups>,
 ) -> Markup {
     let name = queue.queue.as_str();
@@ -233,22 +260,27 @@ fn row(
     html! {
         tr id={ "queue-" (name) } {
             td.wide {
-                a href=(jobs("available")) { b { (shown(name)) } }
+                a href={ (viewer.root) "queue" (query(&[("name", name)])) } { b { (shown(name)) } }
                 @for pause in &queue.pauses { small { (pause_told(pause, read.now)) } }
                 @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, hides_names, read.now)) }
                 @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
+                @if read.failing.contains(name) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }
             }
-            td.n.now[health.needs_a_hand()] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
-            td.n data-l="Available" { (number("available")) }
+            td.n.now[health.needs_a_hand() && health != Health::Failing] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
+            td.n data-l="Available" {
+                @if count(queue, "available") == Some(0) { "0" } @else { a href=(jobs("available")) { (number("available")) } }
+            }
             td.n data-l="Scheduled" {
                 (number("scheduled"))
                 @if let Some(waiting @ 1..) = count(queue, "waiting_external") {
                     small { a href=(jobs("waiting_external")) { "+ " (thousands(waiting)) " waiting" } }
                 }
             }
-            td.n data-l="Retryable" { (number("retryable")) }
+            td.n data-l="Retryable" {
+                @if count(queue, "retryable") == Some(0) { "0" } @else { a href=(jobs("retryable")) { (number("retryable")) } }
+            }
             td.n data-l="Running" { (number("running")) }
             td.n data-l="Failed" {
                 @if count(queue, "failed") == Some(0) { "0" } @else { a href=(jobs("failed")) { (number("failed")) } }
@@ -266,7 +298,7 @@ fn row(
 }
 
 /// A pause as a reader asks for it: by whom, until when, and why.
-fn pause_told(pause: &Pause, now: awa::Instant) -> Markup {
+pub(super) fn pause_told(pause: &Pause, now: awa::Instant) -> Markup {
     html! {
         "paused by " (shown(&pause.by)) " "
         @match pause.until {

@@ -62,6 +62,8 @@ async fn pages_fit_large_and_small_screens() {
     let job = format!("/jobs/{failed}");
     let pages = [
         ("now", site, "/"),
+        ("week", site, "/?range=week"),
+        ("queue", site, "/queue?name=billing&range=day"),
         ("queues", site, "/queues"),
         ("jobs", site, "/jobs"),
         ("job", changing, &job),

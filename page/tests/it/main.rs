@@ -4,6 +4,7 @@
 mod access;
 mod browser;
 mod common;
+mod health;
 mod limits;
 mod many_queues;
 mod retention;

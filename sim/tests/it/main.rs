@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod activation;
+mod activity;
 mod conformance;
 mod fleet;
 mod installation;

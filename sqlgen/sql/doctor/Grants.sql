@@ -29,7 +29,7 @@ needed as materialized (
     join tables t on t.name in ('queues', 'queue_lanes', 'deferred_jobs', 'workers', 'pauses', 'cancel_requests', 'attempt_progress', 'job_keys',
                                 'dead_letter_queues', 'schedules', 'requests', 'request_outcomes', 'time_reports', 'retentions',
                                 'queue_limits', 'group_limits', 'group_pauses', 'flow_queues', 'flow_groups', 'flow_orders',
-                                'flow_attempts')
+                                'flow_attempts', 'activity_samples')
                   or t.name ~ '^(ready_entries|ready_claim_attempt_batches|done_entries|receipt_completion_batches|lease_claim_batches|lease_claim_closure_batches|lease_claim_closures)_[0-9]+$'
    where r.access in ('worker', 'maintainer')
    union all

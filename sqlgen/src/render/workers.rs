@@ -1,7 +1,9 @@
 //! Renders the steps that are about worker processes.
 
 use awa_core::limits::TIMES_KEPT_FOR;
-use awa_core::{BatchId, KindTimes, Receipt, WorkerId, WorkerProcess};
+use awa_core::{
+    ActivityRange, BatchId, KindOutcomes, KindTimes, Receipt, Span, WorkerId, WorkerProcess,
+};
 
 use super::{Texts, sql, values};
 use crate::Statement;
@@ -31,18 +33,58 @@ pub(super) fn report_times(
     report: i64,
     of: &[KindTimes],
 ) -> Statement {
+    sql.plan_and_bind(sql!("ReportTimes"), times(worker, report, of.iter()))
+}
+
+/// Planned each time, as `ReportTimes` is.
+pub(super) fn report_attempts(
+    sql: &Texts,
+    (worker, report): (WorkerId, i64),
+    span: Span,
+    of: &[(KindTimes, KindOutcomes)],
+) -> Statement {
+    let outcomes = || of.iter().map(|(_, outcomes)| outcomes);
+    let errors = || {
+        let each = outcomes().zip(1_i16..);
+        each.flat_map(|(kind, place)| kind.errors.iter().map(move |error| (place, error)))
+    };
+    let values = times(worker, report, of.iter().map(|(times, _)| times))
+        .one(span.us())
+        .many(outcomes().map(|kind| kind.completed))
+        .many(outcomes().map(|kind| kind.retried))
+        .many(outcomes().map(|kind| kind.failed))
+        .many(errors().map(|(place, _)| place))
+        .many(errors().map(|(_, (error, _))| error.as_str()))
+        .many(errors().map(|(_, (_, count))| *count));
+    sql.plan_and_bind(sql!("ReportAttempts"), values)
+}
+
+/// Not prepared: that would come before `WaitBriefly`, and wait for a locked table without a timeout.
+pub(super) fn sample_activity(sql: &Texts, idle: Span) -> Statement {
+    let values = values![idle.us()]
+        .many(ActivityRange::ALL.iter().map(|range| range.period().as_secs() as i64))
+        .many(ActivityRange::ALL.iter().map(|range| i64::from(range.periods())));
+    sql.plan_and_bind(sql!("SampleActivity"), values)
+}
+
+/// The parameters of `ReportTimes`.
+fn times<'a>(
+    worker: WorkerId,
+    report: i64,
+    of: impl Iterator<Item = &'a KindTimes> + Clone,
+) -> Values {
     let buckets = || {
-        let each = of.iter().zip(1_i16..);
+        let each = of.clone().zip(1_i16..);
         each.flat_map(|(kind, place)| kind.times.stored().map(move |counts| (place, counts)))
     };
-    let values = values![worker.0, report]
-        .many(of.iter().map(|kind| kind.queue.as_str()))
-        .many(of.iter().map(|kind| kind.kind.as_str()))
+    values![worker.0, report]
+        .many(of.clone().map(|kind| kind.queue.as_str()))
+        .many(of.clone().map(|kind| kind.kind.as_str()))
         .many(buckets().map(|(place, _)| place))
         .many(buckets().map(|(_, (bucket, _, _))| bucket))
         .many(buckets().map(|(_, (_, runs, _))| runs))
-        .many(buckets().map(|(_, (_, _, waits))| waits));
-    sql.plan_and_bind(sql!("ReportTimes"), values.one(TIMES_KEPT_FOR.us()))
+        .many(buckets().map(|(_, (_, _, waits))| waits))
+        .one(TIMES_KEPT_FOR.us())
 }
 
 /// Planned each time, as `FindOverdue` is.

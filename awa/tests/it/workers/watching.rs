@@ -267,10 +267,12 @@ async fn the_dashboard_shows_metrics_that_exist() {
     for panel in dashboard["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let text = |field: &str| target[field].as_str().unwrap();
-            check_query(text("expr"), text("legendFormat"), &known);
+            // Each gauge of `awa serve` mirrors a gauge of the leader. The command's tests scrape both.
+            check_query(&text("expr").replace("awa_db_", "awa_"), text("legendFormat"), &known);
         }
     }
     let reference = include_str!("../../../../docs/reference/metrics.md");
+    let (reference, _) = reference.split_once("## Gauges of the dashboard").unwrap();
     let rows = reference.lines().filter_map(|l| l.strip_prefix("| `awa_"));
     let told: BTreeSet<_> =
         rows.map(|row| format!("awa_{}", row.split_once('`').unwrap().0)).collect();

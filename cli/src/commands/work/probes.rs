@@ -1,10 +1,11 @@
-//! Answers the probes of Kubernetes over HTTP: `awa work --health`.
+//! Answers the probes of Kubernetes and the scrapes of Prometheus over HTTP: `awa work --health`.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
@@ -12,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+use super::metrics::{self, Exporter};
 use super::working::View;
 use crate::output::Failed;
 
@@ -29,23 +31,26 @@ pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
 }
 
 /// Answers probes for as long as it is awaited.
-pub(super) async fn serve(listener: TcpListener, health: View) {
+pub(super) async fn serve(listener: TcpListener, health: View, exporter: Exporter) {
+    let _upkeep = JoinSet::from_iter([exporter.clone().keep_up()]);
     let mut answering = JoinSet::new();
     loop {
         if answering.len() >= CONNECTIONS {
             answering.join_next().await;
         }
         match listener.accept().await {
-            Ok((stream, _)) => drop(answering.spawn(answer_one(stream, health.clone()))),
+            Ok((stream, _)) => {
+                answering.spawn(answer_one(stream, health.clone(), exporter.clone()));
+            }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
         while answering.try_join_next().is_some() {}
     }
 }
 
-async fn answer_one(stream: TcpStream, health: View) {
+async fn answer_one(stream: TcpStream, health: View, exporter: Exporter) {
     let answer = service_fn(|request| {
-        let response = respond(&request, &health);
+        let response = respond(&request, &health, &exporter);
         async move { Ok::<_, Infallible>(response) }
     });
     let connection =
@@ -54,12 +59,19 @@ async fn answer_one(stream: TcpStream, health: View) {
     let _ = tokio::time::timeout(ANSWER_WITHIN, connection).await;
 }
 
-fn respond(request: &Request<Incoming>, health: &View) -> Response<String> {
+fn respond(request: &Request<Incoming>, health: &View, exporter: &Exporter) -> Response<String> {
     let is_well = match request.uri().path() {
         "/livez" => health.is_live(),
         "/readyz" => health.is_ready(),
+        "/metrics" => {
+            let mut response = Response::new(exporter.render());
+            let format = HeaderValue::from_static(metrics::CONTENT_TYPE);
+            response.headers_mut().insert(CONTENT_TYPE, format);
+            return response;
+        }
         _ => {
-            let mut unknown = Response::new("not found: use /livez or /readyz\n".to_owned());
+            let mut unknown =
+                Response::new("not found: use /livez, /readyz or /metrics\n".to_owned());
             *unknown.status_mut() = StatusCode::NOT_FOUND;
             return unknown;
         }

@@ -164,6 +164,7 @@ fn the_metrics_reference_lists_the_metrics_that_workers_report() {
     let names = calls.iter().flat_map(|call| sources.split(call).skip(1));
     let mut reported: Vec<_> = names.filter_map(|rest| rest.split('"').next()).collect();
     let page = read("docs/reference/metrics.md");
+    let (page, _) = page.split_once("## Gauges of the dashboard").unwrap();
     let rows = page.lines().filter(|line| line.starts_with("| `awa_"));
     let mut listed: Vec<_> = rows.filter_map(|row| code_spans(row).next()).collect();
     reported.sort_unstable();

@@ -42,6 +42,8 @@ pub async fn fill(bench: &Bench) -> (JobId, RunningWorker) {
     tokio::time::timeout(WAIT_MAX, working.watch().wait_for(over)).await.unwrap().unwrap();
     working.shutdown(WAIT_MAX).await.unwrap();
 
+    record_history(bench).await;
+
     bench.client.enqueue_many(jobs("reports", "monthly_report", 86)).await.unwrap();
     bench.client.pause(Some("reports"), "ada", "the warehouse is being moved", None).await.unwrap();
     let later = Job::new("send_newsletter", &args).queue("mail").run_in(Duration::from_secs(7_200));
@@ -89,4 +91,22 @@ fn work(_: &Bench, worker: Worker) -> Worker {
         .into_iter()
         .fold(worker.maintenance(None), |worker, queue| worker.queue(queue, 8))
         .queue("mail", 16)
+}
+
+/// Stores samples for the charts, with an incident and a gap in each range.
+async fn record_history(bench: &Bench) {
+    let samples = format!(
+        "insert into {}.activity_samples
+         select r.period_s, date_bin(make_interval(secs => r.period_s), now(), 'epoch') - make_interval(secs => r.period_s * n), q.queue,
+                j.jobs * (1 - j.failing), j.jobs * j.failing, j.jobs, j.jobs * (0.04 + 3 * j.failing), j.jobs, j.jobs * 0.3,
+                n % 7 * 20 + 9000 * j.failing, false
+           from (values (60, 60), (900, 96), (7200, 84)) as r (period_s, periods)
+          cross join (values ('', 9), ('billing', 1)) as q (queue, weight)
+          cross join generate_series(0, r.periods - 1) as n
+          cross join lateral (select r.period_s * q.weight * (1.5 + sin(n / 4.0)) as jobs,
+                                     greatest(0.6 - abs(n - 12) / 10.0, n % 3 * 0.002) as failing) as j
+          where n not between 35 and 41 or n = 38",
+        bench.schema
+    );
+    bench.sql.batch_execute(&samples).await.unwrap();
 }

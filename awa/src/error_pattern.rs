@@ -1,0 +1,224 @@
+//! Masks the parts of an error that differ from job to job.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use crate::error_summary;
+
+/// Stands for a masked part.
+const MARK: char = '…';
+/// Bytes after which a pattern is cut off.
+const LEN_MAX: usize = 400;
+/// Words after which a number of up to three digits is a code.
+const CODE_WORDS: [&str; 16] = [
+    "code",
+    "errno",
+    "error",
+    "exit",
+    "exited",
+    "http",
+    "https",
+    "responded",
+    "response",
+    "returned",
+    "signal",
+    "smtp",
+    "status",
+    "statuscode",
+    "ended",
+    "httperror",
+];
+/// The beginnings of HTTP reason phrases, which identify the status code before them.
+const REASONS: [&str; 16] = [
+    "bad ",
+    "client error",
+    "conflict",
+    "forbidden",
+    "gateway",
+    "gone",
+    "internal server",
+    "method not",
+    "not found",
+    "payment required",
+    "request timeout",
+    "server error",
+    "service unavailable",
+    "too many",
+    "unauthorized",
+    "unprocessable",
+];
+
+/// Returns the text by which the doctor and the dashboard group errors: the [cause](error_summary),
+/// with `…` in place of e-mail addresses, IP addresses, UUIDs, hexadecimal ids and numbers. Status,
+/// exit and error codes are kept. A pattern is cut off after 400 bytes.
+///
+/// ```
+/// let error = "HTTP 503 from 10.0.0.7 for ada@example.org after 3 tries";
+/// assert_eq!(awa::error_pattern(error), "HTTP 503 from … for … after … tries");
+/// ```
+#[must_use]
+pub fn error_pattern(error: &str) -> String {
+    let cause = error_summary(error);
+    let (mut pattern, mut at) = (String::new(), 0);
+    while let Some(first) = cause[at..].chars().next() {
+        let (before, rest) = cause.split_at(at);
+        if pattern.len() >= LEN_MAX {
+            mask(&mut pattern);
+            break;
+        }
+        if let Some(len) = email(rest).or_else(|| uuid(rest)).or_else(|| ip_address(before, rest)) {
+            mask(&mut pattern);
+            at += len;
+            continue;
+        }
+        let word = prefix(rest, LEN_MAX, |c| c.is_ascii_alphanumeric());
+        let token = if word.is_empty() { &rest[..first.len_utf8()] } else { word };
+        at += token.len();
+        if is_code(before, word, &cause[at..]) {
+            pattern += token;
+        } else if is_hex_id(word) {
+            mask(&mut pattern);
+        } else {
+            // PostgreSQL cannot store NUL.
+            for c in token.chars() {
+                if c.is_ascii_digit() || c == '\0' { mask(&mut pattern) } else { pattern.push(c) }
+            }
+        }
+    }
+    pattern
+}
+
+fn mask(pattern: &mut String) {
+    if !pattern.ends_with(MARK) {
+        pattern.push(MARK);
+    }
+}
+
+/// The leading characters that `fit`, at most `max` of them.
+fn prefix(text: &str, max: usize, fit: impl Fn(char) -> bool) -> &str {
+    &text[..text.chars().take(max).take_while(|c| fit(*c)).map(char::len_utf8).sum()]
+}
+
+/// The length of the e-mail address at the start of `text`.
+fn email(text: &str) -> Option<usize> {
+    let local = prefix(text, 64, |c| c.is_alphanumeric() || "._%+-'".contains(c));
+    let rest = text[local.len()..].strip_prefix('@')?;
+    let domain = prefix(rest, 255, |c| c.is_alphanumeric() || ".-".contains(c));
+    let domain = domain.trim_end_matches(['.', '-']);
+    let is_address = local.starts_with(char::is_alphanumeric) && domain.contains('.');
+    is_address.then_some(local.len() + 1 + domain.len())
+}
+
+/// The length of the UUID at the start of `text`.
+fn uuid(text: &str) -> Option<usize> {
+    let fits = |(at, byte): (usize, &u8)| match at {
+        8 | 13 | 18 | 23 => *byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    };
+    text.as_bytes().get(..36)?.iter().enumerate().all(fits).then_some(36)
+}
+
+/// The length of the IP address at the start of `text`. Paths such as `Cache::Add` are not addresses.
+fn ip_address(before: &str, text: &str) -> Option<usize> {
+    let v6 = prefix(text, 46, |c| c.is_ascii_hexdigit() || ":.".contains(c));
+    let v6 = [v6, v6.trim_end_matches([':', '.'])].into_iter().find(|address| {
+        address.contains(|c: char| c.is_ascii_digit()) && address.parse::<Ipv6Addr>().is_ok()
+    });
+    let v4 = prefix(text, 16, |c| c.is_ascii_digit() || c == '.').trim_end_matches('.');
+    let len = v6.or_else(|| v4.parse::<Ipv4Addr>().is_ok().then_some(v4))?.len();
+    let is_word = |c: char| c.is_ascii_alphanumeric();
+    (!before.ends_with(is_word) && !text[len..].starts_with(is_word)).then_some(len)
+}
+
+fn is_hex_id(word: &str) -> bool {
+    let digits = word.strip_prefix("0x").unwrap_or(word);
+    digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+        && (digits.len() >= 16 || word.bytes().any(|byte| byte.is_ascii_digit()))
+}
+
+/// Whether `word` is a code, judging by the text around it.
+fn is_code(before: &str, word: &str, after: &str) -> bool {
+    if !word.starts_with(|c: char| c.is_ascii_digit()) {
+        return false;
+    }
+    let label = label(before);
+    if label.eq_ignore_ascii_case("sqlstate") {
+        return word.len() == 5;
+    }
+    let is_whole =
+        !after.strip_prefix(['.', ',']).is_some_and(|rest| rest.starts_with(char::is_numeric));
+    if word.len() > 3 || !word.bytes().all(|byte| byte.is_ascii_digit()) || !is_whole {
+        return false;
+    }
+    let phrase = after.trim_start_matches([' ', ':', '(', '-']);
+    let is_reason = |reason: &&str| {
+        phrase.get(..reason.len()).is_some_and(|it| it.eq_ignore_ascii_case(reason))
+    };
+    CODE_WORDS.iter().any(|code| code.eq_ignore_ascii_case(label))
+        || word.len() == 3 && REASONS.iter().any(is_reason)
+}
+
+/// The word that introduces whatever follows `text`, as in `status=`, `HTTP/1.1 ` or `exited with `.
+fn label(text: &str) -> &str {
+    let text = text.trim_end_matches([' ', ':', '=', '"', '\'', '(', '[']);
+    let fillers = [" with", "/1.0", "/1.1", "/2", "/3"];
+    let text = fillers.iter().find_map(|filler| text.strip_suffix(filler)).unwrap_or(text);
+    &text[text.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len()..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_masked() {
+        for (error, pattern) in [
+            ("row 17: 3 of 4,000", "row …: … of …,…"),
+            ("mailbox <o'neil+a.b@mail.example.org> is full", "mailbox <…> is full"),
+            ("no user 'zoë@bücher.de'.", "no user '…'."),
+            ("no abcdefab-cdef-4abc-adef-abcdefabcdef here", "no … here"),
+            ("no user_550E8400-E29B-41D4-A716-446655440000", "no user_…"),
+            ("connect to 192.168.10.7:5432.", "connect to …:…."),
+            ("connect to [fe80::a:b]:443 or ::1: refused", "connect to […]:… or …: refused"),
+            ("no user deadbeef99 at 0xdeadbeef", "no user … at …"),
+            (&format!("job_7_{}", "ab".repeat(16)), "job_…_…"),
+            ("Cache::Add failed in std::io", "Cache::Add failed in std::io"),
+            ("timeout after 503 ms", "timeout after … ms"),
+            ("error 123456, error: 1.5 s", "error …, error: ….… s"),
+            ("a\0b", "a…b"),
+        ] {
+            assert_eq!(error_pattern(error), pattern);
+        }
+    }
+
+    #[test]
+    fn codes_are_kept() {
+        for error in [
+            "HTTP 503",
+            "HTTP Error 404: Not Found",
+            "unexpected status=429.",
+            r#"{"status_code": 502}"#,
+            "404 Client Error",
+            "upstream said 503 Service Unavailable",
+            "the command exited with 137",
+            "connection refused (os error 111)",
+            "SQLSTATE[40P01]",
+        ] {
+            assert_eq!(error_pattern(error), error);
+        }
+        assert_eq!(error_pattern("HTTP/1.1 500"), "HTTP/….… 500");
+    }
+
+    #[test]
+    fn a_traceback_is_grouped_by_its_cause() {
+        let error =
+            "Traceback (most recent call last):\n  File \"a.py\", line 8\nKeyError: 'row 7'";
+        assert_eq!(error_pattern(error), "KeyError: 'row …'");
+    }
+
+    #[test]
+    fn a_pattern_is_short_whatever_the_error() {
+        for piece in ["z", "é", "a.", "1", ":", "a@", "7 ", "\u{10ffff}"] {
+            assert!(error_pattern(&piece.repeat(20_000)).len() <= 2 * LEN_MAX + 3, "{piece}");
+        }
+    }
+}

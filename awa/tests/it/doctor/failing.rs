@@ -1,0 +1,92 @@
+//! Queues in which many attempts fail.
+
+use std::time::Duration;
+
+use awa::engine::ask::ReportAttempts;
+use awa::engine::{KindOutcomes, KindTimes, Span};
+use awa::{Attempt, Failure, JobTimes, Problem, Severity, Worker, WorkerId};
+
+use super::{awa_on, finding, findings, reads, soon};
+use crate::common::{Bench, WAIT_MAX};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Runs 100 jobs, and shuts the worker down, which sends its report.
+async fn work(bench: &Bench, handle: fn(i64) -> Result<(), Failure>) {
+    bench.enqueue(100).await;
+    let worker = Worker::new(bench.client.clone()).queue("q", 8).maintenance(None);
+    let worker = worker.fallback(move |attempt: Attempt| async move { handle(attempt.job().0) });
+    let working = worker.start().await.unwrap();
+    let is_busy = async || {
+        let counts = bench.client.counts("q").await.unwrap();
+        counts.available + counts.running > 0
+    };
+    soon("all attempts", async { while is_busy().await {} }).await;
+    working.shutdown(WAIT_MAX).await.unwrap();
+}
+
+/// Stores a report that is `age_s` old.
+async fn report(bench: &Bench, worker: i64, age_s: i64, completed: i64, failed: i64) {
+    let mut outcomes = KindOutcomes::default();
+    (outcomes.completed, outcomes.failed) = (completed, failed);
+    outcomes.errors.extend((failed > 0).then(|| (format!("error of {worker}"), failed)));
+    let times = KindTimes { queue: "q".into(), kind: "k".into(), times: JobTimes::default() };
+    let (span, of) = (Span::from_secs(60), vec![(times, outcomes)]);
+    let report = ReportAttempts { worker: WorkerId(worker), report: age_s, span, of };
+    bench.client.run(report).await.unwrap().unwrap();
+    let age = "update S.time_reports set reported_at = now() - report * interval '1 s'";
+    bench.execute(age).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retried_and_permanent_failures_are_reported_with_their_most_common_error() {
+    let bench = Bench::new().await;
+    work(&bench, |job| match job % 4 {
+        0 => Err(Failure::permanent(format!("no column {}", "x".repeat(job as usize)))),
+        _ => Err(Failure::retry_after(
+            format!("HTTP 503 for user{job}@example.org\n  at send"),
+            HOUR,
+        )),
+    })
+    .await;
+    let found = finding(&bench.client, Problem::AttemptsFail).await;
+    let start = "In queue \"q\", 100% of the latest attempts failed: 100 of 100 reported since";
+    reads(&found, Severity::Urgent, start, "in jobs of kind \"k\": HTTP 503 for ….");
+    assert_eq!((&*found.subject, found.quoted_kind()), ("q", Some("k")));
+    assert!(found.without_quote().starts_with(start) && !found.without_quote().contains("HTTP"));
+    assert_eq!(found.mend, Some(format!("{}list --state=retryable --queue=q", awa_on(&bench))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snoozes_are_not_failures() {
+    let bench = Bench::new().await;
+    work(&bench, |_| Err(Failure::snooze(HOUR))).await;
+    assert!(bench.number("select count(*) from S.time_reports").await > 0);
+    assert_eq!(findings(&bench.client, Problem::AttemptsFail).await, []);
+}
+
+#[tokio::test]
+async fn only_a_high_and_recent_share_is_reported() {
+    let bench = Bench::new().await;
+    // Each report has a worker, an age in seconds, and its completed and failed attempts.
+    for (case, reports, severity) in [
+        ("a busy queue", &[(1, 5, 10_000, 500)][..], None),
+        ("a few failures", &[(1, 5, 0, 9)], None),
+        ("long past", &[(1, 1_000, 0, 500)], None),
+        ("recovered", &[(1, 200, 0, 5_000), (1, 130, 20, 0)], None),
+        ("one bad worker of many", &[(1, 5, 0, 50), (2, 20, 200, 0), (3, 50, 200, 0)], None),
+        ("a third", &[(1, 5, 200, 100)], Some(Severity::Warning)),
+        ("a quiet queue", &[(1, 5, 0, 4), (1, 300, 0, 4), (1, 600, 1, 4)], Some(Severity::Warning)),
+        ("just begun", &[(1, 5, 2, 98), (1, 70, 100_000, 0)], Some(Severity::Urgent)),
+    ] {
+        bench.execute("delete from S.time_reports").await;
+        for &(worker, age_s, completed, failed) in reports {
+            report(&bench, worker, age_s, completed, failed).await;
+        }
+        let found = findings(&bench.client, Problem::AttemptsFail).await;
+        assert_eq!(found.first().map(|found| found.severity), severity, "{case}");
+    }
+    report(&bench, 2, 9, 0, 99).await;
+    let found = finding(&bench.client, Problem::AttemptsFail).await;
+    assert!(found.to_string().ends_with("error of 2."), "{found}");
+}

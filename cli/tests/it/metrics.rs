@@ -1,0 +1,161 @@
+//! `awa work` and `awa serve` serve every metric and label that the shipped dashboard and alert rules use.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
+use serde_json::Value;
+
+use crate::common::{Bench, signal, until};
+
+const GRAFANA: &str = include_str!("../../../deploy/grafana/awa.json");
+const REFERENCE: &str = include_str!("../../../docs/reference/metrics.md");
+const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yaml");
+
+/// The values of each label of each metric.
+type Served = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
+
+/// Nothing is served before the process listens.
+fn scrape(address: &str) -> Served {
+    let (mut served, mut answer) = (Served::new(), String::new());
+    let Ok(mut stream) = TcpStream::connect(address) else { return served };
+    write!(stream, "GET /metrics HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n")
+        .unwrap();
+    stream.read_to_string(&mut answer).unwrap();
+    for line in answer.lines().filter(|line| line.starts_with("awa_")) {
+        let (name, rest) = line.split_at(line.find(['{', ' ']).unwrap());
+        let labels = served.entry(name.to_owned()).or_default();
+        for (label, value) in matchers(rest) {
+            labels.entry(label.to_owned()).or_default().insert(value.to_owned());
+        }
+    }
+    served
+}
+
+/// The labels and values in the braces with which `text` begins.
+fn matchers(text: &str) -> Vec<(&str, &str)> {
+    let inside = text.strip_prefix('{').map_or("", |rest| rest.split_once('}').unwrap().0);
+    let pairs = inside.split(',').filter_map(|pair| pair.split_once('"'));
+    pairs
+        .map(|(label, value)| {
+            (label.trim_end_matches(['=', '~', '!']), value.trim_end_matches('"'))
+        })
+        .collect()
+}
+
+fn is_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
+}
+
+/// What a query uses and nobody serves. `template` may name labels of its result.
+fn missing(served: &Served, query: &str, template: &str) -> Vec<String> {
+    let between = |text: &str, open: &str, close: &str| -> Vec<String> {
+        let lists = text.split(open).skip(1).map(|rest| rest.split(close).next().unwrap());
+        lists.flat_map(|list| list.split(',')).map(|label| label.trim().to_owned()).collect()
+    };
+    let mut missing = Vec::new();
+    let mut shown = between(template, "$labels.", " ");
+    shown.extend(between(template, "{{", "}}").into_iter().filter(|it| it.chars().all(is_name)));
+    for (at, _) in query.match_indices("awa_") {
+        let name = query[at..].split(|c| !is_name(c)).next().unwrap();
+        let Some(labels) = served.get(name) else {
+            missing.push(name.to_owned());
+            continue;
+        };
+        // The labels of the nearest aggregation before it.
+        let aggregation = query[..at].rsplit(['/', '\n']).next().unwrap();
+        let by = aggregation.rfind(" by (").map(|at| between(&aggregation[at..], " by (", ")"));
+        for label in by.iter().flatten().chain(&shown).filter(|label| !labels.contains_key(*label))
+        {
+            missing.push(format!("{name}{{{label}}}"));
+        }
+        for (label, values) in matchers(&query[at + name.len()..]) {
+            let has = |value| {
+                labels.get(label).is_some_and(|all| value == "$queue" || all.contains(value))
+            };
+            missing.extend(
+                values
+                    .split('|')
+                    .filter(|value| !has(*value))
+                    .map(|value| format!("{name}{{{label}={value}}}")),
+            );
+        }
+    }
+    missing
+}
+
+/// Each query, with the text that names the labels of its result.
+fn queries() -> Vec<(String, String)> {
+    let grafana: Value = serde_json::from_str(GRAFANA).unwrap();
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let panels = grafana["panels"].as_array().unwrap().iter();
+    let targets = panels.filter_map(|panel| panel["targets"].as_array()).flatten();
+    let mut all: Vec<_> =
+        targets.map(|it| (text(&it["expr"]), text(&it["legendFormat"]))).collect();
+    assert_eq!(all.len(), GRAFANA.matches("\"expr\"").count());
+    let variables = grafana["templating"]["list"].as_array().unwrap().iter();
+    all.extend(variables.filter_map(|it| {
+        Some((it["query"]["query"].as_str()?.to_owned(), "{{queue}}".to_owned()))
+    }));
+    for rule in ALERTS.split("expr:").skip(1) {
+        let (query, rest) = rule.split_once("for:").unwrap();
+        all.push((query.to_owned(), rest.to_owned()));
+    }
+    all
+}
+
+#[test]
+fn the_dashboard_and_the_alerts_use_only_served_metrics() {
+    let bench = Bench::new();
+    bench.enqueue("{\"kind\":\"ok\"}\n{\"kind\":\"no\"}\n{\"kind\":\"no\",\"max_attempts\":1}");
+    // An urgent finding.
+    bench.run(&["declare-queue", "failing"]).done();
+    let failing = "{\"kind\":\"k\"}\n".repeat(50);
+    bench.feed(&["enqueue", "--queue", "failing"], &failing).done();
+    bench.run(&["work", "failing", "--exec", "exit 198", "--drain"]).done();
+    // A limited queue with a large group.
+    bench.run(&["declare-queue", "held"]).done();
+    bench.run(&["limit", "set", "held", "--running", "1", "--group-by", "tenant"]).done();
+    let held = "{\"kind\":\"slow\",\"args\":{\"tenant\":\"a\"}}\n".repeat(150);
+    bench.feed(&["enqueue", "--queue", "held"], &held).done();
+    bench.run(&["limit", "pause", "held", "a", "--for", "1h"]).done();
+    let mut parking = bench.start(&["work", "held", "--exec", "true"]);
+    until("parked jobs", || bench.run(&["limit", "groups", "held"]).done().out.contains("150"));
+    signal(&parking, "TERM");
+    parking.wait().unwrap();
+
+    let health = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let mut worker =
+        bench.start(&["work", "q", "--exec", "test $AWA_KIND = ok", "--health", &health]);
+    let mut serving = bench.start(&["serve", "--listen", "127.0.0.1:0", "--json"]);
+    let mut line = String::new();
+    BufReader::new(serving.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    let told: Value = serde_json::from_str(&line).unwrap();
+    let dashboard =
+        told["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
+
+    let (mut of_worker, of_dashboard) = (Served::new(), scrape(dashboard));
+    until("the leader's gauges and three outcomes", || {
+        of_worker = scrape(&health);
+        let outcomes =
+            of_worker.get("awa_attempts_total").map_or(0, |labels| labels["outcome"].len());
+        outcomes == 3 && of_worker.contains_key("awa_pruned_slots_total")
+    });
+    for process in [&mut worker, &mut serving] {
+        signal(process, "TERM");
+        process.wait().unwrap();
+    }
+    let documented = REFERENCE.split('`').filter(|name| name.starts_with("awa_db_"));
+    assert_eq!(
+        documented.collect::<BTreeSet<_>>(),
+        of_dashboard.keys().map(String::as_str).collect()
+    );
+    // A sum over all processes counts nothing twice.
+    assert!(of_dashboard.keys().all(|name| !of_worker.contains_key(name)));
+    let served: Served = of_worker.into_iter().chain(of_dashboard).collect();
+    for (query, template) in queries() {
+        assert_eq!(missing(&served, &query, &template), [""; 0], "{query}");
+    }
+    let wrong = missing(&served, "sum by (a) (awa_jobs{state=\"b\"}) + awa_c", "{{d}}");
+    assert_eq!(wrong, ["awa_jobs{a}", "awa_jobs{d}", "awa_jobs{state=b}", "awa_c"]);
+}

@@ -1,0 +1,111 @@
+//! Serves gauges for Prometheus, from the readings that the views share.
+//!
+//! The leader's gauges are summed over processes, and a dashboard cannot know whether the leader is scraped. These gauges
+//! therefore have names of their own, `awa_db_*`, and every dashboard reports the same values.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use awa::QueueStatus;
+use awa::engine::SlotState;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+
+use crate::feed::{Findings, Slots};
+use crate::limited::Limited;
+use crate::{App, layout};
+
+pub(crate) async fn metrics(State(app): State<Arc<App>>) -> Response {
+    app.refresh_findings().await;
+    let slots = async { app.feed.slots(&app.client, app.retention().await?.failed).await };
+    let (queues, slots, findings) =
+        match tokio::try_join!(app.feed.queues(&app.client), slots, app.findings()) {
+            Ok(read) => read,
+            Err(error) => {
+                return layout::plain(StatusCode::SERVICE_UNAVAILABLE, &format!("{error:#}"));
+            }
+        };
+    let mut gauges = Gauges::default();
+    for status in &queues.all {
+        gauges.queue(status, queues.limited.get(status.queue.as_str()));
+    }
+    gauges.ring(&slots);
+    gauges.findings(&findings);
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], gauges.render()).into_response()
+}
+
+/// Values by metric name and rendered labels.
+#[derive(Default)]
+struct Gauges(BTreeMap<&'static str, BTreeMap<String, f64>>);
+
+impl Gauges {
+    fn add(&mut self, name: &'static str, labels: &[(&str, &str)], value: f64) {
+        let label = |(name, value): &(&str, &str)| {
+            let value = value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+            format!("{name}=\"{value}\"")
+        };
+        let labels = labels.iter().map(label).collect::<Vec<_>>().join(",");
+        *self.0.entry(name).or_default().entry(labels).or_default() += value;
+    }
+
+    fn queue(&mut self, status: &QueueStatus, limited: Option<&Limited>) {
+        let queue = ("queue", status.queue.as_str());
+        for (state, jobs) in status.counts.iter().flat_map(awa::QueueCounts::named) {
+            self.add("awa_db_jobs", &[queue, ("state", state)], jobs as f64);
+        }
+        let waits = status.oldest_waiting.unwrap_or_default();
+        self.add("awa_db_oldest_waiting_seconds", &[queue], waits.as_secs_f64());
+        self.add("awa_db_paused", &[queue], f64::from(!status.pauses.is_empty()));
+        self.add("awa_db_workers", &[queue], status.workers as f64);
+        self.add("awa_db_limited", &[queue], f64::from(limited.is_some()));
+        let max = limited.and_then(|of| of.limits.queue_limit().max_running());
+        if let (Some(max), Ok(counts)) = (max, &status.counts) {
+            self.add("awa_db_limit_utilization", &[queue], counts.running as f64 / f64::from(max));
+        }
+    }
+
+    fn ring(&mut self, Slots { view, loads, .. }: &Slots) {
+        let ring = ("ring", view.ring.as_str());
+        for state in [SlotState::Open, SlotState::Sealed, SlotState::Pruned] {
+            let slots = view.slots.iter().filter(|slot| slot.state == state).count();
+            self.add("awa_db_ring_slots", &[ring, ("state", state.as_str())], slots as f64);
+        }
+        self.add("awa_db_ring_bytes", &[ring], loads.iter().map(|load| load.bytes as f64).sum());
+    }
+
+    fn findings(&mut self, findings: &Findings) {
+        for found in &findings.all {
+            let labels =
+                [("problem", found.problem.as_str()), ("severity", found.severity.as_str())];
+            self.add("awa_db_findings", &labels, 1.0);
+        }
+    }
+
+    fn render(&self) -> String {
+        let mut text = String::new();
+        for (name, series) in &self.0 {
+            text += &format!("# TYPE {name} gauge\n");
+            text.extend(
+                series.iter().map(|(labels, value)| format!("{name}{{{labels}}} {value}\n")),
+            );
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_can_hold_any_name() {
+        let mut gauges = Gauges::default();
+        gauges.add("g", &[("queue", "a\"}\\\né"), ("state", "b")], 1.5);
+        assert_eq!(
+            gauges.render(),
+            "# TYPE g gauge\ng{queue=\"a\\\"}\\\\\\né\",state=\"b\"} 1.5\n"
+        );
+    }
+}
