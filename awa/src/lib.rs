@@ -194,6 +194,7 @@ pub use awa_driver::core::ops::{
 pub use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
 };
+pub use awa_driver::core::{ContentFilter, FoundJob};
 pub use awa_driver::core::{
     ActivityRange, DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState,
     JobTimes, Kind, ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule,
@@ -209,6 +210,7 @@ pub use client::{
     Bulk, Client, ClientOptions, Enqueue, HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus,
     Search, WorkerStatus, connect, drop_installation, migrate, migrate_on,
 };
+pub use client::{ContentSearch, RunNowOutcome};
 pub use compat::*;
 #[cfg(feature = "cron")]
 pub use cron::definition::NewSchedule;

@@ -12,6 +12,7 @@ mod activity;
 pub mod admission;
 mod cancel_request;
 mod compat;
+mod content;
 mod damage;
 pub mod death;
 mod due;
@@ -67,6 +68,7 @@ pub use activity::*;
 pub use cancel_request::*;
 #[allow(deprecated)]
 pub use compat::machine;
+pub use content::*;
 pub use damage::*;
 pub use due::*;
 pub use fault::*;

@@ -325,6 +325,8 @@ replies! {
     GroupsCounted(groups: Vec<GroupStatus>);
     /// Where a job is parked, if it is.
     ParkedRead(parked: Option<ParkedJob>);
+    /// A page of jobs, with the beginning of their args.
+    JobsSearched(jobs: Vec<Result<crate::FoundJob, UnreadableJob>>);
 }
 
 /// The result of a poll.

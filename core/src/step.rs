@@ -40,6 +40,7 @@ mod rows {
     pub(super) mod activity;
     pub(super) mod attempts;
     pub(super) mod carry;
+    pub(super) mod content;
     pub(super) mod dead_letters;
     pub(super) mod leases;
     pub(super) mod limits;
@@ -62,4 +63,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity content] }

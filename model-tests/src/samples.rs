@@ -422,6 +422,10 @@ fn operators() -> Result<Vec<Step>, UserError> {
             },
         }));
     }
+    steps.extend(JobState::ALL.map(|state| Step::SearchJobs {
+        filter: ListFilter::newest(state, 50),
+        content: awa_core::ContentFilter::default().args_contain("ada").tagged("red"),
+    }));
     Ok(steps)
 }
 

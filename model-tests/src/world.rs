@@ -14,6 +14,7 @@ mod attempt;
 mod cancel;
 mod carry;
 mod check;
+mod content;
 mod dead_letter;
 mod death;
 mod dispatch;

@@ -10,7 +10,10 @@
 -- $1 text: only this queue, NULL for all. $2 to $5: as `unfit_waiting` and `unfit_ended` say. $6 and $7 bigint: only ids between
 -- these two. $8 bigint: rows at most. $9 bytea: only jobs with this unique key, NULL for all. $10 text: the state,
 -- where a spelling serves several.
--- Columns: as those of LoadJob; args and payload are NULL.
+-- Columns: as those of LoadJob, and has_key boolean; args and payload are NULL.
+--
+-- SearchJobs.sql embeds these statements with {with_args} true and with conditions for `unfit_content`. Here they are
+-- constants, so the planner removes all that reads args.
 
 -- [available]
 -- A job at its first position has that position as its id, so the page is read from the end of each
@@ -26,12 +29,13 @@ found as (
     from stretches s
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
        from {schema}.ready_entries r
       where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id
         and r.lane_seq >= greatest(s.lo, $6::bigint + 1) and r.lane_seq < least(s.hi, $7::bigint)
         and not s.positions @> r.lane_seq
-        and r.moved_job_id is null and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+        and r.moved_job_id is null and {unfit_waiting} is not true and {unfit_content} is not true
+        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
       order by r.lane_seq {order}
       limit $8) as r
    union all
@@ -39,12 +43,13 @@ found as (
     from (select distinct o.slot from occupied o) as f
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
        from {schema}.ready_entries r
       where r.ready_slot = f.slot and r.moved_job_id > $6 and r.moved_job_id < $7
         and not (select p.positions from spent p
                   where p.ready_slot = r.ready_slot and p.lane_id = r.lane_id) @> r.lane_seq
-        and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+        and {unfit_waiting} is not true and {unfit_content} is not true
+        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
       order by r.moved_job_id {order}
       limit $8) as r
    union all
@@ -53,35 +58,42 @@ found as (
    cross join lateral (select l.lane_id from {schema}.queue_lanes l where l.queue = q.queue offset 0) as l
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.due_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
        from {schema}.deferred_jobs r
       where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $6 and r.job_id < $7
-        and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+        and {unfit_waiting} is not true and {unfit_content} is not true
+        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
       order by r.lane_id {order}, r.run_at {order}, r.job_id {order}
       limit $8) as r
    where q.{heap_scan} and ($1::text is null or q.queue = $1)
 )
 select f.job_id, 'available' as state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease,
        f.max_attempts, f.run_at, f.created_at, null::timestamptz as attempted_at,
-       null::timestamptz as finalized_at, null::jsonb as args, null::jsonb as payload,
-       f.last_error, null::bigint as worker_id, null::int as history_slot
+       null::timestamptz as finalized_at, case when {with_args} then f.args end as args, null::jsonb as payload,
+       f.last_error, null::bigint as worker_id, null::int as history_slot, f.has_key
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
  order by f.job_id {order}
  limit $8
 
--- [deferred] scheduled or retryable.
+-- [deferred] scheduled or retryable. The CASE and the opaque limit keep the planner on the primary key whatever the
+-- statistics, which are stale after an outage. Otherwise it would read and sort the whole table for each page.
 select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at,
-       null::jsonb as args, null::jsonb as payload, r.payload #>> '{errors,-1,error}' as last_error,
-       null::bigint as worker_id, null::int as history_slot
-  from {schema}.deferred_jobs r
+       case when {with_args} then r.args end as args, null::jsonb as payload, r.payload #>> '{errors,-1,error}' as last_error,
+       null::bigint as worker_id, null::int as history_slot, {with_args} and {has_key} as has_key
+  from (select r.*
+          from {schema}.deferred_jobs r
+         where r.job_id > $6 and r.job_id < $7
+           and case when r.state <> $10 or r.flow_queue is not null or {unfit_waiting} then false
+                    when $1::text is not null
+                     and r.lane_id <> all (array(select lane_id from {schema}.queue_lanes where queue = $1)) then false
+                    when ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key}) is not true or {unfit_content} then false
+                    else not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease, r.flow_queue) as d) end
+         order by r.job_id {order}
+         limit (select $8::bigint)) as r
   join {schema}.queue_lanes l on l.lane_id = r.lane_id
- where r.state = $10 and ($1::text is null or l.queue = $1) and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
-   and r.job_id > $6 and r.job_id < $7 and r.flow_queue is null
-   and not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease, r.flow_queue) as d)
  order by r.job_id {order}
- limit $8
 
 -- [running] running or waiting_external: an open receipt, and the state of its lease if it has one; or a suspended job.
 with lanes as materialized (
@@ -110,26 +122,30 @@ found as (
          r.payload #>> '{errors,-1,error}' as last_error,
          -- IN is hashed here. A join could compare every attempt with every lease.
          case when a.receipt_id in (select w.receipt_id from {schema}.leases w where w.{heap_scan} and w.state = 'waiting_external')
-              then 'waiting_external' else 'running' end as state, a.worker_id
+              then 'waiting_external' else 'running' end as state, a.worker_id,
+         r.args, {with_args} and {has_key} as has_key
     from attempts a
    cross join lateral (select r.*
                          from {schema}.ready_entries r
                         where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq
                        offset 0) as r
-   where {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+   where {unfit_waiting} is not true and {unfit_content} is not true
+        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
    union all
   (select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at, r.attempted_at,
-          r.payload #>> '{errors,-1,error}', 'waiting_external', null
+          r.payload #>> '{errors,-1,error}', 'waiting_external', null, r.args, {with_args} and {has_key}
      from {schema}.watches a
     cross join lateral (select d.* from {schema}.deferred_jobs d where d.job_id = a.job_id and {is_suspended} offset 0) as r
     where $10 = 'waiting_external' and a.job_id > $6 and a.job_id < $7 and r.lane_id = any (array(select lane_id from lanes))
-      and {unfit_waiting} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+      and {unfit_waiting} is not true and {unfit_content} is not true
+        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
     order by a.job_id {order}
     limit $8)
 )
 select f.job_id, f.state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease, f.max_attempts,
        f.run_at, f.created_at, f.claimed_at as attempted_at, null::timestamptz as finalized_at,
-       null::jsonb as args, null::jsonb as payload, f.last_error, f.worker_id, null::int as history_slot
+       case when {with_args} then f.args end as args, null::jsonb as payload, f.last_error, f.worker_id,
+       null::int as history_slot, f.has_key
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
  where f.state = $10 and f.job_id > $6 and f.job_id < $7
@@ -139,8 +155,9 @@ select f.job_id, f.state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attemp
 -- [terminal] failed or cancelled: retryable history, in the order of its index.
 select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
        b.max_attempts, b.run_at, b.created_at, d.attempted_at, d.finalized_at,
-       null::jsonb as args, null::jsonb as payload, b.payload #>> '{errors,-1,error}' as last_error,
-       null::bigint as worker_id, d.ready_slot as history_slot
+       case when {with_args} then b.args end as args, null::jsonb as payload, b.payload #>> '{errors,-1,error}' as last_error,
+       null::bigint as worker_id, d.ready_slot as history_slot,
+       {with_args} and (select {has_key} from (select b.unique_key, b.payload) as r) as has_key
   from (select d.*
           from {schema}.done_entries d
          where d.job_id > $6 and d.job_id < $7
@@ -149,6 +166,8 @@ select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attemp
            and case when d.state <> $10 or {unfit_ended} then false
                     when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
                      and d.job_id is distinct from {last_of_key} then false
+                    when coalesce({wanted_args}, {wanted_tag}) is not null
+                     and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
                     else $1::text is null
                       or d.lane_id = any (array(select lane_id from {schema}.queue_lanes where queue = $1)) end
          order by d.job_id {order}
@@ -159,7 +178,7 @@ select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attemp
 
 -- [completed] compact successes and those of retryable history. A batch's largest id is its last
 -- position, and its smallest is its first unless some of its jobs moved. So without a filter by
--- kind, error or key, batches that lie beyond the point up to which the page is surely full are not opened.
+-- kind, error, key or content, batches that lie beyond the point up to which the page is surely full are not opened.
 -- {nearest} and {farthest} say where a batch begins and ends in the order of the list, as numbers that fall along it.
 with lanes as materialized (
   select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
@@ -176,7 +195,7 @@ bound as materialized (
                     from {schema}.receipt_completion_batches b
                    where b.{in_lanes} and b.job_ids is null
                      and b.first_seq > $6 and b.last_seq < $7 and (b.finalized_at < $4 or b.finalized_at > $5) is not true
-                     and $2::text is null and $3::text is null and $9::bytea is null
+                     and $2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}) is null
                    order by 1 desc
                    limit $8 + (select n from hidden)) as b) as b
 ),
@@ -195,9 +214,9 @@ compact as (
      and ((select n from hidden) = 0
           or not exists (select from {schema}.receipt_completion_tombstones t
                           where t.ready_slot = b.ready_slot and t.lane_id = b.lane_id and t.lane_seq = u.lane_seq))
-     and ($2::text is null and $3::text is null and $9::bytea is null
+     and ($2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}) is null
           or (select (r.kind <> $2 or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $3) = 0) is not true
-                     and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+                     and {unfit_content} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
                 from {schema}.ready_entries r
                where r.ready_slot = b.ready_slot and r.ready_generation = b.ready_generation
                  and r.lane_id = b.lane_id and r.lane_seq = u.lane_seq))
@@ -212,6 +231,8 @@ general as (
                    or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $3) = 0 then false
               when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
                      and d.job_id is distinct from {last_of_key} then false
+              when coalesce({wanted_args}, {wanted_tag}) is not null
+                     and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
               else d.{in_lanes} end
    order by d.job_id {order}
    limit $8
@@ -219,11 +240,12 @@ general as (
 found as (
   select c.job_id, c.lane_id, c.ready_slot, c.ready_generation, c.lane_seq, c.attempt, c.run_lease,
          c.attempted_at, c.finalized_at, null::text as kind, null::smallint as max_attempts,
-         null::timestamptz as run_at, null::timestamptz as created_at, null::jsonb as payload
+         null::timestamptz as run_at, null::timestamptz as created_at, null::jsonb as payload,
+         null::jsonb as args, null::bytea as unique_key
     from compact c
    union all
   select g.job_id, g.lane_id, g.ready_slot, g.ready_generation, g.lane_seq, g.attempt, g.run_lease,
-         g.attempted_at, g.finalized_at, g.kind, g.max_attempts, g.run_at, g.created_at, g.payload
+         g.attempted_at, g.finalized_at, g.kind, g.max_attempts, g.run_at, g.created_at, g.payload, g.args, g.unique_key
     from general g
    order by 1 {order}
    limit $8
@@ -231,12 +253,13 @@ found as (
 select f.job_id, 'completed' as state, l.queue, l.priority, l.enqueue_shard, coalesce(f.kind, r.kind) as kind,
        f.attempt, f.run_lease, coalesce(f.max_attempts, r.max_attempts) as max_attempts,
        coalesce(f.run_at, r.run_at) as run_at, coalesce(f.created_at, r.created_at) as created_at,
-       f.attempted_at, f.finalized_at, null::jsonb as args, null::jsonb as payload,
+       f.attempted_at, f.finalized_at, case when {with_args} then coalesce(f.args, r.args) end as args, null::jsonb as payload,
        coalesce(f.payload, r.payload) #>> '{errors,-1,error}' as last_error,
-       null::bigint as worker_id, f.ready_slot as history_slot
+       null::bigint as worker_id, f.ready_slot as history_slot,
+       {with_args} and ({has_key} or (select {has_key} from (select f.unique_key, f.payload) as r)) as has_key
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
-  left join lateral (select r.kind, r.max_attempts, r.run_at, r.created_at, r.payload
+  left join lateral (select r.kind, r.max_attempts, r.run_at, r.created_at, r.payload, r.args, r.unique_key
                        from {schema}.ready_entries r
                       where r.ready_slot = f.ready_slot and r.ready_generation = f.ready_generation
                         and r.lane_id = f.lane_id and r.lane_seq = f.lane_seq and f.max_attempts is null

@@ -176,6 +176,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::RemovalsRead => Reply::RemovalsRead(each(rows, schedules::removal)?),
         Kind::Moved => Reply::Moved(each(rows, job_and_lane)?),
         Kind::JobLoaded => jobs::loaded(optional(rows, jobs::readable)?)?,
+        Kind::JobsSearched => Reply::JobsSearched(each(rows, jobs::found)?),
         Kind::JobsListed => Reply::JobsListed(each(rows, jobs::readable)?),
         Kind::JobsTracked => promises::tracked(only(rows)?)?,
         Kind::SignalSent => promises::signal_sent(only(rows)?)?,

@@ -304,6 +304,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::LoadJob { job } => sql.bind(sql!("LoadJob"), values![job.0]),
         Step::ListJobs { filter } => jobs::list_jobs(sql, filter),
+        Step::SearchJobs { filter, content } => jobs::search_jobs(sql, filter, content),
         Step::ReadLastId => sql.bind(sql!("ReadLastId"), values![]),
         Step::LimitTime { limit } => sql.bind(sql!("LimitTime"), values![limit.us()]),
         Step::PrepareLease => sql.script(sql!("PrepareLease"), &[]),

@@ -97,6 +97,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("keeping", include_str!("../sql/leaf/keeping.sql")),
     ("add_folded", include_str!("../sql/leaf/add_folded.sql")),
     ("unfit_waiting", include_str!("../sql/leaf/unfit_waiting.sql")),
+    ("unfit_content", include_str!("../sql/leaf/unfit_content.sql")),
+    ("has_key", include_str!("../sql/leaf/has_key.sql")),
     ("last_of_key", include_str!("../sql/leaf/last_of_key.sql")),
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
     ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),
@@ -128,12 +130,7 @@ impl Template {
         slot: Option<Slot>,
         oldest_first: bool,
     ) -> String {
-        let [order, nearest, farthest] = if oldest_first {
-            // A job that moved has a smaller id than its position.
-            ["", "case when b.job_ids is null then - b.first_seq else 0 end", "- b.last_seq"]
-        } else {
-            ["desc", "b.last_seq", "b.first_seq"]
-        };
+        let [order, nearest, farthest] = order_words(oldest_first);
         let of_ring = ring.map_or(&[][..], Relation::of_ring);
         let tables: Vec<_> =
             of_ring.iter().map(|table| format!("('{}')", name_of(*table))).collect();
@@ -147,6 +144,9 @@ impl Template {
             ("order", &order),
             ("nearest", &nearest),
             ("farthest", &farthest),
+            ("with_args", &false),
+            ("wanted_args", &"null::text"),
+            ("wanted_tag", &"null::text"),
         ];
         self.spell_with(schema, words)
     }
@@ -173,6 +173,16 @@ impl Template {
     /// Fills `words` into a statement that belongs to no installation.
     pub(crate) fn spell_alone(self, words: &Words<'_>) -> String {
         filled(&without_comments(self.0), |word| given(words, word))
+    }
+}
+
+/// The values of `{order}`, `{nearest}` and `{farthest}`.
+pub(crate) const fn order_words(oldest_first: bool) -> [&'static str; 3] {
+    if oldest_first {
+        // A job that moved has a smaller id than its position.
+        ["", "case when b.job_ids is null then - b.first_seq else 0 end", "- b.last_seq"]
+    } else {
+        ["desc", "b.last_seq", "b.first_seq"]
     }
 }
 

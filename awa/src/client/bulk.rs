@@ -1,5 +1,7 @@
 //! Changes many jobs: retries, discards or cancels those that match a filter, a piece a transaction.
 
+mod run_now;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::{Future, IntoFuture};
@@ -16,6 +18,7 @@ use awa_driver::core::ops::{
 use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, TerminalFilter, UserError, in_range,
 };
+pub use run_now::RunNowOutcome;
 
 use crate::client::Client;
 use crate::client::cancel::{JOBS_AT_ONCE, READY_AT_ONCE};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use awa_driver::Error;
 use awa_driver::core::ask::{LimitTime, ListJobs, ReadLastId};
 use awa_driver::core::runtime::search::SearchRanges;
-use awa_driver::core::{JobId, JobRow, ListFilter, UnreadableJob};
+use awa_driver::core::{JobId, JobRow, ListFilter, Operation, UnreadableJob};
 use awa_driver::tokio_postgres::error::SqlState;
 use tokio::time::Instant;
 
@@ -31,10 +31,45 @@ impl Client {
     /// # Errors
     /// See [`Client::list`].
     pub async fn search(&self, filter: ListFilter, turn: Duration) -> Result<Search, Error> {
+        let ranges = self.search_ranges(filter, turn).await?;
+        Ok(Search { client: self.clone(), ranges, found: Vec::new() })
+    }
+
+    pub(super) async fn search_ranges(
+        &self,
+        filter: ListFilter,
+        turn: Duration,
+    ) -> Result<SearchRanges, Error> {
         self.check_list(&filter).await?;
         let last = self.run_settled(ReadLastId).await?;
-        let ranges = SearchRanges::new(filter, last, turn.into());
-        Ok(Search { client: self.clone(), ranges, found: Vec::new() })
+        Ok(SearchRanges::new(filter, last, turn.into()))
+    }
+
+    /// Runs the step that `list` returns for each range of one turn, and appends its jobs to `found`.
+    pub(super) async fn search_turn<L, T>(
+        &self,
+        ranges: &mut SearchRanges,
+        list: impl Fn(ListFilter) -> L,
+        found: &mut Vec<T>,
+    ) -> Result<(), Error>
+    where
+        (Option<LimitTime>, L): Operation<Outcome = (Option<()>, Vec<T>)> + Clone,
+    {
+        let mut spent = Duration::ZERO;
+        while let Some((filter, limit)) = ranges.next(spent.into()) {
+            let begun = Instant::now();
+            let steps = (limit.map(|limit| LimitTime { limit }), list(filter));
+            match self.run_settled(steps).await {
+                Ok((_, jobs)) => {
+                    ranges.handle_listed(jobs.len(), begun.elapsed().into());
+                    found.extend(jobs);
+                }
+                Err(error) if limit.is_some() && is_timeout(&error) => ranges.handle_timeout(),
+                Err(error) => return Err(error),
+            }
+            spent += begun.elapsed();
+        }
+        Ok(())
     }
 }
 
@@ -44,21 +79,8 @@ impl Search {
     /// # Errors
     /// Fails on a database error. The search can be continued afterwards.
     pub async fn advance(&mut self) -> Result<(), Error> {
-        let mut spent = Duration::ZERO;
-        while let Some((filter, limit)) = self.ranges.next(spent.into()) {
-            let begun = Instant::now();
-            let list = (limit.map(|limit| LimitTime { limit }), ListJobs { filter });
-            match self.client.run_settled(list).await {
-                Ok((_, jobs)) => {
-                    self.ranges.handle_listed(jobs.len(), begun.elapsed().into());
-                    self.found.extend(jobs);
-                }
-                Err(error) if limit.is_some() && is_timeout(&error) => self.ranges.handle_timeout(),
-                Err(error) => return Err(error),
-            }
-            spent += begun.elapsed();
-        }
-        Ok(())
+        let list = |filter| ListJobs { filter };
+        self.client.search_turn(&mut self.ranges, list, &mut self.found).await
     }
 
     /// Returns the jobs found so far, in list order.

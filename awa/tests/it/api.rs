@@ -1,8 +1,10 @@
 //! The public API: its surface, operator calls, filters and the `testing` module.
 
+mod content;
 mod deprecated;
 mod filters;
 mod job_types;
 mod operate;
+mod run_now;
 mod surface;
 mod testing;

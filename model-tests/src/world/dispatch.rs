@@ -182,6 +182,7 @@ impl World {
             Step::DiscardTerminal { rows } => self.discard_terminal(s, rows),
             Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
             Step::LoadJob { job } => self.load(s, *job),
+            Step::SearchJobs { filter, content } => self.search(s, filter, content),
             Step::ListJobs { filter } => self.list(s, filter),
             Step::PrepareLease | Step::PrepareRepair => Ok(Reply::Executed),
             Step::TakeLease { holder, lease } => self.take_lease(s, *holder, *lease),

@@ -215,6 +215,13 @@ pub(crate) fn member_text(json: &str, name: &str) -> Option<String> {
     }
 }
 
+pub(crate) fn has_tag(payload: &str, tag: &str) -> bool {
+    let is_tag = |item: &Json| matches!(item, Json::Plain(text) if text.starts_with('"') && unquoted(text) == tag);
+    let payload = Json::parse(payload);
+    let tags = payload.as_ref().and_then(|payload| payload.field("tags"));
+    tags.is_some_and(|tags| tags.items().iter().any(is_tag))
+}
+
 /// The text of the newest error in a payload.
 pub(crate) fn last_error(payload: &str) -> Option<String> {
     match Json::parse(payload)?.field("errors")?.items().last()?.field("error")? {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use awa_core::limits::ATTEMPTS_MAX;
 use awa_core::{
-    Attempt, Instant, JobFilter, JobId, JobState, LaneId, LaneSeq, ListFilter, ReadyRef, Reply,
-    Ring, Segment, Slot, TerminalFilter, TerminalRef, Unreadable, UnreadableJob, Window,
+    Attempt, Instant, JobFilter, JobId, JobRow, JobState, LaneId, LaneSeq, ListFilter, ReadyRef,
+    Reply, Ring, Segment, Slot, TerminalFilter, TerminalRef, Unreadable, UnreadableJob, Window,
 };
 
 use super::job::{Found, PLACES, hydrate};
@@ -70,6 +70,18 @@ impl World {
     }
 
     pub(crate) fn list(&mut self, s: SessionId, filter: &ListFilter) -> Done<Reply> {
+        let head = |(row, _)| JobRow { args: None, payload: None, ..row };
+        let page = self.page(s, filter, |_| true)?;
+        Ok(Reply::JobsListed(page.into_iter().map(|listed| listed.map(head)).collect()))
+    }
+
+    /// A page of whole jobs that also satisfy `is_wanted`, and whether each carries a unique key.
+    pub(super) fn page(
+        &mut self,
+        s: SessionId,
+        filter: &ListFilter,
+        is_wanted: impl Fn(&JobRow) -> bool,
+    ) -> Done<Vec<Result<(JobRow, bool), UnreadableJob>>> {
         let (low, high) = filter.bounds();
         let between = |f: &Found| low < f.job && f.job < high;
         let last =
@@ -87,18 +99,20 @@ impl World {
                 break;
             }
             // Rows without a body are planted by tests, which list them regardless of queue and kind.
-            let Some(mut row) = f.row else {
+            let Some(row) = f.row else {
                 page.push(Err(UnreadableJob { job: f.job, why: Unreadable::BodyMissing }));
                 continue;
             };
             let queue = filter.jobs.queue.as_ref().is_none_or(|q| q.as_str() == row.queue);
             let at = row.finalized_at.unwrap_or(row.created_at);
-            if queue && fits(&filter.jobs, &row.kind, at, row.last_error.as_deref()) {
-                (row.args, row.payload) = (None, None);
-                page.push(Ok(row));
+            if queue
+                && fits(&filter.jobs, &row.kind, at, row.last_error.as_deref())
+                && is_wanted(&row)
+            {
+                page.push(Ok((row, f.key.is_some())));
             }
         }
-        Ok(Reply::JobsListed(page))
+        Ok(page)
     }
 
     pub(crate) fn tombstone(

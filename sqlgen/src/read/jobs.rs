@@ -1,9 +1,9 @@
 //! Reads single jobs: their place, and all that is stored of them.
 
 use awa_core::{
-    Asked, Attempt, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, LaneId, LaneSeq,
-    Location, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring, RunLease, Shard,
-    Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, WorkerId,
+    Asked, Attempt, FoundJob, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, LaneId,
+    LaneSeq, Location, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring, RunLease,
+    Shard, Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, WorkerId,
 };
 
 use super::{instant, span};
@@ -76,6 +76,11 @@ pub(super) fn readable<R: Row>(row: &R) -> Result<Result<JobRow, UnreadableJob>,
         Ok(None) => Err(UnreadableJob { job, why: Unreadable::BodyMissing }),
         Err(Misshapen { what }) => Err(UnreadableJob { job, why: Unreadable::Undecodable(what) }),
     })
+}
+
+pub(super) fn found<R: Row>(row: &R) -> Result<Result<FoundJob, UnreadableJob>, Misshapen> {
+    let (args_start, has_key) = (row.get("args_start")?, row.get("has_key")?);
+    Ok(readable(row)?.map(|job| FoundJob::new(job, args_start, has_key)))
 }
 
 /// Reads a whole job. `None` if its body is missing: a narrow terminal row has lost its ready row.

@@ -2,13 +2,14 @@
 
 use awa_core::limits::DEAD_LETTER_FIRST_SLOT;
 use awa_core::{
-    DueTime, Instant, JobFilter, JobId, JobState, LaneId, ListFilter, NewJob, Segment,
-    TerminalFilter, TerminalRef, Xid,
+    ContentFilter, DueTime, FoundJob, Instant, JobFilter, JobId, JobState, LaneId, ListFilter,
+    NewJob, Segment, TerminalFilter, TerminalRef, Xid,
 };
 use bytes::{BufMut, BytesMut};
 
 use super::{Texts, sql, values};
 use crate::encode::{Json, Values, put_field};
+use crate::template::{Words, order_words};
 use crate::{Mode, Statement};
 
 pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
@@ -168,21 +169,46 @@ pub(super) fn references(rows: &[TerminalRef]) -> Values {
         .many(rows.iter().map(|row| row.lane_seq.0))
 }
 
-pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
+/// The variant of `ListJobs.sql` for the filter's state, and its first nine values.
+fn listing(filter: &ListFilter) -> (&'static str, Values) {
     let (low, high) = filter.bounds();
     let values = conditions(&filter.jobs).one(low.0).one(high.0).one(i64::from(filter.limit));
-    let values = values.one(filter.key);
-    let (part, values) = match filter.state {
-        JobState::Available => ("available", values),
-        JobState::Completed => ("completed", values),
-        JobState::Scheduled | JobState::Retryable => {
-            ("deferred", values.one(filter.state.as_str()))
-        }
-        JobState::Running | JobState::WaitingExternal => {
-            ("running", values.one(filter.state.as_str()))
-        }
-        JobState::Failed | JobState::Cancelled => ("terminal", values.one(filter.state.as_str())),
+    let part = match filter.state {
+        JobState::Available => "available",
+        JobState::Completed => "completed",
+        JobState::Scheduled | JobState::Retryable => "deferred",
+        JobState::Running | JobState::WaitingExternal => "running",
+        JobState::Failed | JobState::Cancelled => "terminal",
     };
+    (part, values.one(filter.key))
+}
+
+pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
+    let (part, values) = listing(filter);
+    let values = values.one(filter.state.as_str());
+    let values = values.one(content.args.as_deref()).one(content.tag.as_deref());
+    let values = values.one(FoundJob::ARGS_START_CHARS as i64);
+    let values = values.one(FoundJob::ARGS_READ_BYTES_MAX as i64);
+    let [order, nearest, farthest] = order_words(filter.oldest_first);
+    let words: &Words<'_> = &[
+        ("order", &order),
+        ("nearest", &nearest),
+        ("farthest", &farthest),
+        ("in_slot", &""),
+        ("with_args", &true),
+        ("wanted_args", &"$11::text"),
+        ("wanted_tag", &"$12::text"),
+    ];
+    let listed = sql!("ListJobs").part(part).template.spell_with(&sql.schema, words);
+    let words: &Words<'_> = &[("listed", &listed.trim_end()), ("order", &order)];
+    let text = sql!("SearchJobs").template.spell_with(&sql.schema, words);
+    Statement { sql: text.into(), mode: Mode::PlanAndBind(values) }
+}
+
+pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
+    let (part, values) = listing(filter);
+    let serves_one_state = matches!(filter.state, JobState::Available | JobState::Completed);
+    let values = if serves_one_state { values } else { values.one(filter.state.as_str()) };
     // Planned each time: a plan made for little history would read all of a long one.
     sql.plan_and_bind(sql!("ListJobs").part(part).ordered(filter.oldest_first), values)
 }

@@ -98,6 +98,10 @@ fn operator_steps() -> Vec<Step> {
         };
         Step::ListJobs { filter }
     }));
+    steps.extend(JobState::ALL.map(|state| Step::SearchJobs {
+        filter: ListFilter::newest(state, 50),
+        content: awa_core::ContentFilter::default().tagged("red"),
+    }));
     steps
 }
 

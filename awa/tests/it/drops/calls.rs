@@ -87,6 +87,8 @@ const READS: &[Case] = cases! { |s|
     "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);
     "Client::list", Waiting, Nothing => s.client.list(available());
     "Client::search Search::advance", Waiting, Nothing => search(s);
+    "Client::search_content ContentSearch::advance", Waiting, Nothing => search_content(s);
+    "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
     "Client::retention", Any, Nothing => s.client.retention();
     "Client::counts_many", Any, Nothing => s.client.counts_many(["q"]);
     "Client::queues", Any, Nothing => s.client.queues();
@@ -111,6 +113,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::move_job", Waiting, Atomic => s.client.move_job(s.job, Some("other"), None);
     "Client::move_jobs", Waiting, Stepwise => s.client.move_jobs("q", Some("other"), None);
     "Client::reschedule", Scheduled, Atomic => s.client.reschedule(s.job, None);
+    "Client::run_scheduled_now Client::run_retryable_now", Scheduled, Stepwise => s.client.run_scheduled_now(of_queue());
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
     "Client::retry", Failed, Atomic => s.client.retry(s.job);
     "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
@@ -205,6 +208,15 @@ fn failed() -> TerminalFilter {
 
 async fn search(stage: &Stage) -> Result<(), awa::Error> {
     stage.client.search(available(), HOUR).await?.advance().await
+}
+
+async fn search_content(stage: &Stage) -> Result<(), awa::Error> {
+    let content = awa::ContentFilter::default().tagged("red");
+    stage.client.search_content(available(), content, HOUR).await?.advance().await
+}
+
+async fn has_key(stage: &Stage) -> Result<bool, awa::Error> {
+    stage.client.has_unique_key(&stage.client.load(stage.job).await?.unwrap()).await
 }
 
 async fn hold(stage: &Stage) -> anyhow::Result<()> {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa::engine::ask::ListJobs;
+use awa::engine::ask::{ListJobs, SearchJobs};
 use awa::engine::ops::{Claim, ClaimOutcome, CountQueue, Finished, Promote, Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{Operation, Refusal, Ring, Window, limits};
@@ -300,6 +300,27 @@ async fn prune_in_turns(turns: i64) {
     }
     assert_eq!(bench.number(relations).await, before.0);
     assert_eq!(files(&bench).await.len(), before.1.len());
+}
+
+/// An outage fills the table of deferred jobs faster than it is analysed.
+#[tokio::test]
+async fn a_page_of_retryable_jobs_reads_few_rows_whatever_the_statistics() {
+    let bench = Bench::new().await;
+    let fill = format!(
+        "insert into S.deferred_jobs (job_id, lane_id, run_at, created_at, run_lease, attempt, max_attempts, state, kind, args)
+         select g, {}, now() + '1 day', now(), 1, 1, 25, 'retryable', 'k', '{{}}' from generate_series(1, 10000) g",
+        bench.lane().await.0
+    );
+    for script in [&fill, "analyze S.deferred_jobs"] {
+        bench.execute(script).await;
+        let jobs = JobFilter::of_queue(QueueName::new("q").unwrap());
+        let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Retryable, 100) };
+        let content = awa::ContentFilter::default();
+        let (page, listed) = measured(&bench, ListJobs { filter: filter.clone() }).await;
+        let (found, searched) = measured(&bench, SearchJobs { filter, content }).await;
+        assert_eq!([page.unwrap().len(), found.unwrap().len()], [100; 2]);
+        assert!(listed.rows.max(searched.rows) < 2 * FIXED_ROWS, "{listed:?} {searched:?}");
+    }
 }
 
 mod slow {

@@ -1,0 +1,80 @@
+//! Selects jobs by their args and tags.
+
+use alloc::string::String;
+use core::fmt;
+
+use crate::fault::{Field, UserError};
+use crate::job::JobRow;
+use crate::limits::{ARGS_BYTES_MAX, NAME_BYTES_MAX};
+use crate::names::check_storable;
+use crate::step::If;
+
+/// Conditions on a job's args and tags. The default matches every job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct ContentFilter {
+    /// Only jobs whose args contain this text (case-sensitive), as PostgreSQL prints `jsonb`: with
+    /// one space after each colon and comma. The random part of handles and signal tokens never
+    /// matches, so that a search cannot be used to guess it.
+    pub args: Option<String>,
+    /// Only jobs with this tag.
+    pub tag: Option<String>,
+}
+
+impl ContentFilter {
+    /// Sets [`ContentFilter::args`].
+    #[must_use]
+    pub fn args_contain(self, text: &str) -> Self {
+        Self { args: Some(text.into()), ..self }
+    }
+
+    /// Sets [`ContentFilter::tag`].
+    #[must_use]
+    pub fn tagged(self, tag: &str) -> Self {
+        Self { tag: Some(tag.into()), ..self }
+    }
+
+    /// Validates the filter.
+    ///
+    /// # Errors
+    /// Fails if a text is empty, is too long or contains NUL.
+    pub fn check(&self) -> Result<(), UserError> {
+        self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
+        self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))
+    }
+}
+
+/// Omits the text that args must contain, since steps are logged.
+impl fmt::Display for ContentFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let args = if self.args.is_some() { " by their args" } else { "" };
+        write!(f, "{args}{}", If(" with tag ", self.tag.as_ref()))
+    }
+}
+
+/// A listed job with the beginning of its args.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct FoundJob {
+    /// The job, without its args and payload.
+    pub row: JobRow,
+    /// The first [`FoundJob::ARGS_START_CHARS`] characters of the args. `None` if the args take more
+    /// than [`FoundJob::ARGS_READ_BYTES_MAX`] bytes of storage.
+    pub args_start: Option<String>,
+    /// Whether the job was enqueued with a unique key. Jobs do not record keys that are held `For` a
+    /// period or `Forever`.
+    pub has_key: bool,
+}
+
+impl FoundJob {
+    /// The maximum length of [`FoundJob::args_start`].
+    pub const ARGS_START_CHARS: usize = 256;
+    /// Larger args are not read for their beginning, because PostgreSQL would print all of them.
+    pub const ARGS_READ_BYTES_MAX: usize = 16 << 10;
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(row: JobRow, args_start: Option<String>, has_key: bool) -> Self {
+        Self { row, args_start, has_key }
+    }
+}
