@@ -22,6 +22,10 @@ addEventListener('click', event => {
   }
 });
 
+addEventListener('change', ({ target }) => {
+  if (target.id === 'tick-all') for (const box of target.form.querySelectorAll('td [type=checkbox]')) box.checked = target.checked;
+});
+
 // Browsers offer the clipboard only to pages on localhost or with TLS. Elsewhere the text is marked, to be copied by hand.
 async function copy(button, text) {
   try {
@@ -41,7 +45,7 @@ function change(old, fresh) {
     return;
   }
   for (const { name } of [...old.attributes]) if (name !== 'open' && !fresh.hasAttribute(name)) old.removeAttribute(name);
-  for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  for (const { name, value } of fresh.attributes) if (name !== 'open' && old.getAttribute(name) !== value) old.setAttribute(name, value);
   const named = new Map([...old.children].map(child => [child.id, child]));
   const after = [...fresh.childNodes];
   after.forEach((child, place) => {

@@ -147,7 +147,16 @@ pub(crate) struct OneJob {
     pub(crate) job: Option<JobRow>,
     pub(crate) workflow: Workflow,
     pub(crate) wait_reason: Option<WaitReason>,
+    pub(crate) has_key: bool,
+    /// The worker that runs it, if that is still listed.
+    pub(crate) worker: Option<WorkerStatus>,
 }
+
+/// A page of a list, with the beginning of each job's args.
+pub(crate) type Found = Vec<Result<awa::FoundJob, UnreadableJob>>;
+
+/// The time of the database, and all schedules.
+pub(crate) type Schedules = (awa::Instant, Vec<awa::ScheduleStatus>);
 
 /// A page of a list.
 pub(crate) type Jobs = Vec<Result<JobRow, UnreadableJob>>;
@@ -172,6 +181,8 @@ pub(crate) struct Feed {
     jobs: Shared<JobId, OneJob>,
     activity: Shared<(Option<String>, ActivityRange), Vec<ActivitySample>>,
     errors: Shared<(Option<String>, JobState), Errors>,
+    found: Shared<ListFilter, Found>,
+    schedules: Shared<(), Schedules>,
 }
 
 impl Default for Feed {
@@ -189,6 +200,8 @@ impl Default for Feed {
             jobs: Shared::new(second),
             activity: Shared::new(10 * second),
             errors: Shared::new(seconds),
+            found: Shared::new(seconds),
+            schedules: Shared::new(seconds),
         }
     }
 }
@@ -303,6 +316,20 @@ impl Feed {
         self.lists.last.lock().await.clear();
         self.errors.last.lock().await.clear();
         self.jobs.last.lock().await.clear();
+        self.found.last.lock().await.clear();
+        self.schedules.last.lock().await.clear();
+    }
+
+    pub(crate) async fn found(&self, client: &Client, filter: ListFilter) -> Reading<Found> {
+        let (client, wanted) = (client.clone(), filter.clone());
+        self.found.get(filter, async move { client.list_with_args(wanted).await }).await
+    }
+
+    pub(crate) async fn schedules(&self, client: &Client) -> Reading<Schedules> {
+        let client = client.clone();
+        let read =
+            async move { Ok((client.database_time().await?, client.schedule_statuses().await?)) };
+        self.schedules.get((), read).await
     }
 
     pub(crate) async fn job(&self, client: &Client, job: JobId) -> Reading<OneJob> {
@@ -311,7 +338,16 @@ impl Feed {
             let (now, row) = (client.database_time().await?, client.load(job).await?);
             let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
             let wait_reason = if is_available { client.wait_reason(job).await? } else { None };
-            Ok(OneJob { now, job: row, workflow: client.workflow(job).await?, wait_reason })
+            let has_key = match &row {
+                Some(row) => client.has_unique_key(row).await?,
+                None => false,
+            };
+            let worker = match row.as_ref().and_then(|row| row.worker) {
+                Some(id) => client.workers().await?.into_iter().find(|known| known.worker == id),
+                None => None,
+            };
+            let workflow = client.workflow(job).await?;
+            Ok(OneJob { now, job: row, workflow, wait_reason, has_key, worker })
         };
         self.jobs.get(job, read).await
     }

@@ -3,26 +3,24 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::Form;
 use axum::extract::{Request, State};
 use axum::http::header::{
-    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, COOKIE, HOST, HeaderValue, LOCATION,
-    ORIGIN, REFERRER_POLICY, SET_COOKIE, X_CONTENT_TYPE_OPTIONS,
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, COOKIE, HOST, HeaderValue, ORIGIN,
+    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
-use serde::Deserialize;
+use axum::response::Response;
 use sha2::{Digest as _, Sha256};
 
 use crate::layout::{self, Viewer};
-use crate::{App, Login, Settings};
+use crate::{App, Login, Settings, session};
 
 /// Nothing but the page's own style and script is loaded, no other site can frame it, and forms go nowhere else.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       frame-ancestors 'none'; base-uri 'none'";
 /// The cookie that tells who has given the token.
-const COOKIE_NAME: &str = "awa_page";
+pub(crate) const COOKIE_NAME: &str = "awa_page";
 
 /// Headers by which proxies tell that they pass a request on.
 const PASSED_ON: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
@@ -62,11 +60,14 @@ pub(crate) async fn guard(
         }
         // The form that asks for the token has the same look as the pages.
         Err(Denied::Token)
-            if ["/page.css", "/page.js", "/sign-in"].contains(&request.uri().path()) =>
+            if ["/page.css", "/page.js", "/sign-in", "/sign-out"]
+                .contains(&request.uri().path()) =>
         {
             next.run(request).await
         }
-        Err(Denied::Token) => layout::sign_in(&Viewer::of(&request), false),
+        Err(Denied::Token) => {
+            layout::sign_in(&Viewer::of(&request), &session::requested(&request), false)
+        }
         Err(Denied::Foreign(why)) => layout::plain(StatusCode::FORBIDDEN, &why),
         Err(Denied::Header(name)) => {
             let why = format!(
@@ -92,6 +93,12 @@ pub(crate) async fn guard(
     response
 }
 
+/// A header as UTF-8, or else as Latin-1, which some proxies send. A value that is not ASCII must not count as missing.
+fn decoded(value: &HeaderValue) -> String {
+    let latin1 = |_| value.as_bytes().iter().copied().map(char::from).collect();
+    str::from_utf8(value.as_bytes()).map_or_else(latin1, str::to_owned)
+}
+
 /// The name in `host` or `host:port`, without the brackets of an IPv6 address.
 fn name_of(authority: &str) -> &str {
     match authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
@@ -107,8 +114,9 @@ fn check_origin<'a>(
     headers: &HeaderMap,
     host_of_uri: Option<&str>,
 ) -> Result<(), Denied<'a>> {
-    let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let host = text(HOST).or(host_of_uri).unwrap_or_default();
+    let [host, origin, fetch_site] = [HOST.as_str(), ORIGIN.as_str(), "sec-fetch-site"]
+        .map(|name| headers.get(name).map(decoded));
+    let host = host.as_deref().or(host_of_uri).unwrap_or_default();
     let name = name_of(host);
     // A site can make its own name lead here, but neither an address nor `localhost`.
     let is_own = |name: &str| {
@@ -122,8 +130,8 @@ fn check_origin<'a>(
         return Err(Denied::Foreign(why));
     }
     let foreign = || Denied::Foreign("Cross-site request rejected.".to_owned());
-    let fetch_site = headers.get("sec-fetch-site").and_then(|value| value.to_str().ok());
-    let origin = text(ORIGIN)
+    let origin = origin
+        .as_deref()
         .map(|origin| origin.split_once("://").map_or(origin, |(_, authority)| authority));
     let is_named = |authority: &str| {
         settings.hosts.iter().any(|own| own.eq_ignore_ascii_case(name_of(authority)))
@@ -140,7 +148,7 @@ fn check_origin<'a>(
     let follows_link = is_read
         && headers.get("sec-fetch-mode").is_some_and(|mode| mode == "navigate")
         && headers.get("sec-fetch-dest").is_some_and(|what| what == "document");
-    match fetch_site {
+    match fetch_site.as_deref() {
         Some("same-origin" | "none") => Ok(()),
         // `same-site` and `cross-site`.
         Some(_) if follows_link => Ok(()),
@@ -152,8 +160,8 @@ fn check_origin<'a>(
 }
 
 fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>> {
-    let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let bearer = bearer.and_then(|value| value.strip_prefix("Bearer "));
+    let bearer = headers.get(AUTHORIZATION).map(decoded);
+    let bearer = bearer.as_deref().and_then(|value| value.strip_prefix("Bearer "));
     match login {
         Login::Anyone if PASSED_ON.iter().any(|name| headers.contains_key(*name)) => {
             Err(Denied::Open)
@@ -165,17 +173,18 @@ fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>>
                 return Err(Denied::Proxy);
             }
             // If it comes twice, one of them may be the browser's.
-            let mut users = headers.get_all(name).into_iter().map(HeaderValue::to_str);
+            let mut users = headers.get_all(name).into_iter().map(decoded);
             match (users.next(), users.next()) {
-                (Some(Ok(user)), None) if !user.is_empty() => Ok(User(Some(user.to_owned()))),
+                (Some(user), None) if !user.is_empty() => Ok(User(Some(user))),
                 (Some(_) | None, _) => Err(Denied::Header(name)),
             }
         }
         Login::Token(token) => {
-            let cookies =
-                headers.get_all(COOKIE).into_iter().filter_map(|value| value.to_str().ok());
-            let mut given =
-                cookies.flat_map(|all| all.split("; ")).filter_map(|cookie| cookie.split_once('='));
+            let cookies: Vec<_> = headers.get_all(COOKIE).into_iter().map(decoded).collect();
+            let mut given = cookies
+                .iter()
+                .flat_map(|all| all.split("; "))
+                .filter_map(|cookie| cookie.split_once('='));
             let proof = proof_of(token);
             let is_known = bearer.is_some_and(|given| is_same(given, token))
                 || given.any(|(name, value)| name == COOKIE_NAME && is_same(value, &proof));
@@ -185,48 +194,16 @@ fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>>
 }
 
 /// Compares secrets in a time that doesn't tell how much of them is equal.
-fn is_same(given: &str, secret: &str) -> bool {
+pub(crate) fn is_same(given: &str, secret: &str) -> bool {
     let differs = given.bytes().zip(secret.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b));
     given.len() == secret.len() && differs == 0
 }
 
 /// The value of the cookie: it proves that the browser has given the token, and doesn't tell it to other services at the same name, which get the
 /// cookie, too.
-fn proof_of(token: &str) -> String {
+pub(crate) fn proof_of(token: &str) -> String {
     let digest = Sha256::new_with_prefix("cookie of awa's page\n").chain_update(token).finalize();
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// The form that asks for the token.
-#[derive(Deserialize)]
-pub(crate) struct SignIn {
-    token: String,
-}
-
-/// Takes the token from the form and gives the browser a cookie for it, which no script can read. Other sites can have it sent by a link alone.
-pub(crate) async fn sign_in(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    headers: HeaderMap,
-    Form(SignIn { token }): Form<SignIn>,
-) -> Response {
-    let first_page = format!("{}now", viewer.root);
-    match &app.settings.login {
-        Login::Token(secret) if is_same(&token, secret) => {
-            let is_encrypted =
-                headers.get(ORIGIN).is_some_and(|from| from.as_bytes().starts_with(b"https://"));
-            let cookie = format!(
-                "{COOKIE_NAME}={}; Path=/; HttpOnly; SameSite=Lax; Max-Age=2592000{}",
-                proof_of(secret),
-                if is_encrypted { "; Secure" } else { "" }
-            );
-            (StatusCode::SEE_OTHER, [(SET_COOKIE, cookie), (LOCATION, first_page)]).into_response()
-        }
-        Login::Token(_) => layout::sign_in(&viewer, true),
-        Login::Anyone | Login::Header { .. } | Login::Service => {
-            (StatusCode::SEE_OTHER, [(LOCATION, first_page)]).into_response()
-        }
-    }
 }
 
 #[cfg(test)]
@@ -336,6 +313,27 @@ mod tests {
         let (user, token) = (("x-user", "ada"), ("authorization", "Bearer secret"));
         assert_eq!(log_in(&login, &headers(&[user, token])), ada);
         assert_eq!(log_in(&login, &headers(&[user])), Err(Denied::Proxy));
+    }
+
+    #[test]
+    fn headers_need_not_be_ascii() {
+        let login = Login::Header { name: "X-User".to_owned(), token: None };
+        for name in ["Zoë".as_bytes(), b"Zo\xeb"] {
+            let mut given = HeaderMap::new();
+            given.insert("x-user", HeaderValue::from_bytes(name).unwrap());
+            assert_eq!(log_in(&login, &given), Ok(User(Some("Zoë".to_owned()))));
+        }
+        let token = "un très long secret";
+        let cookie = format!("city=Zürich; {COOKIE_NAME}={}", proof_of(token));
+        for right in [("authorization", &*format!("Bearer {token}")), ("cookie", &cookie)] {
+            assert!(
+                log_in(&Login::Token(token.to_owned()), &headers(&[right])).is_ok(),
+                "{right:?}"
+            );
+        }
+        for foreign in [("origin", "http://é.invalid"), ("sec-fetch-site", "é")] {
+            assert!(!is_answered(&Method::GET, &[("host", "localhost"), foreign]), "{foreign:?}");
+        }
     }
 
     /// A proxy on the same machine doesn't open a page without a login to all.

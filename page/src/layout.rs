@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::{FromRequestParts, OriginalUri, Request};
-use axum::http::header::ACCEPT;
+use axum::http::header::{ACCEPT, LOCATION};
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, StatusCode, Uri};
 use axum::response::{Html, IntoResponse, Response};
 use maud::{DOCTYPE, Markup, html};
 
-use crate::App;
 use crate::guard::User;
-use crate::words::shown;
+use crate::words::{harmless, shown};
+use crate::{App, Login};
 
 /// The pages in the bar at the top, each with its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,13 +22,21 @@ pub(crate) enum Section {
     Queues,
     Jobs,
     Failures,
+    Schedules,
     Ring,
     Workers,
 }
 
 impl Section {
-    const ALL: [Self; 6] =
-        [Self::Now, Self::Queues, Self::Jobs, Self::Failures, Self::Ring, Self::Workers];
+    const ALL: [Self; 7] = [
+        Self::Now,
+        Self::Queues,
+        Self::Jobs,
+        Self::Failures,
+        Self::Schedules,
+        Self::Ring,
+        Self::Workers,
+    ];
 
     const fn name_and_path(self) -> (&'static str, &'static str) {
         match self {
@@ -36,6 +44,7 @@ impl Section {
             Self::Queues => ("Queues", "queues"),
             Self::Jobs => ("Jobs", "jobs"),
             Self::Failures => ("Failures", "failures"),
+            Self::Schedules => ("Schedules", "schedules"),
             Self::Ring => ("Ring", "ring"),
             Self::Workers => ("Workers", "workers"),
         }
@@ -68,6 +77,11 @@ pub(crate) struct Viewer {
 impl Viewer {
     pub(crate) fn of(request: &Request) -> Self {
         Self::from(request.uri(), request.extensions(), request.headers())
+    }
+
+    /// The name that is stored with a pause.
+    pub(crate) fn author(&self) -> String {
+        self.user.as_deref().map_or_else(|| "dashboard".to_owned(), shown)
     }
 
     fn from(uri: &Uri, extensions: &Extensions, headers: &HeaderMap) -> Self {
@@ -118,6 +132,9 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
         }
         small.who { @if let Some(user) = &viewer.user { (shown(user)) ", " } (rights) }
         small #fresh { @if let Some(now) = now { (&now.utc()[11..]) " UTC" } }
+        @if matches!(settings.login, Login::Token(_)) {
+            form method="post" action={ (viewer.root) "sign-out" } { button.small { "Sign out" } }
+        }
         span.buttons {
             button.small #times type="button" title="Switch between relative and exact times" { "12:00" }
             button.small #theme type="button" title="Switch between light and dark themes" aria-label="Switch between light and dark themes" { "◐" }
@@ -135,7 +152,7 @@ pub(crate) fn body(app: &App, viewer: &Viewer, page: &Page, is_live: bool) -> Ma
 
 /// The page below the bar at the top.
 pub(crate) fn main(page: &Page, is_live: bool) -> Markup {
-    html! { main #main data-live[is_live] { (page.main) } }
+    html! { main #main data-live[is_live] { (harmless(&page.main)) } }
 }
 
 /// A document up to where its [`main`] follows.
@@ -152,7 +169,7 @@ fn document(root: &str, title: &str, body: &Markup) -> Markup {
         head {
             meta charset="utf-8";
             meta name="viewport" content="width=device-width";
-            title { (title) " · Awa" }
+            title { (shown(title)) " · Awa" }
             link rel="stylesheet" href={ (root) "page.css" };
             script src={ (root) "page.js" } {}
         }
@@ -165,6 +182,11 @@ fn document(root: &str, title: &str, body: &Markup) -> Markup {
 pub(crate) fn whole(app: &App, viewer: &Viewer, page: &Page, is_live: bool) -> Response {
     let document = document(&viewer.root, &page.title, &body(app, viewer, page, is_live));
     (page.status, Html(document.into_string())).into_response()
+}
+
+/// Sends the browser to `path`, which is relative to the first page.
+pub(crate) fn redirect(viewer: &Viewer, path: &str) -> Response {
+    (StatusCode::SEE_OTHER, [(LOCATION, format!("{}{path}", viewer.root))]).into_response()
 }
 
 /// A page that says why there is no other.
@@ -205,12 +227,13 @@ pub(crate) async fn not_found(
 }
 
 /// Asks for the token.
-pub(crate) fn sign_in(viewer: &Viewer, was_wrong: bool) -> Response {
+pub(crate) fn sign_in(viewer: &Viewer, next: &str, was_wrong: bool) -> Response {
     let body = html! {
         main #main.narrow {
             h1 { "Sign in to Awa" }
             p.lede { "Enter the token that the dashboard was started with, from " code { "AWA_PAGE_TOKEN" } "." }
             form.filter method="post" action={ (viewer.root) "sign-in" } {
+                input type="hidden" name="next" value=(next);
                 label { "Token" input type="password" name="token" autocomplete="current-password" autofocus required; }
                 button.go { "Sign in" }
             }

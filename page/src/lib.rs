@@ -15,10 +15,13 @@
 //! Viewers share query results, and slow queries are repeated less often. Searches run in 150 ms
 //! slices, at most two at a time, and stop when the viewer leaves.
 //!
+//! Each change is logged through `tracing` under the target `awa_page::audit`.
+//!
 //! The dashboard is self-contained and loads no third-party scripts. It works without JavaScript,
 //! except for live updates.
 
 mod act;
+mod audit;
 mod bulk;
 mod chart;
 mod conditions;
@@ -31,6 +34,8 @@ mod live;
 mod metrics;
 mod searches;
 mod secrets;
+mod selection;
+mod session;
 mod views;
 mod words;
 
@@ -63,11 +68,11 @@ pub struct Settings {
     /// rebinding, except with [`Login::Service`]. If a proxy rewrites the `Host` header, also list
     /// the name that browsers use, or write requests will be rejected.
     pub hosts: Vec<String>,
-    /// Whether viewers can change jobs. If `false`, the write routes are not mounted, transactions
+    /// Whether viewers can change jobs, queues and schedules. If `false`, the write routes are not mounted, transactions
     /// are `READ ONLY`, and the client needs only `reader` privileges.
     pub may_write: bool,
     /// Job kinds whose args, metadata and errors are hidden (errors may contain args). If any kind
-    /// is hidden, a search by error must specify a kind that is not.
+    /// is hidden, a search by error, args or tag must specify a kind that is not.
     pub hidden_kinds: Vec<String>,
     /// The retention of failed jobs to show if none is [stored](Client::retention). Default: 72 hours.
     pub failed_retention: Duration,
@@ -133,6 +138,7 @@ struct App {
     settings: Settings,
     feed: Feed,
     searches: Searches,
+    changes: bulk::Changes,
     /// The last findings, unless the database could not be asked since.
     last_findings: Mutex<Option<Arc<Findings>>>,
     /// How many findings need a hand, as far as that is known.
@@ -241,6 +247,7 @@ pub fn router(client: Client, settings: Settings) -> Router {
         client: if may_write { client } else { client.read_only() },
         settings,
         searches: Searches::default(),
+        changes: bulk::Changes::default(),
         feed: Feed::default(),
         last_findings: Mutex::default(),
         urgent: AtomicUsize::new(0),
@@ -254,24 +261,22 @@ pub fn router(client: Client, settings: Settings) -> Router {
         .route("/metrics", get(metrics::metrics))
         .route("/jobs", get(views::jobs))
         .route("/jobs/{job}", get(views::job))
+        .route("/jobs/find", get(views::find_job))
+        .route("/schedules", get(views::schedules))
         .route("/failures", get(views::failures))
         .route("/ring", get(views::ring))
         .route("/workers", get(views::workers))
         .route("/page.css", get(|| asset("text/css", include_str!("../assets/page.css"))))
         .route("/page.js", get(|| asset("text/javascript", include_str!("../assets/page.js"))))
-        .route("/sign-in", post(guard::sign_in));
+        .route("/sign-in", post(session::sign_in))
+        .route("/sign-out", post(session::sign_out));
     if may_write {
-        router = router
-            .route("/failures/change", get(bulk::preview))
-            .route("/failures/retry", post(bulk::retry))
-            .route("/failures/discard", post(bulk::discard))
-            .route("/jobs/{job}/retry", post(act::retry))
-            .route("/jobs/{job}/cancel", post(act::cancel))
-            .route("/jobs/{job}/discard", post(act::discard));
+        router = router.merge(act::routes()).merge(bulk::routes());
     }
     let router = router.fallback(layout::not_found).method_not_allowed_fallback(layout::not_found);
     let router = router.layer(from_fn_with_state(Arc::clone(&app), conditions::pin_relative_times));
-    router.layer(from_fn_with_state(Arc::clone(&app), guard::guard)).with_state(app)
+    let guarded = router.layer(from_fn_with_state(Arc::clone(&app), guard::guard));
+    guarded.route("/health", get(session::health)).with_state(app)
 }
 
 async fn asset(kind: &'static str, text: &'static str) -> impl IntoResponse {

@@ -9,6 +9,7 @@ mod now;
 mod queue;
 mod queues;
 mod ring;
+mod schedules;
 mod workers;
 mod workflow;
 
@@ -101,6 +102,26 @@ pub(crate) async fn job(
     let render =
         move |app: Arc<App>, viewer| async move { job::page(&app, &viewer, JobId(job)).await };
     answer(app, viewer, Section::Jobs, Updates::EachSecond, render).await
+}
+
+/// Redirects to the job whose id was typed.
+pub(crate) async fn find_job(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    jobs::find_by_id(&app, &viewer, &asked)
+}
+
+pub(crate) async fn schedules(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let number = queues::page_number(&asked);
+    let render =
+        move |app: Arc<App>, viewer| async move { schedules::page(&app, &viewer, number).await };
+    answer(app, viewer, Section::Schedules, Updates::Slow, render).await
 }
 
 /// A query string, such as `?state=failed&queue=mail`. Empty values are left out.

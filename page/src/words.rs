@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::Instant;
 use awa::engine::is_control;
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 
 use crate::secrets::{redacted, secrets};
 
@@ -55,14 +55,67 @@ pub(crate) fn span(span: Duration) -> String {
     }
 }
 
+/// Whether `c` is a control character, or changes the direction of the text around it.
+fn is_unsafe(c: char) -> bool {
+    is_control(c)
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Like [`is_unsafe`], for text whose lines and indentation are kept.
+fn is_unsafe_in_block(c: char) -> bool {
+    is_unsafe(c) && !matches!(c, '\n' | '\t')
+}
+
+/// Writes the characters that `escapes` selects as in Rust.
+fn escaped(text: &str, mut escapes: impl FnMut(char) -> bool) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        if escapes(c) { safe.extend(c.escape_default()) } else { safe.push(c) }
+    }
+    safe
+}
+
 /// A name that others chose. Characters that can't be seen, or that turn the text around them, are written as in Rust.
 pub(crate) fn shown(name: &str) -> String {
-    let turns = |c| matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let mut text = String::with_capacity(name.len());
-    for c in name.chars() {
-        if is_control(c) || turns(c) { text.extend(c.escape_default()) } else { text.push(c) }
+    redacted(escaped(name, is_unsafe))
+}
+
+/// Like [`shown`], but keeps line breaks and tabs.
+pub(crate) fn shown_lines(text: &str) -> String {
+    redacted(escaped(&text.replace("\r\n", "\n"), is_unsafe_in_block))
+}
+
+/// Escapes the unsafe characters in all text of a view, including messages that quote names. Attributes keep their values,
+/// which forms send back.
+pub(crate) fn harmless(markup: &Markup) -> Markup {
+    // Maud escapes angle brackets everywhere else.
+    let mut in_tag = false;
+    PreEscaped(escaped(&markup.0, |c| {
+        in_tag = c == '<' || (in_tag && c != '>');
+        !in_tag && is_unsafe_in_block(c)
+    }))
+}
+
+/// JSON with the same value, whose unsafe characters are written as JSON escapes.
+pub(crate) fn json_escaped(json: &str) -> String {
+    let mut safe = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_unsafe_in_block(c) {
+            safe += &format!("\\u{:04x}", u32::from(c))
+        } else {
+            safe.push(c)
+        }
     }
-    redacted(text)
+    safe
+}
+
+/// Bytes of args in a list. This is well below `FoundJob::ARGS_START_CHARS`, so that a secret that begins here is recognised.
+const ARGS_LEN_MAX: usize = 160;
+
+/// The beginning of a job's args, for a list.
+pub(crate) fn args_shown(args: &str) -> String {
+    let start = start_of(args, ARGS_LEN_MAX);
+    redacted(json_escaped(start)) + if start.len() < args.len() { "…" } else { "" }
 }
 
 /// A time as a reader thinks of it, `14 min ago` or `in 3 h`, and exactly: a button at the top changes from one to the other.
@@ -91,6 +144,9 @@ pub(crate) fn start_of(text: &str, len: usize) -> &str {
     let near = secrets(text).take_while(|secret| secret.start < end).last();
     &text[..near.filter(|secret| secret.end > end).map_or(end, |secret| secret.start)]
 }
+
+/// Bytes of JSON that are shown: a browser could not show the 16 MiB that are allowed.
+pub(crate) const JSON_LEN_MAX: usize = 64 * 1_024;
 
 /// Levels by which JSON is indented at most. Values in deeper ones stand below each other, so that a line is never much longer than its value.
 const INDENTED_MAX: usize = 20;
@@ -132,7 +188,7 @@ pub(crate) fn indented(json: &str) -> String {
             }
         }
     }
-    redacted(text)
+    redacted(json_escaped(&text))
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ const SLOTS: u64 = 10;
 const BATCH: u64 = 100;
 /// Time of one measurement of the worker.
 const FLOW_FOR: Duration = Duration::from_secs(20);
-const PATHS: [&str; 14] = [
+const PATHS: &[&str] = &[
     "/",
     "/?range=week",
     "/metrics",
@@ -46,6 +46,12 @@ const PATHS: [&str; 14] = [
     "/jobs/7",
     "/failures",
     "/failures/change",
+    "/jobs?state=retryable",
+    "/jobs?state=failed&args=absent",
+    "/jobs?state=completed&tag=absent",
+    "/jobs/change?state=retryable",
+    "/queues/pause?queue=q0",
+    "/schedules",
     "/ring",
     "/workers",
 ];
@@ -159,11 +165,12 @@ async fn get(site: SocketAddr, path: &str, accept: &str) -> Result<(Duration, Du
 
 async fn time_pages(client: Client, runs: usize) -> Result<Vec<Sample>> {
     let mut samples = Vec::new();
-    for path in PATHS {
+    for &path in PATHS {
         let (begins, ends, begun) = (Times::new(), Times::new(), Instant::now());
         for _ in 0..runs {
             let mut tasks = JoinSet::new();
-            let site = serve(&client, path.ends_with("change"), &mut tasks).await?;
+            let may_write = path.contains("change") || path.contains("pause");
+            let site = serve(&client, may_write, &mut tasks).await?;
             let (first, last) = get(site, path, "text/html").await?;
             begins.record(first);
             ends.record(last);

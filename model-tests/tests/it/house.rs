@@ -80,7 +80,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres", "tokio"]),
-    ("awa-page", &["awa", "axum", "futures-util", "maud", "serde", "serde_json", "sha2", "tokio"]),
+    (
+        "awa-page",
+        &["awa", "axum", "futures-util", "maud", "serde", "serde_json", "sha2", "tokio", "tracing"],
+    ),
     (
         "awa-cli",
         &[

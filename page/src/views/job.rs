@@ -9,13 +9,14 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{limits, query, workflow};
+use super::{limits, query, workers, workflow};
+use crate::feed::OneJob;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{counted, indented, shown, span, stamped, start_of, time};
+use crate::words::{
+    JSON_LEN_MAX, counted, indented, shown, shown_lines, span, stamped, start_of, time,
+};
 use crate::{App, Retention};
 
-/// Bytes of args that are shown: a browser could not show the 16 MiB that are allowed.
-const SHOWN_LEN_MAX: usize = 64 * 1_024;
 /// Bytes of one error that are shown.
 const ERROR_LEN_MAX: usize = 8 * 1_024;
 /// Attempts that are shown: the last ones. A payload can be written by hand, and hold any number.
@@ -70,8 +71,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @else { (outlook(retention, job, now)) }
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
-        @if app.settings.may_write { (actions(viewer, job)) }
-        (facts(job, now))
+        @if app.settings.may_write { (actions(app, viewer, job, waits.is_some())) }
+        (facts(viewer, job, &read))
         (workflow::sections(viewer, flow, app.is_hidden(&job.kind), now))
         (attempts(app, job))
         @if app.is_hidden(&job.kind) { h2 { "Args" } p.soft { "Hidden for jobs of this kind." } }
@@ -129,13 +130,21 @@ fn outlook(retention: Retention, job: &JobRow, now: Instant) -> Markup {
     }
 }
 
-fn facts(job: &JobRow, now: Instant) -> Markup {
+fn facts(viewer: &Viewer, job: &JobRow, read: &OneJob) -> Markup {
+    let now = read.now;
     html! {
         dl.facts {
             div { dt { "Job" } dd { (job.job.0) } }
             div { dt { "Queue" } dd { (shown(&job.queue)) } }
             div { dt { "Priority" } dd { (job.priority.0) } }
             div { dt { "Attempts" } dd { (job.attempt.0) " of " (job.max_attempts) } }
+            @if read.has_key { div { dt { "Unique key" } dd title="Only a digest of the key is stored." { "yes" } } }
+            @if let Some(id) = job.worker {
+                div { dt { "Worker" } dd {
+                    @if let Some(worker) = &read.worker { a href={ (viewer.root) "workers" } { (workers::name(worker)) } }
+                    @else { (id.0) " (no longer listed)" }
+                } }
+            }
             div { dt { "Enqueued" } dd { (time(job.created_at, now)) } }
             @if let Some(at) = job.attempted_at { div { dt { "Last attempt" } dd { (time(at, now)) } } }
             @if let Some(at) = job.finalized_at { div { dt { "Finished" } dd { (time(at, now)) } } }
@@ -151,20 +160,26 @@ fn attempts(app: &App, job: &JobRow) -> Markup {
     let payload: Payload =
         job.payload.as_deref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let last = &payload.errors[payload.errors.len().saturating_sub(ATTEMPTS_MAX)..];
-    let error_of = |failed: &Failed| {
+    // Tracebacks of earlier attempts are folded.
+    let error_of = |failed: &Failed, is_last: bool| {
         let error = failed.error.as_deref().unwrap_or("no error message");
-        shown(start_of(app.error_of(&job.kind, error), ERROR_LEN_MAX))
+        let error = start_of(app.error_of(&job.kind, error), ERROR_LEN_MAX).trim_end();
+        html! {
+            @if error.contains('\n') {
+                details.trace open[is_last] { summary { code { (shown(awa::error_summary(error))) } } pre { (shown_lines(error)) } }
+            } @else { code { (shown(error)) } }
+        }
     };
     html! {
         @if !last.is_empty() {
             h2 { "Failed attempts" }
             table.attempts {
                 thead { tr { th.n { "#" } th { "Finished (UTC)" } th.n { "Duration" } th { "Error" } } }
-                tbody { @for failed in last { tr {
+                tbody { @for (place, failed) in last.iter().enumerate() { tr {
                     td.n { (failed.attempt.map_or("–".to_owned(), |n| n.to_string())) }
                     td { (failed.at.as_deref().map_or(String::new(), |at| shown(start_of(at, 19)).replace('T', " "))) }
                     td.n { (failed.ms.and_then(|ms| u64::try_from(ms).ok()).map_or("–".to_owned(), |ms| span(Duration::from_millis(ms)))) }
-                    td.wide { code { (error_of(failed)) } }
+                    td.wide { (error_of(failed, place + 1 == last.len())) }
                 } } }
             }
         }
@@ -176,17 +191,18 @@ fn folded(app: &App, heading: &str, job: JobId, json: Option<&str>) -> Markup {
         @if let Some(json) = json {
             details.fold {
                 summary { b { (heading) } " " small { (counted(json.len() as i64, "byte")) } }
-                @if json.len() > SHOWN_LEN_MAX {
+                @if json.len() > JSON_LEN_MAX {
                     p.soft { "Truncated. For the full text, run " code { (app.client.command_line("show")) " " (job.0) } }
                 } @else { button.small.copy.scripted type="button" { "Copy" } }
-                pre tabindex="0" { (indented(start_of(json, SHOWN_LEN_MAX))) }
+                pre tabindex="0" { (indented(start_of(json, JSON_LEN_MAX))) }
             }
         }
     }
 }
 
-/// Changes that the job's state allows.
-fn actions(viewer: &Viewer, job: &JobRow) -> Markup {
+/// Changes that the job's state allows. Running a sleeping job would not end its sleep.
+fn actions(app: &App, viewer: &Viewer, job: &JobRow, is_waiting: bool) -> Markup {
+    let runs = matches!(job.state, JobState::Scheduled | JobState::Retryable) && !is_waiting;
     let (retries, cancels) = match job.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => (false, true),
         JobState::Running | JobState::WaitingExternal => (false, true),
@@ -198,11 +214,13 @@ fn actions(viewer: &Viewer, job: &JobRow) -> Markup {
         div.do {
             @if retries {
                 form method="post" action=(act("retry")) { button.go { "Retry this job" } }
+                @if !app.is_hidden(&job.kind) { a.button href=(act("edit")) { "Edit args…" } }
                 details.ask {
                     summary { "Discard this job…" }
                     form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
                 }
             }
+            @if runs { form method="post" action=(act("run")) { button.go { "Run now" } } }
             @if cancels { (cancel(viewer, job, "Cancel this job…")) }
         }
     }

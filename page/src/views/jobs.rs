@@ -2,30 +2,34 @@
 
 use std::sync::Arc;
 
-use awa::{JobId, JobRow, JobState, ListFilter, UnreadableJob};
+use awa::{ContentFilter, FoundJob, JobId, JobRow, JobState, ListFilter, UnreadableJob};
 use axum::http::StatusCode;
+use axum::response::Response;
 use maud::{Markup, html};
 
 use super::query;
+use crate::act::pauses;
 use crate::conditions::{Conditions, Fields, text};
-use crate::feed::{Jobs, Queues};
+use crate::feed::{Found, Queues};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{counted, shown, span, stamped, thousands, time};
-use crate::{App, Retention};
+use crate::searches::id_of;
+use crate::selection::Selection;
+use crate::words::{args_shown, counted, shown, span, stamped, thousands, time};
+use crate::{App, Retention, bulk};
 
 /// Jobs of one page.
 const LIMIT: u16 = 50;
 
 /// Whether the address has conditions that neither counts nor indexes know, so that jobs must be read one by one.
 pub(super) fn is_search(asked: &Fields) -> bool {
-    ["kind", "error", "key", "from", "to"].iter().any(|by| !text(asked, by).is_empty())
+    ["kind", "error", "key", "args", "tag", "from", "to"]
+        .iter()
+        .any(|by| !text(asked, by).is_empty())
 }
 
 /// The list that the address asks for.
 struct Asked<'a> {
-    state: JobState,
-    jobs: Conditions<'a>,
-    key: &'a str,
+    of: Selection<'a>,
     /// The number of jobs in the group of failures from which the viewer comes.
     group: &'a str,
     before: Option<JobId>,
@@ -38,60 +42,43 @@ impl<'a> Asked<'a> {
             return Err("The time parameters are from and to, for example from=2026-12-17T03:12."
                 .to_owned());
         }
-        let state = match text(from, "state") {
-            "" => JobState::Failed,
-            word => {
-                JobState::from_word(word).ok_or_else(|| format!("Unknown job state {word:?}."))?
-            }
-        };
         let before = match text(from, "before") {
             "" => None,
             id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
         };
-        let (jobs, key, group) = (Conditions::read(from), text(from, "key"), text(from, "group"));
-        Ok(Self { state, jobs, key, group, before, is_search: is_search(from) })
+        let (of, group) = (Selection::read(from)?, text(from, "group"));
+        Ok(Self { of, group, before, is_search: is_search(from) })
     }
 
-    fn filter(&self, app: &App) -> Result<ListFilter, String> {
-        let jobs = self.jobs.filter(app)?;
-        let key = match (self.key, &jobs.kind) {
-            ("", _) => None,
-            (_, None) => {
-                return Err("Unique keys are scoped to a kind. Specify the kind too.".to_owned());
-            }
-            (_, Some(kind)) if app.is_hidden(kind.as_str()) => {
-                return Err("Searching by key is disabled for this kind, because keys can reveal its hidden args.".to_owned());
-            }
-            (key, Some(kind)) => Some(awa::key_digest(kind, key)),
-        };
-        Ok(ListFilter { jobs, key, after: self.before, ..ListFilter::newest(self.state, LIMIT) })
+    fn filters(&self, app: &App) -> Result<(ListFilter, ContentFilter), String> {
+        let (filter, content) = self.of.filters(app, LIMIT)?;
+        Ok((ListFilter { after: self.before, ..filter }, content))
     }
 
-    /// Whether all failures that match can be changed at once. A group whose errors have no text to search for would match others, too.
+    /// Whether all jobs that match can be changed at once. A group whose errors have no text to search for would match others, too.
     fn can_be_changed(&self) -> bool {
-        let is_exact = self.group.is_empty() || !self.jobs.error.is_empty();
-        self.state == JobState::Failed && self.key.is_empty() && is_exact
+        self.group.is_empty() || !self.of.jobs.error.is_empty()
     }
 
     /// The address of a similar list.
     fn link(&self, state: JobState, before: Option<JobId>) -> String {
         let before = before.map_or(String::new(), |job| job.0.to_string());
-        let group = if state == self.state { self.group } else { "" };
-        let rest = [("key", self.key), ("group", group), ("before", &before)];
-        query(&[&[("state", state.as_str())][..], &self.jobs.fields(), &rest].concat())
+        let group = if state == self.of.state { self.group } else { "" };
+        let rest = [("group", group), ("before", &before)];
+        query(&[&[("state", state.as_str())][..], &self.of.fields(), &rest].concat())
     }
 }
 
 /// The jobs of the list so far, and the id that its search has reached unless that is over.
 async fn find(
     app: &App,
-    filter: ListFilter,
+    filters: (ListFilter, ContentFilter),
     is_search: bool,
-) -> Result<(Arc<Jobs>, Option<JobId>), Arc<awa::Error>> {
+) -> Result<(Arc<Found>, Option<JobId>), Arc<awa::Error>> {
     if !is_search {
-        return Ok((app.feed.list(&app.client, filter).await?, None));
+        return Ok((app.feed.found(&app.client, filters.0).await?, None));
     }
-    let search = app.searches.advance(&app.client, filter).await?;
+    let search = app.searches.advance(&app.client, filters).await?;
     Ok((Arc::new(search.found().to_vec()), search.reached()))
 }
 
@@ -99,11 +86,11 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Jobs;
     let refused =
         |why: &str| layout::failed(section, StatusCode::BAD_REQUEST, "Invalid job filter", why);
-    let (filter, asked) = match Asked::read(asked).and_then(|asked| Ok((asked.filter(app)?, asked)))
-    {
-        Ok(read) => read,
-        Err(why) => return refused(&why),
-    };
+    let (filter, asked) =
+        match Asked::read(asked).and_then(|asked| Ok((asked.filters(app)?, asked))) {
+            Ok(read) => read,
+            Err(why) => return refused(&why),
+        };
     let read = tokio::try_join!(
         app.feed.queues(&app.client),
         find(app, filter, asked.is_search),
@@ -116,24 +103,30 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let title = heading(&asked, &queues, rows.len(), reached.is_none());
     let main = html! {
+        form.jump method="get" action={ (viewer.root) "jobs/find" } {
+            input type="text" name="id" inputmode="numeric" placeholder="Job id" aria-label="Job id" required;
+            button { "Go to job" }
+        }
         h1 { (title) }
+        @if let Some(queue) = queues.all.iter().find(|queue| queue.queue.as_str() == asked.of.jobs.queue) {
+            @if !queue.pauses.is_empty() { p.lede.soon { "This queue is paused." } }
+            (pauses::controls(app, viewer, queue))
+        }
+        (bulk::under_way(app, viewer))
         (states(&asked, &queues))
         (form(&asked, &queues))
         @if let Some(reached) = reached {
             p.lede #searching {
                 "Searched down to job " (reached.0) " so far. "
                 span.scripted { "The search continues while this page is open. " }
-                a href=(asked.link(asked.state, Some(reached))) { "Continue from there" }
+                a href=(asked.link(asked.of.state, Some(reached))) { "Continue from there" }
             }
         } @else if rows.is_empty() { p.lede { "No matching jobs." } }
-        @if app.settings.may_write && asked.can_be_changed() && !rows.is_empty() {
-            p.below { a href={ (viewer.root) "failures/change" (asked.link(asked.state, None)) } { "Retry or discard all matching jobs…" } }
-        }
-        @if !rows.is_empty() { (table(app, viewer, &asked, &rows, retention, queues.clock())) }
+        @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, retention, queues.clock()))) }
         p.below {
-            @if asked.before.is_some() { a href=(asked.link(asked.state, None)) { "Newest" } }
+            @if asked.before.is_some() { a href=(asked.link(asked.of.state, None)) { "Newest" } }
             @if let Some(last) = rows.last().filter(|_| rows.len() == usize::from(LIMIT)) {
-                a href=(asked.link(asked.state, Some(id_of(last)))) { "Older" }
+                a href=(asked.link(asked.of.state, Some(id_of(last)))) { "Older" }
             }
         }
     };
@@ -141,19 +134,44 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     Page { status, section, title, main, now: Some(queues.now) }
 }
 
-fn id_of(row: &Result<JobRow, UnreadableJob>) -> JobId {
-    match row {
-        Ok(row) => row.job,
-        Err(bad) => bad.job,
+/// Puts the table in a form for its checkboxes, if its jobs can be changed.
+fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -> Markup {
+    let state = asked.of.state;
+    let change = format!("{}jobs/change", viewer.root);
+    html! {
+        @if let Some(verbs) = bulk::offered(state).filter(|_| app.settings.may_write) {
+            form #rows method="get" action=(change) {
+                input type="hidden" name="state" value=(state.as_str());
+                input type="hidden" name="selected" value="on";
+                div.do.rows {
+                    label.check.scripted { input #tick-all type="checkbox"; "Select page" }
+                    button.small { (verbs) " selected…" }
+                    @if asked.can_be_changed() { a href={ (change) (asked.link(state, None)) } { (verbs) " all matching jobs…" } }
+                }
+                (table)
+            }
+        } @else { (table) }
+    }
+}
+
+pub(super) fn find_by_id(app: &App, viewer: &Viewer, asked: &Fields) -> Response {
+    let typed = text(asked, "id");
+    match typed.trim().trim_start_matches('#').replace(',', "").parse::<i64>() {
+        Ok(job) => layout::redirect(viewer, &format!("jobs/{job}")),
+        Err(_) => {
+            let why = format!("{typed:?} is not a job id. Enter a number, such as 17.");
+            let page =
+                layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job id", &why);
+            layout::whole(app, viewer, &page, false)
+        }
     }
 }
 
 /// The jobs in a state: exactly, unless they must be searched for.
 fn count(asked: &Asked<'_>, queues: &Queues, state: JobState) -> Option<i64> {
-    let of = queues
-        .all
-        .iter()
-        .filter(|queue| asked.jobs.queue.is_empty() || queue.queue.as_str() == asked.jobs.queue);
+    let of = queues.all.iter().filter(|queue| {
+        asked.of.jobs.queue.is_empty() || queue.queue.as_str() == asked.of.jobs.queue
+    });
     let counts = of.map(|queue| {
         let counts = queue.counts.as_ref().ok()?;
         counts.named().into_iter().find(|(name, _)| *name == state.as_str()).map(|(_, n)| n)
@@ -162,7 +180,7 @@ fn count(asked: &Asked<'_>, queues: &Queues, state: JobState) -> Option<i64> {
 }
 
 fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> String {
-    let (state, is_first) = (asked.state, asked.before.is_none());
+    let (state, is_first) = (asked.of.state, asked.before.is_none());
     let has_all = is_first && is_over && found < usize::from(LIMIT);
     let jobs = match count(asked, queues, state).or(has_all.then_some(found as i64)) {
         Some(n) => counted(n, &format!("{state} job")),
@@ -170,13 +188,18 @@ fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> S
         None => format!("{state} jobs"),
     };
     // The form below has the texts, which may be long.
-    let conditions = Conditions { error: "", ..asked.jobs }.told();
-    let with = match (asked.jobs.error, asked.key) {
-        ("", "") => "",
-        (_, "") => " with this error",
-        ("", _) => " with this key",
-        (_, _) => " with this error and key",
-    };
+    let conditions = Conditions { error: "", ..asked.of.jobs }.told();
+    let Selection { key, args, tag, .. } = asked.of;
+    let texts = [
+        ("this error", asked.of.jobs.error),
+        ("this key", key),
+        ("these args", args),
+        ("this tag", tag),
+    ];
+    let given: Vec<_> =
+        texts.iter().filter(|(_, text)| !text.is_empty()).map(|(name, _)| *name).collect();
+    let with =
+        if given.is_empty() { String::new() } else { format!(" with {}", given.join(" and ")) };
     let text = format!("{jobs}{conditions}{with}");
     text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
 }
@@ -184,14 +207,14 @@ fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> S
 /// Links to the same list in each state.
 fn states(asked: &Asked<'_>, queues: &Queues) -> Markup {
     let shown = |state: JobState| match count(asked, queues, state) {
-        _ if state == asked.state => true,
+        _ if state == asked.of.state => true,
         Some(n) => n != 0 || state != JobState::WaitingExternal,
         None => state != JobState::WaitingExternal,
     };
     html! {
         nav.states aria-label="States" {
             @for state in JobState::ALL.into_iter().filter(|state| shown(*state)) {
-                a href=(asked.link(state, None)) aria-current=[(state == asked.state).then_some("page")] {
+                a href=(asked.link(state, None)) aria-current=[(state == asked.of.state).then_some("page")] {
                     (state.as_str()) @if let Some(n) = count(asked, queues, state) { " " small { (thousands(n)) } }
                 }
             }
@@ -200,24 +223,26 @@ fn states(asked: &Asked<'_>, queues: &Queues) -> Markup {
 }
 
 fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
-    let event = if asked.state.is_terminal() { "Finished" } else { "Enqueued" };
+    let event = if asked.of.state.is_terminal() { "Finished" } else { "Enqueued" };
     html! {
         form.filter method="get" {
-            input type="hidden" name="state" value=(asked.state.as_str());
+            input type="hidden" name="state" value=(asked.of.state.as_str());
             label { "Queue"
                 select name="queue" {
                     option value="" { "all" }
                     @for queue in &queues.all {
                         @let name = queue.queue.as_str();
-                        option value=(name) selected[name == asked.jobs.queue] { (shown(name)) }
+                        option value=(name) selected[name == asked.of.jobs.queue] { (shown(name)) }
                     }
                 }
             }
-            label { "Kind" input type="text" name="kind" value=(asked.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
-            label { "Error contains" input type="text" name="error" value=(asked.jobs.error) spellcheck="false" autocapitalize="off"; }
-            label { "Unique key" input type="text" name="key" value=(asked.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
-            label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
-            label { "to" input.when type="text" name="to" value=(asked.jobs.to) placeholder="any time" spellcheck="false"; }
+            label { "Kind" input type="text" name="kind" value=(asked.of.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
+            label { "Error contains" input type="text" name="error" value=(asked.of.jobs.error) spellcheck="false" autocapitalize="off"; }
+            label { "Args contain" input type="text" name="args" value=(asked.of.args) spellcheck="false" autocapitalize="off"; }
+            label { "Tag" input type="text" name="tag" value=(asked.of.tag) spellcheck="false" autocapitalize="off"; }
+            label { "Unique key" input type="text" name="key" value=(asked.of.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
+            label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.of.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
+            label { "to" input.when type="text" name="to" value=(asked.of.jobs.to) placeholder="any time" spellcheck="false"; }
             button { "Filter" }
         }
     }
@@ -227,11 +252,11 @@ fn table(
     app: &App,
     viewer: &Viewer,
     asked: &Asked<'_>,
-    rows: &[Result<JobRow, UnreadableJob>],
+    rows: &[Result<FoundJob, UnreadableJob>],
     retention: Retention,
     now: awa::Instant,
 ) -> Markup {
-    let (when, has_errors) = match asked.state {
+    let (when, has_errors) = match asked.of.state {
         JobState::Available => ("Due", false),
         JobState::Scheduled => ("Due", false),
         JobState::Retryable => ("Due", true),
@@ -240,19 +265,33 @@ fn table(
         JobState::Completed => ("Finished", false),
         JobState::Failed | JobState::Cancelled => ("Finished", true),
     };
+    let selects = app.settings.may_write && bulk::offered(asked.of.state).is_some();
     html! {
         table.list {
-            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Attempts" } th.n { (when) } @if asked.state == JobState::Failed { th.n { "Retry within" } } @if has_errors { th { "Error" } } } }
+            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Attempts" } th.n { (when) } @if asked.of.state == JobState::Failed { th.n { "Retry within" } } th { @if has_errors { "Error and args" } @else { "Args" } } } }
             tbody { @for row in rows {
                 @match row {
-                    Ok(row) => tr {
-                        td { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
+                    // The id keeps a ticked checkbox with its job when the list is updated.
+                    Ok(FoundJob { row, args_start, .. }) => tr id={ "job-" (row.job.0) } {
+                        td.id {
+                            @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Select job " (row.job.0) }; }
+                            a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) }
+                        }
                         td { (shown(&row.kind)) }
                         td { (shown(&row.queue)) }
                         td.n data-l="Attempts" { (row.attempt.0) " of " (row.max_attempts) }
                         td.n data-l=(when) { (time(instant_of(row), now)) }
                         @if let Some(until) = retention.retryable_until(row) { (retry_within(until, now)) }
-                        @if has_errors { td.wide { @if let Some(error) = &row.last_error { code.cut { (shown(app.error_of(&row.kind, error))) } } } }
+                        td.wide {
+                            @if let Some(error) = row.last_error.as_ref().filter(|_| has_errors) {
+                                code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
+                            }
+                            @match args_start {
+                                _ if app.is_hidden(&row.kind) => span.soft { "args hidden" },
+                                Some(args) => code.cut.soft { (args_shown(args)) },
+                                None => span.soft { "args too large to list" },
+                            }
+                        }
                     },
                     Err(bad) => tr { td { (bad.job.0) } td.wide.now colspan="5" { (shown(&bad.to_string())) } },
                 }

@@ -267,6 +267,7 @@ fn row(
                 @if read.failing.contains(name) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }
+                (crate::act::pauses::controls(app, viewer, queue))
             }
             td.n.now[health.needs_a_hand() && health != Health::Failing] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
             td.n data-l="Available" {

@@ -56,7 +56,7 @@ fn are(n: usize) -> String {
     format!("{} {}", counted(n as i64, "worker"), if n == 1 { "is" } else { "are" })
 }
 
-fn name(worker: &WorkerStatus) -> String {
+pub(super) fn name(worker: &WorkerStatus) -> String {
     format!("{}, process {}", shown(&worker.host), worker.process)
 }
 

@@ -66,3 +66,41 @@ async fn a_proxy_names_the_user() {
     let headers = ["host: awa.example.org", "x-user: ada"];
     site.send("GET", "/", &headers, "").await.has(&["ada, read-only"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signing_in_returns_to_the_requested_page_and_can_be_undone() {
+    let settings = Settings { login: Login::Token("secret".to_owned()), ..Settings::default() };
+    let router = awa_page::router(Bench::new().await.reader, settings);
+    let site = Site::of(axum::Router::new().nest("/ops", router)).await;
+    for page in ["jobs/7", "jobs?state=failed&error=a%20b"] {
+        let form = site.get(&format!("/ops/{page}")).await.form("Sign in");
+        let form = site.post("/ops/sign-in", &format!("{form}&token=wrong")).await.form("Sign in");
+        let signed_in = site.post("/ops/sign-in", &format!("{form}&token=secret")).await;
+        assert!(signed_in.head.contains(&format!("location: ./{page}\r\n")), "{signed_in:?}");
+    }
+    for outside in ["//a.invalid", "../admin", "https://a.invalid"] {
+        let signed_in = site.post("/ops/sign-in", &format!("next={outside}&token=secret")).await;
+        assert!(signed_in.head.contains("location: ./now\r\n"), "{signed_in:?}");
+    }
+    site.send("GET", "/ops/queues", &["authorization: Bearer secret"], "")
+        .await
+        .has(&["./sign-out"]);
+    let signed_out = site.post("/ops/sign-out", "").await;
+    assert!(
+        signed_out.head.contains("awa_page=; path=/; httponly; samesite=lax; max-age=0"),
+        "{signed_out:?}"
+    );
+    assert_eq!(site.send("POST", "/ops/sign-out", &["origin: null"], "").await.status, 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_health_check_needs_no_login_and_no_database() {
+    let bench = Bench::new().await;
+    bench.execute(&format!("drop schema {} cascade", bench.schema)).await;
+    let proxy = Login::Header { name: "X-User".to_owned(), token: None };
+    for login in [Login::Anyone, Login::Token("secret".to_owned()), proxy] {
+        let site = bench.page(Settings { login, ..Settings::default() }).await;
+        let health = site.send("GET", "/health", &["host: balancer.invalid", "via: x"], "").await;
+        assert_eq!((health.status, &*health.body), (200, "ok\n"));
+    }
+}

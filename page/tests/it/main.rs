@@ -2,7 +2,10 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod access;
+mod actions;
 mod browser;
+mod bulk;
+mod characters;
 mod common;
 mod health;
 mod limits;

@@ -212,6 +212,8 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
     let cancel = format!("/jobs/{job}/cancel");
     let page = site.get("/workers").await.has(&[&cancel]);
     assert_eq!(page.body.matches(" is running 1 job").count(), 1);
+    let process = format!(", process {}</a>", std::process::id());
+    site.get(&format!("/jobs/{job}")).await.has(&["<dt>Worker", &process]).lacks(&["Unique key"]);
     site.post(&cancel, "").await;
     assert!(!site.get("/workers").await.body.contains(&cancel));
     site.get(&format!("/jobs/{job}")).await.has(&["Duration", "s</td>"]);

@@ -1,5 +1,7 @@
 //! A server with an installation of its own for each test, the page on it, and HTTP as a browser sends it.
 
+pub mod forms;
+
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -78,7 +80,7 @@ impl Bench {
             "select setval('{schema}.position_seq', 3000); begin; lock table {schema}.done_entries"
         );
         self.sql.batch_execute(&lock).await.unwrap();
-        let waited = "select from pg_stat_activity where query like 'select d.job_id, d.state%'
+        let waited = "select from pg_stat_activity where query like 'select j.job_id, j.state%'
                          and pg_backend_pid() = any (pg_blocking_pids(pid)) and clock_timestamp() - query_start > '200 ms'";
         let release = async {
             while self.sql.query(waited, &[]).await.unwrap().is_empty() {

@@ -1,0 +1,70 @@
+//! Logs one line for each change that a viewer requests.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::App;
+use crate::layout::Viewer;
+use crate::secrets::redacted;
+
+/// The line is written when this is dropped, so that a change cut short by a shutdown is logged too.
+pub(crate) struct Record {
+    user: Option<String>,
+    action: &'static str,
+    filter: String,
+    /// The number of jobs processed so far.
+    count: Arc<AtomicU64>,
+    error: Option<String>,
+}
+
+impl Record {
+    /// `filter` describes what the action applies to.
+    pub(crate) fn new(viewer: &Viewer, action: &'static str, filter: String) -> Self {
+        let (user, error) = (viewer.user.clone(), Some("interrupted".to_owned()));
+        Self { user, action, filter: redacted(filter), count: Arc::default(), error }
+    }
+
+    pub(crate) fn counter(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.count)
+    }
+
+    /// Logs how many things were changed, or the error and the progress until then.
+    pub(crate) fn finish(mut self, outcome: Result<u64, &String>) {
+        self.error = outcome.err().cloned().map(redacted);
+        if let Ok(changed) = outcome {
+            self.count = Arc::new(changed.into());
+        }
+    }
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        // Fields of type `&str` are quoted and escaped, so they cannot forge a line.
+        let (user, filter) = (self.user.as_deref().unwrap_or("-"), self.filter.as_str());
+        let (action, count) = (self.action, self.count.load(Ordering::Relaxed));
+        match self.error.as_deref() {
+            None => tracing::info!(user, action, filter, count, "change made"),
+            Some(error) => tracing::warn!(user, action, filter, count, error, "change failed"),
+        }
+    }
+}
+
+/// Changes one job, queue or schedule and logs it, even if the browser leaves meanwhile.
+pub(crate) async fn logged<T, F>(
+    app: &Arc<App>,
+    record: Record,
+    change: impl FnOnce(awa::Client) -> F,
+) -> Result<T, String>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, String>> + Send + 'static,
+{
+    let (app, change) = (Arc::clone(app), change(app.client.clone()));
+    let task = tokio::spawn(async move {
+        let changed = change.await;
+        record.finish(changed.as_ref().map(|_| 1));
+        app.feed.forget_jobs().await;
+        changed
+    });
+    task.await.unwrap_or_else(|_| Err("The action was interrupted.".to_owned()))
+}
