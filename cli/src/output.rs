@@ -237,7 +237,7 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
         ("created_at", Some(instant(row.created_at))),
         ("attempted_at", row.attempted_at.map(instant)),
         ("finalized_at", row.finalized_at.map(instant)),
-        ("last_error", row.last_error.as_deref().map(name)),
+        ("last_error", row.last_error.as_deref().map(|error| error_lines(error, style))),
         ("args", row.args.as_deref().map(body)),
         ("payload", row.payload.as_deref().map(body)),
     ];
@@ -286,10 +286,15 @@ pub(crate) fn listed_line(
     }
 }
 
-/// The first line of an error that says something.
+/// The line of an error that names its cause.
 fn error_line(error: &str, style: Style) -> String {
-    let line = error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    draw::shown(line.trim(), ERROR_WIDTH, style)
+    draw::shown(awa::error_summary(error), ERROR_WIDTH, style)
+}
+
+/// A whole error, safe to print. Its lines are indented, so that none can pass for a field.
+fn error_lines(error: &str, style: Style) -> String {
+    let line = |line: &str| draw::shown(&line.replace('\t', "    "), usize::MAX, style);
+    error.trim_end().lines().map(line).collect::<Vec<_>>().join(&format!("\n{:14}", ""))
 }
 
 fn job_line(row: &JobRow, style: Style) -> String {
@@ -318,7 +323,8 @@ pub(crate) fn instant(at: Instant) -> String {
     at.rfc3339()
 }
 
-/// Logs warnings to standard error. `AWA_LOG=debug` logs more, but no job's args: tokio-postgres
+/// Logs warnings and the dashboard's changes to standard error.
+/// `AWA_LOG=debug` logs more, but no job's args: tokio-postgres
 /// would log each parameter. The demo's intentional failures are logged only if `AWA_LOG` is set.
 pub(crate) fn start_log(is_demo: bool) {
     let mut requested = None;
@@ -334,6 +340,7 @@ pub(crate) fn start_log(is_demo: bool) {
     let style = Style::of_stderr();
     let levels = Targets::new()
         .with_default(level)
+        .with_target("awa_page::audit", requested.unwrap_or(LevelFilter::INFO))
         .with_target("tokio_postgres", level.min(LevelFilter::INFO));
     let lines = tracing_subscriber::fmt::layer().with_ansi(style.colour);
     let lines = lines.with_writer(move || LogWriter { has_colour: style.colour });

@@ -28,6 +28,7 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
         ([], Some(_)) | ([_, _, ..], Some(_)) => {
             Err(Failed::input("--args requires exactly one job id"))
         }
+        ([], None) if *state == JobState::Retryable => run_retryable(place, &client, which).await,
         ([], None) => {
             let jobs = selected(which, &client).await?;
             let again = client.retry_failed(in_state(*state, jobs.clone()));
@@ -53,6 +54,26 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             each(place, &client, jobs, "retried", &done.retried, &done.conflicts).await
         }
     }
+}
+
+/// Makes retryable jobs available without waiting for their backoff.
+async fn run_retryable(place: &Place, client: &Client, which: &Which) -> Done {
+    let jobs = selected(which, client).await?;
+    let run = || client.run_retryable_now(jobs.clone());
+    if which.dry_run {
+        let (state, later) = (JobState::Retryable, "are enqueued later");
+        return would(place, "run", state, limited(which, run()), &jobs, later).await;
+    }
+    let done = followed(place, "Retrying", which, run(), run()).await;
+    client.flush_notifications().await;
+    let awa::RunNowOutcome { matched, promoted, .. } = done?;
+    let raced = matched - promoted;
+    let mut text = format!("Made {} available.", counted(promoted, "retryable job"));
+    if raced > 0 {
+        text += &format!(" Another {} became due or changed concurrently.", thousands(raced));
+    }
+    place.say(&text, &json!({ "retried": promoted, "matched": matched, "raced": raced }))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 pub(super) async fn discard(place: &Place, options: &Discard) -> Done {

@@ -2,7 +2,10 @@
 
 use std::process::ExitCode;
 
-use awa::{BatchProgress, Handle, JobId, JobState, Promise, PromiseKind, PromiseOutcome, Workflow};
+use awa::{
+    BatchProgress, Client, Handle, JobId, JobRow, JobState, Promise, PromiseKind, PromiseOutcome,
+    Workflow,
+};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -29,6 +32,8 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         /// Absent unless the job is available in a limited queue.
         #[serde(skip_serializing_if = "Option::is_none")]
         wait_reason: Option<serde_json::Value>,
+        #[serde(flatten)]
+        extras: Option<Extras>,
     }
     let client = place.client().await?;
     let (row, mut workflow) = (client.load(job).await?, client.workflow(job).await?);
@@ -47,6 +52,11 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         }
         (None, None) => return not_found(place, job),
     };
+    let extras = match &row {
+        Some(row) => Some(Extras::read(&client, row).await?),
+        None => None,
+    };
+    text.extend(extras.as_ref().map(|extras| extras.text(style)));
     let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
     let reason = if is_available { client.wait_reason(job).await? } else { None };
     if let Some(reason) = &reason {
@@ -61,9 +71,48 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         job: row.as_ref().map(JobView::whole).transpose()?,
         workflow: workflow.own.as_ref().map(|own| WorkflowView::of(own, &workflow)).transpose()?,
         wait_reason: reason.as_ref().map(reason_json),
+        extras,
     };
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Whether a job has a unique key, and the worker that runs it.
+#[derive(Serialize)]
+struct Extras {
+    has_key: bool,
+    worker: Option<WorkerView>,
+}
+
+/// The host and process are null if the worker is no longer listed.
+#[derive(Serialize)]
+struct WorkerView {
+    id: i64,
+    host: Option<String>,
+    process: Option<i64>,
+}
+
+impl Extras {
+    async fn read(client: &Client, row: &JobRow) -> Result<Self, Failed> {
+        let mut worker = None;
+        if let Some(id) = row.worker {
+            let listed = client.workers().await?.into_iter().find(|known| known.worker == id);
+            let (host, process) = listed.map(|known| (known.host, known.process)).unzip();
+            worker = Some(WorkerView { id: id.0, host, process });
+        }
+        Ok(Self { has_key: client.has_unique_key(row).await?, worker })
+    }
+
+    fn text(&self, style: Style) -> String {
+        let key = self.has_key.then(|| ("key", "yes (only its digest is stored)".to_owned()));
+        let worker = self.worker.as_ref().map(|worker| match (&worker.host, worker.process) {
+            (Some(host), Some(process)) => {
+                ("worker", format!("{}, process {process}", draw::shown(host, usize::MAX, style)))
+            }
+            _ => ("worker", format!("{} (no longer listed)", worker.id)),
+        });
+        key.into_iter().chain(worker).map(|(name, value)| format!("\n{name:<13} {value}")).collect()
+    }
 }
 
 fn sections(workflow: &Workflow, style: Style) -> Vec<(&'static str, Vec<String>)> {

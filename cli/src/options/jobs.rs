@@ -122,8 +122,9 @@ pub(crate) struct Retry {
     pub(crate) which: Which,
     #[command(flatten)]
     pub(crate) flag: JobFlag,
-    /// Retry jobs in this state: failed or cancelled.
-    #[arg(long, default_value = "failed", value_parser = ended)]
+    /// Retry jobs in this state: failed, cancelled or retryable. Retryable jobs run now instead of
+    /// after their backoff, and keep their attempt count.
+    #[arg(long, default_value = "failed", value_parser = retried)]
     pub(crate) state: JobState,
     /// Replace the job's args with this JSON. Requires exactly one job id.
     #[arg(long, value_name = "JSON", requires = "jobs")]
@@ -179,6 +180,10 @@ pub(crate) struct Cancel {
 
 fn ended(word: &str) -> Result<JobState, String> {
     one_of(word, &[JobState::Failed, JobState::Cancelled])
+}
+
+fn retried(word: &str) -> Result<JobState, String> {
+    one_of(word, &[JobState::Failed, JobState::Cancelled, JobState::Retryable])
 }
 
 fn open(word: &str) -> Result<JobState, String> {

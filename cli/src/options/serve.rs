@@ -23,7 +23,7 @@ pub(crate) struct Serve {
     /// Address to listen on.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8700")]
     pub(crate) listen: SocketAddr,
-    /// Allow viewers to retry, cancel and discard jobs.
+    /// Allow viewers to change jobs and to pause queues and schedules. Each change is logged.
     #[arg(long)]
     pub(crate) write: bool,
     /// Allowed host name, such as awa.example.org (repeatable). IP addresses and localhost are

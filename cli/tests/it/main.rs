@@ -13,6 +13,7 @@ mod deprecated;
 mod doctor;
 mod guards;
 mod imports;
+mod incidents;
 mod installations;
 mod limits;
 mod metrics;

@@ -1,0 +1,129 @@
+//! What an operator needs during an incident: readable errors, running all retries, and a log of the dashboard's changes.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+
+use awa::tokio_postgres::{self, NoTls};
+use serde_json::{Value, json};
+
+use crate::common::commands::ended;
+use crate::common::{Bench, signal, until};
+
+const TRACEBACK: &str = r#"printf 'Traceback (most recent call last):\n  File "h.py", line 8\n\t\033[1m\nKeyError: currency\n' >&2; exit 198"#;
+
+fn execute(bench: &Bench, script: &str) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let (sql, connection) = tokio_postgres::connect(&bench.url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        sql.batch_execute(&script.replace("S.", &format!("{}.", bench.schema))).await.unwrap();
+    });
+}
+
+/// Enqueues jobs that are `retryable` and due in the distant future.
+fn retryable(bench: &Bench, jobs: usize) -> Vec<i64> {
+    let ids = bench.enqueue(&"{\"kind\":\"k\",\"run_at\":\"2999-01-01T00:00:00Z\"}\n".repeat(jobs));
+    execute(bench, "update S.deferred_jobs set state = 'retryable', attempt = 1, run_lease = 1");
+    ids
+}
+
+#[test]
+fn show_keeps_the_lines_of_an_error_and_names_key_and_worker() {
+    let bench = Bench::new();
+    let ids = bench.enqueue("{\"kind\":\"k\",\"key\":\"a\"}\n{\"kind\":\"k\"}");
+    let show =
+        |job: i64, flags: &[&str]| bench.run(&[&["show", &job.to_string()], flags].concat()).done();
+    assert!(show(ids[0], &[]).out.contains("\nkey           yes"));
+    let plain = show(ids[1], &["--json"]).json();
+    assert_eq!((&plain["has_key"], &plain["worker"]), (&json!(false), &Value::Null));
+    bench.run(&["work", "q", "--drain", "--exec", TRACEBACK]).done();
+    let list = bench.run(&["list", "--state", "failed"]).done().out;
+    assert_eq!(list.lines().nth(1).map(str::trim), Some("KeyError: currency"));
+    let lines = format!("line 8\n{0:18}\\u{{1b}}[1m\n{0:14}KeyError: currency\n", "");
+    assert!(show(ids[1], &[]).out.contains(&lines));
+
+    bench.run(&["retry", &ids[1].to_string()]).done();
+    let worker = bench.start(&["work", "q", "--exec", "exec sleep 600"]);
+    until("the job runs", || bench.count("running") == 1);
+    assert!(show(ids[1], &[]).out.contains(&format!(", process {}", worker.id())));
+    bench.run(&["cancel", &ids[1].to_string()]).done();
+    signal(&worker, "TERM");
+    ended(worker);
+}
+
+#[test]
+fn all_retryable_jobs_are_run_now() {
+    let bench = Bench::new();
+    retryable(&bench, 3);
+    let retry = |flags: &[&str]| {
+        bench.run(&[&["retry", "--state", "retryable", "--all"], flags].concat()).done()
+    };
+    assert!(retry(&["--dry-run"]).out.starts_with("Would run 3 retryable jobs."));
+    assert_eq!(retry(&["--limit", "1"]).out, "Made 1 retryable job available.\n");
+    assert_eq!(retry(&["--json"]).json(), json!({ "retried": 2, "matched": 2, "raced": 0 }));
+    assert_eq!(bench.count("available"), 3);
+}
+
+#[test]
+fn each_change_on_the_dashboard_is_logged_once() {
+    let bench = Bench::new();
+    let ids = retryable(&bench, 250);
+    let trigger = |body: &str| {
+        format!(
+            "create or replace function S.stop() returns trigger language plpgsql as $$ begin {body}; end $$"
+        )
+    };
+    execute(&bench, &trigger("raise 'out of order'"));
+    execute(
+        &bench,
+        &format!(
+            "create trigger stop before delete on S.deferred_jobs for each row when (old.job_id = {}) execute function S.stop()",
+            ids[150]
+        ),
+    );
+    let mut serving = bench.start(&[
+        "serve",
+        "--listen",
+        "127.0.0.1:0",
+        "--json",
+        "--write",
+        "--user-header",
+        "X-User",
+    ]);
+    let mut line = String::new();
+    BufReader::new(serving.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    let url = serde_json::from_str::<Value>(&line).unwrap()["url"].take();
+    let address = url.as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
+    let post = |path: &str, body: &str| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        let head = format!(
+            "host: {address}\r\norigin: http://{address}\r\nx-user: Zoë\r\nconnection: close"
+        );
+        let form = format!(
+            "content-type: application/x-www-form-urlencoded\r\ncontent-length: {}",
+            body.len()
+        );
+        write!(stream, "POST {path} HTTP/1.1\r\n{head}\r\n{form}\r\n\r\n{body}").unwrap();
+        stream.read_to_end(&mut Vec::new()).unwrap();
+    };
+    let mut log = BufReader::new(serving.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut logged = |parts: &[&str]| {
+        let line = log.find(|line| line.contains("awa_page::audit")).unwrap();
+        assert!(parts.iter().chain(&["user=\"Zoë\""]).all(|part| line.contains(part)), "{line}");
+    };
+    post("/queues/pause?queue=q", "reason=outage");
+    logged(&["INFO", r#"action="pause" filter="queue q" count=1"#]);
+    post("/schedules/run?name=a%0Ab", "");
+    logged(&["WARN", r#"action="trigger" filter="schedule a\nb" count=0"#]);
+    let run =
+        |jobs| format!("do=run-now&state=retryable&queue=q&until=4000000000000000&jobs={jobs}");
+    post("/jobs/change", &run(10));
+    logged(&["INFO", r#"action="run-now" filter="retryable jobs in q" count=10"#]);
+    post("/jobs/change", &run(240));
+    logged(&["WARN", "count=100", "out of order"]);
+    execute(&bench, &trigger("perform pg_sleep(20); return old"));
+    post("/jobs/change", &run(140));
+    signal(&serving, "TERM");
+    logged(&["WARN", "count=0", "interrupted"]);
+    assert_eq!(serving.wait().unwrap().code(), Some(0));
+    assert_eq!(log.filter(|line| line.contains("audit")).count(), 0);
+}
