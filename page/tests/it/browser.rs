@@ -1,6 +1,7 @@
 //! The pages in a real browser: on a large screen and on a phone, light and dark, kept up to date, used by keyboard.
 //! Needs `chromium` and `chromedriver`. Pictures are in `target/page`.
 
+mod incident;
 mod shop;
 mod webdriver;
 

@@ -109,6 +109,15 @@ impl Browser {
         assert!(within.is_ok(), "in vain: {expression}");
     }
 
+    /// Waits for the first element that an XPath finds, and clicks it with the mouse.
+    pub async fn click(&self, xpath: &str) {
+        let found = format!("document.evaluate({}, document).iterateNext()", json!(xpath));
+        self.until(&format!("document.readyState === 'complete' && {found}")).await;
+        let element = self.run(&format!("return {found}")).await;
+        let id = element.as_object().unwrap().values().next().unwrap().as_str().unwrap();
+        self.send("POST", &format!("/element/{id}/click"), json!({})).await;
+    }
+
     /// Presses keys, as in the WebDriver protocol: `\u{e004}` is Tab, `\u{e007}` Enter.
     pub async fn press(&self, keys: &str) {
         let both = keys
