@@ -346,7 +346,12 @@ impl Shared {
     }
 
     async fn roll_up(&self) -> Result<DutyReport, Error> {
-        let outcomes = self.client.rollup().await?;
+        let outcomes = self.client.rollup().await;
+        // This also samples the activity, which matters most while something is failing.
+        if let Err(error) = self.forget_keys().await {
+            self.client.log_failed("deleting unused unique keys", &error);
+        }
+        let outcomes = outcomes?;
         for outcome in &outcomes {
             if let RollupOutcome::Deferred { pinned_by } = outcome {
                 tracing::debug!(pinned_by, "a rollup is put off: the horizon is pinned");
@@ -358,9 +363,6 @@ impl Shared {
             s.rolled_up += done;
             done > 0
         });
-        if let Err(error) = self.forget_keys().await {
-            self.client.log_failed("deleting unused unique keys", &error);
-        }
         Ok(DutyReport { done, more: false, next_due: None })
     }
 

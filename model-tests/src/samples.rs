@@ -37,6 +37,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(schedules_and_removals()?);
     steps.extend(limits::all()?);
     steps.extend(activity());
+    steps.extend(searches());
     Ok(steps)
 }
 
@@ -422,10 +423,6 @@ fn operators() -> Result<Vec<Step>, UserError> {
             },
         }));
     }
-    steps.extend(JobState::ALL.map(|state| Step::SearchJobs {
-        filter: ListFilter::newest(state, 50),
-        content: awa_core::ContentFilter::default().args_contain("ada").tagged("red"),
-    }));
     Ok(steps)
 }
 
@@ -440,6 +437,13 @@ fn schedules_and_removals() -> Result<[Step; 7], UserError> {
         Step::MarkRemoved { queue, finished: Some(12) },
         Step::ReadRemovals,
     ])
+}
+
+fn searches() -> impl IntoIterator<Item = Step> {
+    JobState::ALL.map(|state| Step::SearchJobs {
+        filter: ListFilter::newest(state, 50),
+        content: awa_core::ContentFilter::default().args_contain("ada").tagged("red"),
+    })
 }
 
 fn activity() -> [Step; 2] {

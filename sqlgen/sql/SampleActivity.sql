@@ -5,7 +5,8 @@
 -- not finished, so that small queues are exact beside a huge one. Parked jobs get one such round.
 --
 -- $1 bigint: microseconds for which the caller has seen no activity. Each resolution's $2 bigint[]: seconds per period and
--- $3 bigint[]: number of periods. Columns: locked boolean, whether anything was written.
+-- $3 bigint[]: number of periods. Columns: locked boolean, whether anything was written; a setting, which lets the
+-- statements that follow be planned for their parameters again after WaitBriefly.sql.
 with recursive lanes as materialized (
   select l.lane_id, l.queue from {schema}.queue_lanes l where l.{heap_scan}
 ),
@@ -132,4 +133,4 @@ expired as (
                                                    limit 20000
                                                      for update skip locked) as e))
 )
-select exists (select from resolutions) as locked
+select exists (select from resolutions) as locked, set_config('plan_cache_mode', 'auto', true)

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa_core::ask::DeclareQueue;
 use awa_core::{
     Instant, JobFilter, JobId, JobKey, JobState, JobsDigest, KeptToken, KeyedNewJob, Kind, LaneId,
-    ListFilter, NewJob, QueueName, SchemaName, Step, ToldJob, Until,
+    ListFilter, NewJob, QueueName, SchemaName, Span, Step, ToldJob, Until,
 };
 use awa_devpg::Server;
 use awa_driver::tokio_postgres::{Client, SimpleQueryMessage};
@@ -202,6 +202,17 @@ async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
         }
         on.analyze().await;
     }
+}
+
+/// The leader deletes unused keys after a sample, with a limit that a generic plan would ignore.
+#[tokio::test]
+async fn statements_after_a_sample_are_planned_for_their_parameters() {
+    let on = Installation::new("cached_sample").await;
+    on.rows("begin").await;
+    let (steps, mut prepared) =
+        ([Step::WaitBriefly, Step::SampleActivity { idle: Span::ZERO }], Prepared::default());
+    Embedded::new(on.sql.clone()).run(prepared.on(&on.client), &steps).await.unwrap();
+    assert_eq!(on.rows("show plan_cache_mode").await, [["auto"]]);
 }
 
 /// Calls of SQL functions. `N` stands for a new number in each round.
