@@ -50,8 +50,16 @@ fn document() -> impl Strategy<Value = String> {
 /// The args of all jobs, or `None` if the input is not a stream of JSON values.
 fn expected(bytes: &[u8]) -> Option<Vec<Value>> {
     let mut jobs = Vec::new();
-    for value in serde_json::Deserializer::from_slice(bytes).into_iter() {
+    let mut values = serde_json::Deserializer::from_slice(bytes).into_iter();
+    while let Some(value) = values.next() {
+        let next = bytes.get(values.byte_offset());
         match value.ok()? {
+            // serde_json reads `1[]` as two values, but a scalar must be followed by whitespace.
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)
+                if next.is_some_and(|next| !next.is_ascii_whitespace()) =>
+            {
+                return None;
+            }
             Value::Array(items) => jobs.extend(items),
             job => jobs.push(job),
         }
