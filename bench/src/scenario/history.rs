@@ -40,6 +40,20 @@ impl Ending {
         }
         Ok(())
     }
+
+    /// Fails every available job of a queue once, with its retry due in a day.
+    pub(crate) async fn postpone(&mut self, queue: usize) -> Result<()> {
+        let claimer = self.claimers.get_mut(queue).context("the queue has a claimer")?;
+        let delay = Some(Duration::from_secs(86_400).into());
+        loop {
+            let claimed = claimer.claim_jobs(usize::from(limits::CLAIM_ROWS_MAX)).await?;
+            if claimed.is_empty() {
+                return Ok(());
+            }
+            let batch = claimed.iter().map(|job| Finished::failed(job, b"HTTP 503", delay));
+            self.completer.finish(batch.collect()).await?;
+        }
+    }
 }
 
 /// Appends `jobs` jobs by COPY. They go to the queues in turn, one by one: each queue's positions have gaps

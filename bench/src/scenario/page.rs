@@ -22,7 +22,8 @@ use crate::scenario::history::{Ending, forget_claims, rotate};
 use crate::scenario::{Bench, SMALL, fill, metered};
 
 pub(crate) const SCENARIO: &str = "page";
-pub(crate) const NOTE: &str = "fifty times --jobs are retained in 4 queues, ended 100 at a time, one of which failed. While 1,000 jobs/s \
+pub(crate) const NOTE: &str = "fifty times --jobs are retained in 4 queues, ended 100 at a time, one of which failed. Half of --jobs \
+    wait for a retry. While 1,000 jobs/s \
     flow, each page is asked of a router that has read nothing yet: a call lasts until the answer begins. Then a worker process is measured \
     without the page, and while the first page and that of the queues are open, in turn.";
 
@@ -38,6 +39,7 @@ const PATHS: &[&str] = &[
     "/?range=week",
     "/metrics",
     "/queues",
+    "/queue?name=q0",
     "/jobs?state=failed",
     "/jobs?state=available",
     "/jobs?state=completed",
@@ -45,6 +47,7 @@ const PATHS: &[&str] = &[
     "/jobs?state=completed&kind=absent",
     "/jobs/7",
     "/failures",
+    "/failures?queue=q0",
     "/failures/change",
     "/jobs?state=retryable",
     "/jobs?state=failed&args=absent",
@@ -96,7 +99,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     }
     let place = bench.lab.place().await?;
     let ours = Ours::install(&place, QUEUES).await?;
-    write_history(&ours, 50 * bench.jobs).await?;
+    write_history(&ours, 50 * bench.jobs, bench.jobs / 2).await?;
     let work = Work::new(&place.url, QUEUES, 64);
     let mut worker = Processes::spawn(1, &work)?;
     worker.begin(now_us()).await?;
@@ -119,7 +122,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     bench.lab.clear(place).await
 }
 
-async fn write_history(ours: &Ours, jobs: u64) -> Result<()> {
+async fn write_history(ours: &Ours, jobs: u64, retryable: u64) -> Result<()> {
     let (client, mut ending) = (ours.client().await?, Ending::of(ours, QUEUES).await?);
     let batches = jobs.div_ceil(SLOTS * BATCH * QUEUES as u64);
     for _ in 0..SLOTS {
@@ -133,6 +136,8 @@ async fn write_history(ours: &Ours, jobs: u64) -> Result<()> {
         ensure!(rotate(&client, Ring::Queue).await?, "the ring is full");
         client.rollup().await?;
     }
+    fill(ours, 1, retryable, SMALL).await?;
+    ending.postpone(0).await?;
     Ok(())
 }
 
@@ -158,7 +163,8 @@ async fn get(site: SocketAddr, path: &str, accept: &str) -> Result<(Duration, Du
     let mut answer = String::from(char::from(stream.read_u8().await?));
     let first = begun.elapsed();
     stream.read_to_string(&mut answer).await?;
-    let is_shown = answer.contains("<h1>") && !answer.contains("<h1>The database");
+    let is_page = answer.contains("<h1") && !answer.contains("<h1>The database");
+    let is_shown = is_page || answer.contains("\nawa_db_jobs{");
     ensure!(answer.starts_with("HTTP/1.1 2") && is_shown, "{path}: {answer}");
     Ok((first, begun.elapsed()))
 }
