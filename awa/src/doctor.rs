@@ -74,7 +74,12 @@ impl Client {
     /// See [`Client::diagnose`].
     pub async fn diagnose_with(&self, options: DiagnoseOptions) -> Result<Vec<Finding>, Error> {
         let silent_us = self.heartbeats().silent_after.us();
-        looks::examine(self.checkout().await?, options, silent_us, self.sessions().is_some()).await
+        let (session, has_own_pool) = (self.checkout().await?, self.sessions().is_some());
+        let mut found = looks::examine(session, options, silent_us, has_own_pool).await?;
+        for finding in &mut found {
+            finding.mend = finding.mend.take().map(|command| self.addressed(command));
+        }
+        Ok(found)
     }
 
     /// Lists the job kinds that workers claimed but could not run (at most 100, oldest first).

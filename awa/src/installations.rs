@@ -130,6 +130,12 @@ impl Installations {
         self.list.iter().map(|installation| &*installation.name)
     }
 
+    /// The names with their clients, without connecting or checking the schema. Use
+    /// [`Installations::client`] before you run jobs or change anything.
+    pub fn clients(&self) -> impl Iterator<Item = (&str, &Client)> {
+        self.list.iter().map(|installation| (&*installation.name, &installation.client))
+    }
+
     /// Returns an installation's client. The first successful call connects and checks the schema.
     ///
     /// # Errors

@@ -194,13 +194,13 @@ pub use awa_driver::core::ops::{
 pub use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
 };
-pub use awa_driver::core::{ContentFilter, FoundJob};
 pub use awa_driver::core::{
     ActivityRange, DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState,
     JobTimes, Kind, ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule,
     ScheduleState, ScheduleStatus, SchemaName, StoredRetention, TerminalFilter, UnreadableJob,
     Until, UserError, WorkerId,
 };
+pub use awa_driver::core::{ContentFilter, FoundJob};
 pub use awa_driver::{
     Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,
     UnknownVersion, grants_script, migration_script, tokio_postgres,

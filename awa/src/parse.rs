@@ -132,9 +132,12 @@ impl TimeParser {
         if let Some(timestamp) = calendar::parse(text, self) {
             return timestamp.map(When::At);
         }
-        let (is_ahead, text) = match text.split_at_checked(3) {
-            Some((word, rest)) if word.eq_ignore_ascii_case("in ") => (true, rest.trim_start()),
-            Some(_) | None => (false, text),
+        let (is_ahead, text) = match (text.split_at_checked(3), text.strip_suffix(" from now")) {
+            (Some((word, rest)), _) if word.eq_ignore_ascii_case("in ") => {
+                (true, rest.trim_start())
+            }
+            (_, Some(rest)) => (true, rest.trim_end()),
+            (_, None) => (false, text),
         };
         let is_clock = text.starts_with(|c: char| c.is_ascii_digit())
             && text.split_whitespace().next().is_some_and(|word| word.contains(':'));

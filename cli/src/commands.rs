@@ -323,7 +323,11 @@ fn no_such(job: JobId) -> String {
 }
 
 fn not_found(place: &Place, job: JobId) -> Done {
-    place.say(&no_such(job), &json!({ "job": job.0, "found": false }))?;
+    let text = match place.list.as_slice() {
+        [listed] => format!("{}: {}", listed.name, no_such(job)),
+        _ => no_such(job),
+    };
+    place.say(&text, &json!({ "job": job.0, "found": false }))?;
     Ok(ExitCode::from(NOT_FOUND))
 }
 

@@ -6,8 +6,11 @@ use std::sync::OnceLock;
 
 use crate::options::{Options, SCHEMA_VARIABLE};
 
-/// The flags that select this process's installation. Unset if a plain `awa` does.
-static FLAG: OnceLock<String> = OnceLock::new();
+/// The flags that select this process's installation. Empty if a plain `awa` does.
+static FLAGS: OnceLock<Vec<String>> = OnceLock::new();
+
+/// The library begins a command with at most `--on` and `--schema`.
+const FLAGS_MAX: usize = 2;
 
 pub(crate) fn init(Options { schema, selection, .. }: &Options) {
     let is_default = std::env::var_os(SCHEMA_VARIABLE).is_none_or(|default| default == "awa");
@@ -17,10 +20,7 @@ pub(crate) fn init(Options { schema, selection, .. }: &Options) {
     let names: BTreeSet<_> =
         selection.on.iter().chain(selection.of_jobs.iter().flatten()).collect();
     let on = names.first().filter(|_| names.len() == 1).map(|name| flag("on", name));
-    let flags: Vec<_> = [schema, list, on].into_iter().flatten().collect();
-    if !flags.is_empty() {
-        FLAG.get_or_init(|| flags.join(" "));
-    }
+    FLAGS.get_or_init(|| [schema, list, on].into_iter().flatten().collect());
 }
 
 fn flag(name: &str, value: &str) -> String {
@@ -33,7 +33,7 @@ fn flag(name: &str, value: &str) -> String {
 
 /// Completes each command in backticks. Don't pass text that shows a job's data.
 pub(crate) fn in_text(text: &str) -> String {
-    FLAG.get().map_or_else(|| text.to_owned(), |flag| insert(flag, text))
+    insert(FLAGS.get().map_or(&[], Vec::as_slice), text)
 }
 
 /// Completes a command that stands alone.
@@ -41,15 +41,18 @@ pub(crate) fn command(command: &str) -> String {
     in_text(&format!("`{command}")).split_off(1)
 }
 
-fn insert(flag: &str, text: &str) -> String {
+fn name_of(flag: &str) -> &str {
+    flag.split_once('=').map_or(flag, |(name, _)| name)
+}
+
+fn insert(flags: &[String], text: &str) -> String {
     let mut parts = text.split("`awa ");
     let start = parts.next().unwrap_or_default().to_owned();
     parts.fold(start, |text, part| {
-        if part.starts_with("--schema") {
-            format!("{text}`awa {part}")
-        } else {
-            format!("{text}`awa {flag} {part}")
-        }
+        let given = || part.split([' ', '`']).take(FLAGS_MAX).map(name_of);
+        let missing = flags.iter().filter(|flag| given().all(|name| name != name_of(flag)));
+        let missing: String = missing.flat_map(|flag| [flag, " "]).collect();
+        format!("{text}`awa {missing}{part}")
     })
 }
 
@@ -62,6 +65,10 @@ mod tests {
         let text = "run `awa show 1` or `awa --schema x migrate`, not awa itself";
         let expected =
             r"run `awa --schema='it'\''s' show 1` or `awa --schema x migrate`, not awa itself";
-        assert_eq!(insert(&flag("schema", "it's"), text), expected);
+        assert_eq!(insert(&[flag("schema", "it's")], text), expected);
+        let flags = [flag("schema", "x"), flag("on", "eu")];
+        assert_eq!(insert(&flags, "`awa --schema=x resume`"), "`awa --on=eu --schema=x resume`");
+        let text = "`awa --on=us --schema=x resume`";
+        assert_eq!(insert(&flags, text), text);
     }
 }

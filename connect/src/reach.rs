@@ -61,7 +61,7 @@ impl Reach {
         let (mut state, error) = (self.state(), format!("{error:#}"));
         let lasted = state.outage.get_or_insert_with(Instant::now).elapsed();
         if let Some(failures) = state.failures.record(ANY_SERVER, &error) {
-            tracing::warn!(%error, ?lasted, failures, "PostgreSQL can't be reached: trying on");
+            tracing::warn!(%error, ?lasted, failures, "PostgreSQL can't be reached");
         }
     }
 }

@@ -39,6 +39,8 @@ pub(super) fn one_line(text: &str) -> String {
     out
 }
 
+const TO_PSQL: &str = " | psql \"$DATABASE_URL\"";
+
 /// A command of `awa` for a shell. Its names may hold anything.
 pub(super) struct Command(String);
 
@@ -64,17 +66,29 @@ impl Command {
 
     /// Has `psql` run the SQL that the command prints.
     pub(super) fn run_by_psql(self) -> Self {
-        Self(format!("{} | psql \"$DATABASE_URL\"", self.0))
+        Self(self.0 + TO_PSQL)
     }
 }
 
 impl crate::Client {
-    /// Returns the `awa` command with these words, and `--schema` if it is needed. Intended for
-    /// `awa-page`.
+    /// Returns the `awa` command with these words, and `--schema` and `--on` if they are needed.
+    /// Intended for `awa-page`.
     #[doc(hidden)]
     #[must_use]
     pub fn command_line(&self, words: &str) -> String {
-        Command::new(self.sql().schema(), words).0
+        self.addressed(Command::new(self.sql().schema(), words).0)
+    }
+
+    /// Restricts an `awa` command to this client's installation, if it belongs to a list.
+    pub(super) fn addressed(&self, command: String) -> String {
+        match (self.installation(), command.strip_prefix("awa ")) {
+            (Some(name), Some(words)) => match words.strip_suffix(TO_PSQL) {
+                // With a list, that variable may lead to another database.
+                Some(words) => format!("awa {words} | psql URL_OF_{name}"),
+                None => format!("awa --on={name} {words}"),
+            },
+            (None, _) | (_, None) => command,
+        }
     }
 }
 

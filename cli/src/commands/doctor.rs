@@ -46,16 +46,11 @@ pub(super) async fn doctor(place: &Place, options: &Doctor) -> Done {
         failed_retention: Duration::from_secs(options.retention.failed_retention_s),
         dead_letter_retention: Duration::from_secs(options.retention.dead_letter_retention_s),
     };
-    let found = awa::diagnose(place.url(), schema.as_str(), connections, limits).await;
-    let mut found =
-        found.map_err(|error| crate::output::Failed::from(error).with_code(NOT_ASKED))?;
-    if let ([listed], Some(_)) = (place.list.as_slice(), &place.answer) {
-        for mend in found.iter_mut().filter_map(|found| found.mend.as_mut()) {
-            if let Some(command) = mend.strip_prefix("awa ") {
-                *mend = format!("awa --on={} {command}", listed.name);
-            }
-        }
-    }
+    let found = match place.installations()?.clients().next() {
+        Some((_, client)) => client.diagnose_with(limits).await,
+        None => awa::diagnose(place.url(), schema.as_str(), connections, limits).await,
+    };
+    let found = found.map_err(|error| crate::output::Failed::from(error).with_code(NOT_ASKED))?;
     let text: Vec<_> = found.iter().map(told).collect();
     let text = if text.is_empty() { "No problems found.".to_owned() } else { text.join("\n") };
     place.say(&text, &found.iter().map(fields).collect::<Vec<_>>())?;

@@ -1,6 +1,6 @@
 //! Waits until an installation has no work left, so that it can be retired: `awa drain`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ pub(crate) struct Drain {
 #[derive(PartialEq)]
 struct Left {
     counts: BTreeMap<String, QueueCounts>,
+    paused: BTreeSet<String>,
     /// Schedules that are not paused.
     schedules: Vec<String>,
     /// Whether a request or a wake-up is pending, which may make a job live again.
@@ -49,8 +50,10 @@ impl Left {
         }
         let read = client.run(ReadNextDue).await?;
         let (_, _, is_pending) = read.map_err(|why| Error::refused("look for wake-ups", why))?;
+        let paused = queues.iter().filter(|status| !status.pauses.is_empty());
         Ok(Self {
             counts,
+            paused: paused.map(|status| status.queue.as_str().to_owned()).collect(),
             schedules: schedules.into_iter().map(|it| it.name).collect(),
             is_pending,
         })
@@ -73,7 +76,8 @@ impl Left {
         let of_queue = |(queue, states): (&str, BTreeMap<&str, i64>)| {
             let states: Vec<_> =
                 states.iter().map(|(state, jobs)| format!("{jobs} {state}")).collect();
-            format!("queue {}: {}", shown(queue), states.join(", "))
+            let paused = if self.paused.contains(queue) { " (paused)" } else { "" };
+            format!("queue {}{paused}: {}", shown(queue), states.join(", "))
         };
         let of_schedule = |name: &String| format!("schedule {}: pause or remove it", shown(name));
         let pending =
@@ -99,7 +103,8 @@ pub(super) async fn drain(place: &Place, options: &Drain) -> Done {
                 break (left, false);
             }
             if before.is_none() && place.progress.is_told() {
-                eprintln!("awa: waiting for\n  {}", lines.join("\n  "));
+                let on = place.list.first().map(|listed| format!("{}: ", listed.name));
+                eprintln!("awa: {}waiting for\n  {}", on.unwrap_or_default(), lines.join("\n  "));
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }

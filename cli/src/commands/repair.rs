@@ -14,6 +14,7 @@ use crate::draw::thousands;
 use crate::options::{Discard, Retry, Which};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
 use crate::progress::Unit;
+use crate::suggest;
 use crate::wording::{RetryFailed, counted};
 
 /// A job could not be looked at.
@@ -264,6 +265,9 @@ async fn left_alone(client: &Client, job: JobId, done: &str) -> Result<(String, 
                 JobState::Failed | JobState::Cancelled => {
                     format!("Job {job} changed state concurrently; check it and try again.")
                 }
+                JobState::Retryable if done == "retried" => suggest::in_text(&format!(
+                    "Job {job} is retryable: only failed and cancelled jobs can be retried. To run it now, use `awa reschedule {job}`."
+                )),
                 state @ (JobState::Available
                 | JobState::Scheduled
                 | JobState::Retryable

@@ -230,8 +230,13 @@ fn a_time_is_given_once_and_well() {
     let no_zone = refused(r#"{"kind":"k","run_at":"2026-11-30 08:15"}"#).to_string();
     assert!(no_zone.starts_with("line 1, column 22: $.run_at: "), "{no_zone}");
     assert!(no_zone.contains("no time zone"), "{no_zone}");
-    for field in [r#""run_at":"in 10 min""#, r#""in_s":"10m""#, r#""in_s":"600""#, r#""in_s":6e2"#]
-    {
+    for field in [
+        r#""run_at":"in 10 min""#,
+        r#""run_at":"10 minutes from now""#,
+        r#""in_s":"10m""#,
+        r#""in_s":"600""#,
+        r#""in_s":6e2"#,
+    ] {
         let read = jobs(&format!(r#"{{"kind":"k",{field}}}"#));
         assert_eq!(read[0].due, Due::After(Duration::from_secs(600)), "{field}");
     }

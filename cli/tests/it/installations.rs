@@ -93,6 +93,8 @@ fn a_job_is_addressed_with_its_installation() {
     shards.run(&["cancel", "eu/1", "2"]).fails(2, &["same installation"]);
     shards.run(&["cancel", "eu/1", "--on", "us"]).fails(2, &["same installation"]);
     shards.run(&["cancel", "asia/1"]).fails(65, &["asia", "eu, us"]);
+    shards.run(&["queues", "--on", "eu,us"]).fails(65, &["once for each name"]);
+    assert!(shards.run(&["show", "eu/9"]).out.starts_with("eu: Job 9 was not found"));
     shards.eu.run(&["cancel", "us/1"]).fails(2, &["no list"]);
     shards.run(&["cancel", "us/1"]).done();
     assert_eq!((shards.eu.count("available"), shards.us.count("cancelled")), (1, 1));
@@ -118,4 +120,6 @@ fn one_worker_drains_all_installations() {
     assert_eq!(ran, ["eu/1", "us/1"]);
     assert_eq!(drain("eu").done().out, "No work is left.\n");
     assert_eq!(drain("us").out, "Timed out waiting for\n  queue q: 1 scheduled\n");
+    shards.us.run(&["pause", "q", "--reason", "r"]).done();
+    assert!(drain("us").out.contains("queue q (paused): 1 scheduled"));
 }

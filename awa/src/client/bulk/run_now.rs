@@ -26,8 +26,9 @@ impl Client {
     /// Makes the `retryable` jobs that match `filter` available without waiting for their backoff,
     /// for example after an outage. Each transaction takes up to 100 jobs, lowest ids first.
     ///
-    /// Attempt counts and errors are unchanged, and pauses and limits still apply. A job that fails
-    /// again during the call is not promoted twice.
+    /// Attempt counts and errors are unchanged, and pauses and limits still apply. The call promotes
+    /// each job at most once. A job that becomes due, runs and is deferred again just before its
+    /// turn skips that new delay.
     ///
     /// # Errors
     /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).

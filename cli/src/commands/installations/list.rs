@@ -37,8 +37,9 @@ pub(crate) fn select(selection: &Selection, has_url: bool) -> Result<Vec<Listed>
     let is_listed = |name: &String| list.iter().any(|listed| listed.name == *name);
     if let Some(name) = selection.on.iter().chain(of_jobs.clone()).find(|name| !is_listed(name)) {
         let (path, names) = (path.display(), names(&list));
+        let hint = if name.contains(',') { ". Give --on once for each name" } else { "" };
         return Err(Failed::input(format!(
-            "{path} has no installation {name:?}; it lists {names}"
+            "{path} has no installation {name:?}; it lists {names}{hint}"
         )));
     }
     if let Some(&first) = of_jobs.first() {
@@ -94,11 +95,20 @@ fn parse(text: &str) -> Result<Vec<Listed>, String> {
                 "line {number}: write NAME = URL, as in eu = postgresql://db-eu/shop"
             ));
         }
+        if has_comment(url) {
+            return Err(format!("line {number}: put the comment on a line of its own"));
+        }
         checked =
             checked.with(name, url, "awa").map_err(|error| format!("line {number}: {error:#}"))?;
         list.push(Listed { name: name.to_owned(), url: url.to_owned() });
     }
     if list.is_empty() { Err("it lists no installation".to_owned()) } else { Ok(list) }
+}
+
+/// Whether a word begins with `#`. A quoted value, such as a password, may contain one.
+fn has_comment(url: &str) -> bool {
+    let after_quotes = url.rsplit('\'').next().unwrap_or(url);
+    after_quotes.contains(" #") || after_quotes.contains("\t#")
 }
 
 fn unquoted(text: &str) -> &str {
@@ -126,6 +136,7 @@ mod tests {
             ("host=b password=secret", "NAME = URL"),
             ("us postgresql://ada:secret@b/shop", "NAME = URL"),
             ("us =", "NAME = URL"),
+            ("us = postgresql://ada:secret@b/shop # Ohio", "comment"),
             ("u/s = postgresql://ada:secret@b/shop", "cannot name an installation"),
             ("eu = postgresql://ada:secret@b/shop", "\"eu\""),
             ("us = postgresql://ada:secret@b:port/shop", "port"),
@@ -137,5 +148,6 @@ mod tests {
             );
         }
         assert!(parse("# none").is_err());
+        assert!(parse("eu = host=a password='b #c' user=d").is_ok());
     }
 }
