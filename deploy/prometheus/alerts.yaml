@@ -1,15 +1,15 @@
 # Prometheus alert rules for Awa. Add this file to rule_files, and adjust the thresholds to your queues.
 #
-# The rules assume one installation. Each gauge is taken from the dashboard (awa_db_*) if it is scraped, and otherwise
-# from the maintenance leader. See docs/reference/metrics.md.
+# Each gauge is taken from the dashboard (awa_db_*) if it is scraped, and otherwise from the maintenance leader. With a
+# list of installations, each alerts separately. See docs/reference/metrics.md.
 groups:
   - name: awa
     rules:
       - alert: AwaAttemptsFailing
         expr: |
-          sum by (queue) (increase(awa_attempts_total{outcome=~"retried|failed"}[5m]))
-            / sum by (queue) (increase(awa_attempts_total{outcome=~"completed|retried|failed"}[5m])) >= 0.25
-          and sum by (queue) (increase(awa_attempts_total{outcome=~"retried|failed"}[5m])) >= 10
+          sum by (installation, queue) (increase(awa_attempts_total{outcome=~"retried|failed"}[5m]))
+            / sum by (installation, queue) (increase(awa_attempts_total{outcome=~"completed|retried|failed"}[5m])) >= 0.25
+          and sum by (installation, queue) (increase(awa_attempts_total{outcome=~"retried|failed"}[5m])) >= 10
         for: 5m
         labels:
           severity: warning
@@ -19,9 +19,9 @@ groups:
 
       - alert: AwaJobsWaiting
         expr: |
-          (max by (queue) (awa_db_oldest_waiting_seconds) or sum by (queue) (awa_oldest_waiting_seconds)) > 300
-          unless (max by (queue) (awa_db_paused) or sum by (queue) (awa_paused)) > 0
-          unless (max by (queue) (awa_db_limited) or sum by (queue) (awa_limited)) > 0
+          (max by (installation, queue) (awa_db_oldest_waiting_seconds) or sum by (installation, queue) (awa_oldest_waiting_seconds)) > 300
+          unless (max by (installation, queue) (awa_db_paused) or sum by (installation, queue) (awa_paused)) > 0
+          unless (max by (installation, queue) (awa_db_limited) or sum by (installation, queue) (awa_limited)) > 0
         for: 5m
         labels:
           severity: warning
@@ -31,9 +31,9 @@ groups:
 
       - alert: AwaQueueWithoutWorkers
         expr: |
-          (max by (queue) (awa_db_jobs{state="available"}) or sum by (queue) (awa_jobs{state="available"})) > 0
-          and (max by (queue) (awa_db_workers) or sum by (queue) (awa_workers)) == 0
-          unless (max by (queue) (awa_db_paused) or sum by (queue) (awa_paused)) > 0
+          (max by (installation, queue) (awa_db_jobs{state="available"}) or sum by (installation, queue) (awa_jobs{state="available"})) > 0
+          and (max by (installation, queue) (awa_db_workers) or sum by (installation, queue) (awa_workers)) == 0
+          unless (max by (installation, queue) (awa_db_paused) or sum by (installation, queue) (awa_paused)) > 0
         for: 5m
         labels:
           severity: critical
@@ -43,8 +43,8 @@ groups:
 
       - alert: AwaRingFull
         expr: |
-          max by (ring) (awa_db_ring_slots{state="pruned"}) == 0
-          or (sum by (ring) (awa_ring_slots{state="pruned"}) == 0 and sum by (ring) (awa_ring_slots) > 0)
+          max by (installation, ring) (awa_db_ring_slots{state="pruned"}) == 0
+          or (sum by (installation, ring) (awa_ring_slots{state="pruned"}) == 0 and sum by (installation, ring) (awa_ring_slots) > 0)
         for: 15m
         labels:
           severity: critical
@@ -53,7 +53,7 @@ groups:
           description: Its open slot grows without limit. Run awa doctor to see what blocks pruning.
 
       - alert: AwaAttemptsRescued
-        expr: sum(increase(awa_rescued_total[15m])) > 0
+        expr: sum by (installation) (increase(awa_rescued_total[15m])) > 0
         for: 30m
         labels:
           severity: warning
@@ -62,13 +62,22 @@ groups:
           description: The leader has been rescuing attempts for half an hour. Check the workers' logs and memory limits.
 
       - alert: AwaDoctorUrgent
-        expr: max by (problem) (awa_db_findings{severity="urgent"}) > 0
+        expr: max by (installation, problem) (awa_db_findings{severity="urgent"}) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: "The doctor reports an urgent problem: {{ $labels.problem }}"
           description: The dashboard's overview and awa doctor show the details and a remedy.
+
+      - alert: AwaInstallationUnreachable
+        expr: max by (installation) (awa_db_up) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The dashboard cannot read installation {{ $labels.installation }}"
+          description: Its first page shows the error.
 
       - alert: AwaNoMetrics
         expr: absent(awa_db_ring_slots) and absent(sum(awa_ring_slots) > 0)

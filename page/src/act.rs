@@ -65,7 +65,7 @@ async fn change_job<F>(
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
-    let record = Record::new(&viewer, action, format!("job {job}"));
+    let record = Record::new(&app, &viewer, action, format!("job {job}"));
     let changed = logged(&app, record, |client| change(client, JobId(job))).await;
     respond(&app, &viewer, (Section::Jobs, &format!("Job {job}")), changed.map(|()| next))
 }

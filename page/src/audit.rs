@@ -9,6 +9,7 @@ use crate::secrets::redacted;
 
 /// The line is written when this is dropped, so that a change cut short by a shutdown is logged too.
 pub(crate) struct Record {
+    installation: Option<String>,
     user: Option<String>,
     action: &'static str,
     filter: String,
@@ -19,9 +20,10 @@ pub(crate) struct Record {
 
 impl Record {
     /// `filter` describes what the action applies to.
-    pub(crate) fn new(viewer: &Viewer, action: &'static str, filter: String) -> Self {
+    pub(crate) fn new(app: &App, viewer: &Viewer, action: &'static str, filter: String) -> Self {
         let (user, error) = (viewer.user.clone(), Some("interrupted".to_owned()));
-        Self { user, action, filter: redacted(filter), count: Arc::default(), error }
+        let installation = app.client.installation().map(str::to_owned);
+        Self { installation, user, action, filter: redacted(filter), count: Arc::default(), error }
     }
 
     pub(crate) fn counter(&self) -> Arc<AtomicU64> {
@@ -42,9 +44,12 @@ impl Drop for Record {
         // Fields of type `&str` are quoted and escaped, so they cannot forge a line.
         let (user, filter) = (self.user.as_deref().unwrap_or("-"), self.filter.as_str());
         let (action, count) = (self.action, self.count.load(Ordering::Relaxed));
+        let installation = self.installation.as_deref();
         match self.error.as_deref() {
-            None => tracing::info!(user, action, filter, count, "change made"),
-            Some(error) => tracing::warn!(user, action, filter, count, error, "change failed"),
+            None => tracing::info!(installation, user, action, filter, count, "change made"),
+            Some(error) => {
+                tracing::warn!(installation, user, action, filter, count, error, "change failed")
+            }
         }
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::{
-    ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, JobError, JobId,
-    JobRow, JobState, ListFilter, QueueStatus, Severity, StoredRetention, UnreadableJob,
-    WaitReason, WorkerStatus, Workflow,
+    ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
+    JobError, JobId, JobRow, JobState, ListFilter, QueueStatus, Severity, StoredRetention,
+    UnreadableJob, WaitReason, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -170,6 +170,7 @@ pub(crate) struct Errors {
 
 /// The readings of all pages.
 pub(crate) struct Feed {
+    schema: Shared<(), ()>,
     queues: Shared<(), Queues>,
     flows: Arc<Mutex<Flows>>,
     groups: Shared<(), Groups>,
@@ -189,6 +190,7 @@ impl Default for Feed {
     fn default() -> Self {
         let (second, seconds) = (Duration::from_secs(1), Duration::from_secs(5));
         Self {
+            schema: Shared::new(60 * second),
             queues: Shared::new(second),
             flows: Arc::default(),
             groups: Shared::new(seconds),
@@ -320,6 +322,12 @@ impl Feed {
         self.schedules.last.lock().await.clear();
     }
 
+    /// Checks the schema of a listed installation. Once that succeeds, it needs no query.
+    pub(crate) async fn schema(&self, all: &Installations, name: &str) -> Reading<()> {
+        let (all, name) = (all.clone(), name.to_owned());
+        self.schema.get((), async move { all.client(&name).await.map(drop) }).await
+    }
+
     pub(crate) async fn found(&self, client: &Client, filter: ListFilter) -> Reading<Found> {
         let (client, wanted) = (client.clone(), filter.clone());
         self.found.get(filter, async move { client.list_with_args(wanted).await }).await
@@ -335,7 +343,7 @@ impl Feed {
     pub(crate) async fn job(&self, client: &Client, job: JobId) -> Reading<OneJob> {
         let client = client.clone();
         let read = async move {
-            let (now, row) = (client.database_time().await?, client.load(job).await?);
+            let (row, now) = (client.load(job).await?, client.database_time().await?);
             let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
             let wait_reason = if is_available { client.wait_reason(job).await? } else { None };
             let has_key = match &row {

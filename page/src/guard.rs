@@ -211,7 +211,11 @@ mod tests {
     use super::*;
 
     fn headers(of: &[(&'static str, &str)]) -> HeaderMap {
-        of.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+        of.iter()
+            .map(|(name, value)| {
+                (name.parse().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap())
+            })
+            .collect()
     }
 
     fn is_answered(method: &Method, of: &[(&'static str, &str)]) -> bool {

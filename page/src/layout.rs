@@ -123,7 +123,7 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
         a.skip href="#main" { "Skip to content" }
         span { strong { "Awa" } " " small { (shown(&settings.place)) } }
         nav aria-label="Pages" {
-            @for section in Section::ALL {
+            @for section in Section::ALL.into_iter().filter(|_| !app.is_totals()) {
                 @let (name, path) = section.name_and_path();
                 a href={ (viewer.root) (path) } aria-current=[(section == current).then_some("page")] {
                     (name) @if section == Section::Now && urgent > 0 { " " b { (urgent) } }
@@ -139,6 +139,7 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
             button.small #times type="button" title="Switch between relative and exact times" { "12:00" }
             button.small #theme type="button" title="Switch between light and dark themes" aria-label="Switch between light and dark themes" { "◐" }
         }
+        @if let Some(listed) = &app.listed { (listed.switcher(app, viewer, current.name_and_path().1)) }
     }
 }
 

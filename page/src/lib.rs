@@ -12,6 +12,8 @@
 //! # }
 //! ```
 //!
+//! [`router_for`] serves several installations.
+//!
 //! Viewers share query results, and slow queries are repeated less often. Searches run in 150 ms
 //! slices, at most two at a time, and stop when the viewer leaves.
 //!
@@ -28,6 +30,7 @@ mod conditions;
 mod feed;
 mod flow;
 mod guard;
+mod installations;
 mod layout;
 mod limited;
 mod live;
@@ -51,8 +54,11 @@ use axum::middleware::from_fn_with_state;
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use crate::feed::{Feed, Findings, Reading};
+use crate::installations::Listed;
+pub use crate::installations::router_for;
 use crate::searches::Searches;
 
 /// Dashboard settings.
@@ -136,6 +142,7 @@ impl fmt::Debug for Login {
 struct App {
     client: Client,
     settings: Settings,
+    listed: Option<Listed>,
     feed: Feed,
     searches: Searches,
     changes: bulk::Changes,
@@ -161,10 +168,32 @@ impl Retention {
 
 /// Age from which on findings are not shown any more: nobody has looked for some time.
 const FINDINGS_OLD: Duration = Duration::from_secs(300);
+/// Findings get this old only if nobody is watching, or the doctor is slow.
+const FINDINGS_STALE: Duration = Duration::from_secs(12);
+/// How long a request waits for the replacement of stale findings.
+const REFRESH_WITHIN: Duration = Duration::from_secs(1);
 /// Text that stands for an error of a hidden kind.
 const HIDDEN: &str = "hidden for jobs of this kind";
 
 impl App {
+    fn new(client: Client, settings: Settings, listed: Option<Listed>) -> Arc<Self> {
+        Arc::new(Self {
+            client: if settings.may_write { client } else { client.read_only() },
+            settings,
+            listed,
+            searches: Searches::default(),
+            changes: bulk::Changes::default(),
+            feed: Feed::default(),
+            last_findings: Mutex::default(),
+            urgent: AtomicUsize::new(0),
+        })
+    }
+
+    /// Whether this is the page of totals, which belongs to no installation.
+    fn is_totals(&self) -> bool {
+        self.listed.as_ref().is_some_and(|listed| listed.is_root)
+    }
+
     fn is_hidden(&self, kind: &str) -> bool {
         self.settings.hidden_kinds.iter().any(|hidden| hidden == kind)
     }
@@ -197,10 +226,11 @@ impl App {
         }
     }
 
-    /// The last findings. Only the first who asks waits for them.
+    /// The last findings. Only the first who asks waits for them, and others briefly if they are stale.
     async fn findings(&self) -> Reading<Findings> {
         match self.last_findings().await {
-            Some(last) => Ok(last),
+            Some(last) if last.read_at.elapsed() < FINDINGS_STALE => Ok(last),
+            Some(last) => timeout(REFRESH_WITHIN, self.diagnose()).await.unwrap_or(Ok(last)),
             None => self.diagnose().await,
         }
     }
@@ -228,7 +258,7 @@ impl App {
 
     /// Looks for new findings beside other work, which on a sick server takes seconds that no page should wait.
     async fn refresh_findings(self: &Arc<Self>) {
-        if self.feed.is_diagnosis_due().await {
+        if !self.is_totals() && self.feed.is_diagnosis_due().await {
             let app = Arc::clone(self);
             // An error is shown by the page of the findings.
             tokio::spawn(async move { app.diagnose().await.is_ok() });
@@ -242,16 +272,10 @@ impl App {
 /// Open tabs share their queries, so more viewers add no database load. With no viewers, the
 /// dashboard runs no queries.
 pub fn router(client: Client, settings: Settings) -> Router {
-    let may_write = settings.may_write;
-    let app = Arc::new(App {
-        client: if may_write { client } else { client.read_only() },
-        settings,
-        searches: Searches::default(),
-        changes: bulk::Changes::default(),
-        feed: Feed::default(),
-        last_findings: Mutex::default(),
-        urgent: AtomicUsize::new(0),
-    });
+    dashboard(App::new(client, settings, None))
+}
+
+fn dashboard(app: Arc<App>) -> Router {
     let mut router = Router::new()
         .route("/", get(views::now))
         // The same page under a name: a router that is mounted at `/awa` doesn't answer `/awa/`.
@@ -265,16 +289,23 @@ pub fn router(client: Client, settings: Settings) -> Router {
         .route("/schedules", get(views::schedules))
         .route("/failures", get(views::failures))
         .route("/ring", get(views::ring))
-        .route("/workers", get(views::workers))
+        .route("/workers", get(views::workers));
+    if app.settings.may_write {
+        router = router.merge(act::routes()).merge(bulk::routes());
+    }
+    let state = || Arc::clone(&app);
+    let router = router.route_layer(from_fn_with_state(state(), conditions::pin_relative_times));
+    guarded(router.route_layer(from_fn_with_state(state(), installations::require_schema)), app)
+}
+
+/// Adds the routes that need no database, and the checks of every request's origin and login.
+fn guarded(routes: Router<Arc<App>>, app: Arc<App>) -> Router {
+    let router = routes
         .route("/page.css", get(|| asset("text/css", include_str!("../assets/page.css"))))
         .route("/page.js", get(|| asset("text/javascript", include_str!("../assets/page.js"))))
         .route("/sign-in", post(session::sign_in))
         .route("/sign-out", post(session::sign_out));
-    if may_write {
-        router = router.merge(act::routes()).merge(bulk::routes());
-    }
     let router = router.fallback(layout::not_found).method_not_allowed_fallback(layout::not_found);
-    let router = router.layer(from_fn_with_state(Arc::clone(&app), conditions::pin_relative_times));
     let guarded = router.layer(from_fn_with_state(Arc::clone(&app), guard::guard));
     guarded.route("/health", get(session::health)).with_state(app)
 }

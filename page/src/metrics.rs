@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use awa::QueueStatus;
 use awa::engine::SlotState;
@@ -14,40 +15,76 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 
 use crate::feed::{Findings, Slots};
+use crate::installations::read_each;
 use crate::limited::Limited;
 use crate::{App, layout};
 
+/// How long a scrape of several installations waits for one: half of Prometheus's default timeout.
+const READ_WITHIN: Duration = Duration::from_secs(5);
+
 pub(crate) async fn metrics(State(app): State<Arc<App>>) -> Response {
     app.refresh_findings().await;
-    let slots = async { app.feed.slots(&app.client, app.retention().await?.failed).await };
-    let (queues, slots, findings) =
-        match tokio::try_join!(app.feed.queues(&app.client), slots, app.findings()) {
-            Ok(read) => read,
-            Err(error) => {
-                return layout::plain(StatusCode::SERVICE_UNAVAILABLE, &format!("{error:#}"));
-            }
-        };
-    let mut gauges = Gauges::default();
-    for status in &queues.all {
-        gauges.queue(status, queues.limited.get(status.queue.as_str()));
+    match Gauges::read(app).await {
+        Ok(gauges) => respond([gauges]),
+        Err(error) => layout::plain(StatusCode::SERVICE_UNAVAILABLE, &format!("{error:#}")),
     }
-    gauges.ring(&slots);
-    gauges.findings(&findings);
-    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], gauges.render()).into_response()
 }
 
-/// Values by metric name and rendered labels.
-#[derive(Default)]
-struct Gauges(BTreeMap<&'static str, BTreeMap<String, f64>>);
+/// An installation that cannot be read has only `awa_db_up`.
+pub(crate) async fn of_all(State(root): State<Arc<App>>) -> Response {
+    let read = read_each(&root, READ_WITHIN, Gauges::read).await;
+    respond(read.into_iter().map(|(app, read)| read.unwrap_or_else(|_| Gauges::new(&app, false))))
+}
+
+fn respond(all: impl IntoIterator<Item = Gauges>) -> Response {
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], render(all)).into_response()
+}
+
+fn render(all: impl IntoIterator<Item = Gauges>) -> String {
+    let mut lines = BTreeMap::<_, String>::new();
+    for (name, series) in all.into_iter().flat_map(|gauges| gauges.values) {
+        let lines = lines.entry(name).or_insert_with(|| format!("# TYPE {name} gauge\n"));
+        lines.extend(series.iter().map(|(labels, value)| format!("{name}{{{labels}}} {value}\n")));
+    }
+    lines.into_values().collect()
+}
+
+/// The gauges of one installation.
+struct Gauges {
+    installation: Option<String>,
+    /// By metric name and rendered labels.
+    values: BTreeMap<&'static str, BTreeMap<String, f64>>,
+}
 
 impl Gauges {
+    fn new(app: &App, is_up: bool) -> Self {
+        let installation = app.client.installation().map(str::to_owned);
+        let mut gauges = Self { installation, values: BTreeMap::new() };
+        gauges.add("awa_db_up", &[], f64::from(is_up));
+        gauges
+    }
+
+    async fn read(app: Arc<App>) -> Result<Self, Arc<awa::Error>> {
+        let slots = async { app.feed.slots(&app.client, app.retention().await?.failed).await };
+        let (queues, slots, findings) =
+            tokio::try_join!(app.feed.queues(&app.client), slots, app.findings())?;
+        let mut gauges = Self::new(&app, true);
+        for status in &queues.all {
+            gauges.queue(status, queues.limited.get(status.queue.as_str()));
+        }
+        gauges.ring(&slots);
+        gauges.findings(&findings);
+        Ok(gauges)
+    }
+
     fn add(&mut self, name: &'static str, labels: &[(&str, &str)], value: f64) {
         let label = |(name, value): &(&str, &str)| {
             let value = value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             format!("{name}=\"{value}\"")
         };
-        let labels = labels.iter().map(label).collect::<Vec<_>>().join(",");
-        *self.0.entry(name).or_default().entry(labels).or_default() += value;
+        let installation = self.installation.as_deref().map(|name| ("installation", name));
+        let labels = labels.iter().chain(&installation).map(label).collect::<Vec<_>>().join(",");
+        *self.values.entry(name).or_default().entry(labels).or_default() += value;
     }
 
     fn queue(&mut self, status: &QueueStatus, limited: Option<&Limited>) {
@@ -82,17 +119,6 @@ impl Gauges {
             self.add("awa_db_findings", &labels, 1.0);
         }
     }
-
-    fn render(&self) -> String {
-        let mut text = String::new();
-        for (name, series) in &self.0 {
-            text += &format!("# TYPE {name} gauge\n");
-            text.extend(
-                series.iter().map(|(labels, value)| format!("{name}{{{labels}}} {value}\n")),
-            );
-        }
-        text
-    }
 }
 
 #[cfg(test)]
@@ -101,10 +127,10 @@ mod tests {
 
     #[test]
     fn a_label_can_hold_any_name() {
-        let mut gauges = Gauges::default();
+        let mut gauges = Gauges { installation: None, values: BTreeMap::new() };
         gauges.add("g", &[("queue", "a\"}\\\né"), ("state", "b")], 1.5);
         assert_eq!(
-            gauges.render(),
+            render([gauges]),
             "# TYPE g gauge\ng{queue=\"a\\\"}\\\\\\né\",state=\"b\"} 1.5\n"
         );
     }

@@ -30,13 +30,13 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         }
     };
     let login = login(&options, token)?;
-    let client = place.client().await?;
+    let client = if place.list.is_empty() { Some(place.client().await?) } else { None };
     let listener = TcpListener::bind(options.listen).await;
     let listener =
         listener.map_err(|error| Failed::other(&format!("listen on {}", options.listen), error))?;
     let address = listener.local_addr().map_err(|error| Failed::other("listen", error))?;
     let settings = Settings {
-        place: name(&place.url(), &place.schema),
+        place: if client.is_some() { name(&place.url(), &place.schema) } else { String::new() },
         login,
         hosts: options.hosts,
         may_write: options.write,
@@ -54,7 +54,11 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         &format!("Dashboard listening at {url} ({rights}{hidden})."),
         &json!({ "url": url, "write": options.write }),
     )?;
-    let served = axum::serve(listener, awa_page::router(client, settings));
+    let router = match client {
+        Some(client) => awa_page::router(client, settings),
+        None => awa_page::router_for(&place.installations()?, &settings),
+    };
+    let served = axum::serve(listener, router);
     let mut sigterm = signal(SignalKind::terminate())
         .map_err(|error| Failed::other("listen for signals", error))?;
     // Pages that are open would keep the server from ending by itself.

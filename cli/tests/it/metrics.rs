@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 
 use serde_json::Value;
 
-use crate::common::{Bench, signal, until};
+use crate::common::{Bench, signal, unique_name, until};
 
 const GRAFANA: &str = include_str!("../../../deploy/grafana/awa.json");
 const REFERENCE: &str = include_str!("../../../docs/reference/metrics.md");
@@ -125,9 +126,13 @@ fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     parking.wait().unwrap();
 
     let health = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let mut worker =
-        bench.start(&["work", "q", "--exec", "test $AWA_KIND = ok", "--health", &health]);
-    let mut serving = bench.start(&["serve", "--listen", "127.0.0.1:0", "--json"]);
+    let list = Path::new(env!("CARGO_TARGET_TMPDIR")).join(unique_name());
+    std::fs::write(&list, format!("eu = {}", bench.url)).unwrap();
+    let start =
+        |args: &[&str]| bench.command(args).env("AWA_INSTALLATIONS", &list).spawn().unwrap();
+    let work = ["work", "q", "--exec", "test $AWA_KIND = ok", "--health", &health];
+    let mut worker = start(&work);
+    let mut serving = start(&["serve", "--listen", "127.0.0.1:0", "--json"]);
     let mut line = String::new();
     BufReader::new(serving.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let told: Value = serde_json::from_str(&line).unwrap();
@@ -144,6 +149,10 @@ fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     for process in [&mut worker, &mut serving] {
         signal(process, "TERM");
         process.wait().unwrap();
+    }
+    std::fs::remove_file(list).unwrap();
+    for (name, labels) in of_worker.iter().chain(&of_dashboard) {
+        assert_eq!(labels.get("installation"), Some(&["eu".to_owned()].into()), "{name}");
     }
     let documented = REFERENCE.split('`').filter(|name| name.starts_with("awa_db_"));
     assert_eq!(

@@ -21,7 +21,7 @@ use crate::words::{JSON_LEN_MAX, indented, json_escaped, shown};
 /// Returns the job's args, or the reason why this dashboard cannot edit them.
 fn editable<'a>(app: &App, job: &'a JobRow) -> Result<&'a str, String> {
     let args = job.args.as_deref().unwrap_or_default();
-    let command = format!("Use awa retry {} --args JSON.", job.job);
+    let command = format!("Use {} {} --args JSON.", app.client.command_line("retry"), job.job);
     if !matches!(job.state, JobState::Failed | JobState::Cancelled) {
         Err(format!("It is {}. Only failed and cancelled jobs can be edited.", job.state))
     } else if app.is_hidden(&job.kind) {
@@ -86,7 +86,7 @@ pub(super) async fn retry(
         Err(why) => return again(StatusCode::BAD_REQUEST, &format!("Invalid JSON: {why}.")),
     };
     let (record, shared) =
-        (Record::new(&viewer, "retry-edited", format!("job {job}")), Arc::clone(&app));
+        (Record::new(&app, &viewer, "retry-edited", format!("job {job}")), Arc::clone(&app));
     let retry = async move |client: Client| {
         let row = client.load(job).await.map_err(message)?.ok_or("It is no longer stored.")?;
         editable(&shared, &row)?;

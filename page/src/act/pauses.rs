@@ -96,7 +96,7 @@ pub(super) async fn pause(
 ) -> Response {
     let (queue, by) = (queue_of(&address, &typed), viewer.author());
     let [reason, until] = ["reason", "until"].map(|name| text(&typed, name).trim().to_owned());
-    let record = Record::new(&viewer, "pause", described(queue.as_deref()));
+    let record = Record::new(&app, &viewer, "pause", described(queue.as_deref()));
     let pause = async move |client: Client| {
         let until = end_of(&client, &until).await?.map(awa::system_time);
         match client.pause(queue.as_deref(), &by, &reason, until).await.map_err(message)? {
@@ -123,7 +123,7 @@ pub(super) async fn resume(
 ) -> Response {
     let queue = queue_of(&address, &Fields::new());
     let subject = described(queue.as_deref());
-    let record = Record::new(&viewer, "resume", subject.clone());
+    let record = Record::new(&app, &viewer, "resume", subject.clone());
     let resume = async move |client: Client| {
         let lifted = client.resume(queue.as_deref()).await.map_err(message)?;
         lifted

@@ -25,7 +25,7 @@ where
     F: Future<Output = Result<String, String>> + Send + 'static,
 {
     let name = text(&address, "name");
-    let record = Record::new(&viewer, action, format!("schedule {name}"));
+    let record = Record::new(&app, &viewer, action, format!("schedule {name}"));
     let changed = logged(&app, record, |client| change(client, name.to_owned())).await;
     respond(&app, &viewer, (Section::Schedules, &format!("Schedule {}", shown(name))), changed)
 }

@@ -68,7 +68,7 @@ impl Changes {
 
 pub(super) fn start(app: &Arc<App>, viewer: &Viewer, request: Request) -> Arc<Change> {
     let Request { action, target, described, jobs, list } = request;
-    let record = Record::new(viewer, action.name(), described.clone());
+    let record = Record::new(app, viewer, action.name(), described.clone());
     let (processed, outcome) = (record.counter(), watch::Sender::new(None));
     let change =
         app.changes.add(|id| Change { id, action, described, jobs, list, processed, outcome });

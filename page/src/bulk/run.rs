@@ -157,6 +157,9 @@ impl Target {
         progress: &AtomicU64,
     ) -> Result<Tally, Error> {
         let client = &app.client;
+        // A filter for waiting jobs no longer matches those that a worker claims meanwhile.
+        let spares_running = matches!(&self, Self::Matching(ListFilter { state, .. }, _)
+            if matches!(state, JobState::Available | JobState::Scheduled | JobState::Retryable));
         let mut ids = match self {
             Self::Named(jobs) => jobs,
             Self::Matching(filter, content) if !is_plain(&filter, &content) => {
@@ -182,7 +185,7 @@ impl Target {
         let mut tally = Tally::default();
         // Each job that is run now has its own transaction.
         for piece in ids.chunks(if action == Action::RunNow { 1 } else { PIECE }) {
-            tally.add(change_named(client, action, piece).await?);
+            tally.add(change_named(client, action, piece, spares_running).await?);
             progress.fetch_add(piece.len() as u64, Ordering::Relaxed);
         }
         Ok(tally)
@@ -197,10 +200,22 @@ async fn follow<'a, Out: Into<Tally> + 'a>(
     Ok(bulk.await?.into())
 }
 
-async fn change_named(client: &Client, action: Action, jobs: &[JobId]) -> Result<Tally, Error> {
+async fn change_named(
+    client: &Client,
+    action: Action,
+    jobs: &[JobId],
+    spares_running: bool,
+) -> Result<Tally, Error> {
     Ok(match action {
         Action::Retry => client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?.into(),
         Action::Discard => client.discard_failed(TerminalFilter::Jobs(jobs.to_vec())).await?.into(),
+        Action::Cancel if spares_running => {
+            let mut outcomes = BTreeMap::new();
+            for job in jobs {
+                outcomes.insert(*job, client.cancel_waiting(*job).await?);
+            }
+            outcomes.into()
+        }
         Action::Cancel => client.cancel(jobs, GRACE).await?.into(),
         Action::RunNow => {
             let mut moved = 0;

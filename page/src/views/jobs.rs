@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use awa::{ContentFilter, FoundJob, JobId, JobRow, JobState, ListFilter, UnreadableJob};
+use awa::{ContentFilter, FoundJob, JobId, JobRef, JobRow, JobState, ListFilter, UnreadableJob};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
@@ -82,15 +82,29 @@ async fn find(
     Ok((Arc::new(search.found().to_vec()), search.reached()))
 }
 
+fn invalid(why: &str) -> Page {
+    layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job filter", why)
+}
+
+/// Shows the form again with what was typed.
+async fn invalid_form(app: &App, asked: &Asked<'_>, why: &str) -> Page {
+    let page = invalid(why);
+    match app.feed.queues(&app.client).await {
+        Ok(queues) => Page { main: html! { (page.main) (form(asked, &queues)) }, ..page },
+        Err(error) => layout::unread(page.section, &error),
+    }
+}
+
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Jobs;
-    let refused =
-        |why: &str| layout::failed(section, StatusCode::BAD_REQUEST, "Invalid job filter", why);
-    let (filter, asked) =
-        match Asked::read(asked).and_then(|asked| Ok((asked.filters(app)?, asked))) {
-            Ok(read) => read,
-            Err(why) => return refused(&why),
-        };
+    let asked = match Asked::read(asked) {
+        Ok(asked) => asked,
+        Err(why) => return invalid(&why),
+    };
+    let filter = match asked.filters(app) {
+        Ok(filter) => filter,
+        Err(why) => return invalid_form(app, &asked, &why).await,
+    };
     let read = tokio::try_join!(
         app.feed.queues(&app.client),
         find(app, filter, asked.is_search),
@@ -98,13 +112,15 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     );
     let (queues, (rows, reached), retention) = match read {
         Ok(read) => read,
-        Err(error) if error.as_user_error().is_some() => return refused(&format!("{error:#}")),
+        Err(error) if error.as_user_error().is_some() => {
+            return invalid_form(app, &asked, &format!("{error:#}")).await;
+        }
         Err(error) => return layout::unread(section, &error),
     };
     let title = heading(&asked, &queues, rows.len(), reached.is_none());
     let main = html! {
         form.jump method="get" action={ (viewer.root) "jobs/find" } {
-            input type="text" name="id" inputmode="numeric" placeholder="Job id" aria-label="Job id" required;
+            input type="text" name="id" inputmode=[app.listed.is_none().then_some("numeric")] placeholder="Job id" aria-label="Job id" required;
             button { "Go to job" }
         }
         h1 { (title) }
@@ -121,7 +137,12 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
                 span.scripted { "The search continues while this page is open. " }
                 a href=(asked.link(asked.of.state, Some(reached))) { "Continue from there" }
             }
-        } @else if rows.is_empty() { p.lede { "No matching jobs." } }
+        } @else if rows.is_empty() {
+            p.lede {
+                "No matching jobs."
+                @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma." }
+            }
+        }
         @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, retention, queues.clock()))) }
         p.below {
             @if asked.before.is_some() { a href=(asked.link(asked.of.state, None)) { "Newest" } }
@@ -144,7 +165,7 @@ fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -
                 input type="hidden" name="state" value=(state.as_str());
                 input type="hidden" name="selected" value="on";
                 div.do.rows {
-                    label.check.scripted { input #tick-all type="checkbox"; "Select page" }
+                    label.check.scripted { input #tick-all type="checkbox"; "Whole page" }
                     button.small { (verbs) " selected…" }
                     @if asked.can_be_changed() { a href={ (change) (asked.link(state, None)) } { (verbs) " all matching jobs…" } }
                 }
@@ -156,9 +177,15 @@ fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -
 
 pub(super) fn find_by_id(app: &App, viewer: &Viewer, asked: &Fields) -> Response {
     let typed = text(asked, "id");
-    match typed.trim().trim_start_matches('#').replace(',', "").parse::<i64>() {
-        Ok(job) => layout::redirect(viewer, &format!("jobs/{job}")),
-        Err(_) => {
+    let job = typed.trim().trim_start_matches('#').replace(',', "").parse::<JobRef>().ok();
+    let path = job.and_then(|job| match (job.installation(), &app.listed) {
+        (None, _) => Some(format!("jobs/{}", job.job().0)),
+        (Some(name), Some(listed)) => listed.path_of(name, &format!("jobs/{}", job.job().0)),
+        (Some(_), None) => None,
+    });
+    match path {
+        Some(path) => layout::redirect(viewer, &path),
+        None => {
             let why = format!("{typed:?} is not a job id. Enter a number, such as 17.");
             let page =
                 layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job id", &why);
@@ -274,7 +301,7 @@ fn table(
                     // The id keeps a ticked checkbox with its job when the list is updated.
                     Ok(FoundJob { row, args_start, .. }) => tr id={ "job-" (row.job.0) } {
                         td.id {
-                            @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Select job " (row.job.0) }; }
+                            @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Job " (row.job.0) }; }
                             a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) }
                         }
                         td { (shown(&row.kind)) }

@@ -6,6 +6,7 @@ use maud::html;
 
 use super::{activity, now, query, queues};
 use crate::App;
+use crate::act::pauses;
 use crate::conditions::{Fields, text};
 use crate::feed::Queues;
 use crate::layout::{self, Page, Section, Viewer};
@@ -43,6 +44,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let main = html! {
         h1 { (title) }
         @for pause in &queue.pauses { p.lede { (queues::pause_told(pause, read.now)) } }
+        (pauses::controls(app, viewer, queue))
         @if let Some(findings) = findings { (now::of_queue(app, viewer, &findings, name)) }
         dl.facts {
             @for (label, state) in STATES {

@@ -48,6 +48,9 @@ async fn pages_fit_large_and_small_screens() {
     let settings = Settings { place: "shop on db-1".to_owned(), ..Settings::default() };
     let site = bench.page(settings.clone()).await;
     let changing = bench.page(Settings { may_write: true, ..settings }).await;
+    let (_eu, _us, all) = crate::installations::shards().await;
+    let all = all.with("asia-southeast", "host=/nonexistent dbname=shop", "awa").unwrap();
+    let listed = Site::of(awa_page::router_for(&all, &Settings::default())).await;
     let browser = Browser::start(&profile).await;
     browser.open(&url(site, "/queues")).await;
     let lines_are_drawn = async {
@@ -72,6 +75,8 @@ async fn pages_fit_large_and_small_screens() {
         ("change", changing, "/failures/change?queue=billing"),
         ("ring", site, "/ring"),
         ("workers", changing, "/workers"),
+        ("totals", listed, "/"),
+        ("listed", listed, "/on/eu/queues"),
         ("none", site, "/jobs/1000000"),
     ];
     for (width, scheme) in LOOKS {

@@ -1,11 +1,11 @@
 //! Changes of selected jobs and of all jobs that match, and searches by args and tags.
 
-use awa::{Job, JobState};
+use awa::{Job, JobState, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
-use crate::common::Bench;
 use crate::common::forms::{HOUR, writable};
+use crate::common::{Bench, WAIT_MAX};
 
 fn jobs(count: usize) -> Vec<Job> {
     let job = |n| Job::new("k", &json!({ "n": n })).queue("mail").tag(["even", "odd"][n % 2]);
@@ -131,4 +131,41 @@ async fn a_typed_id_leads_to_its_job() {
         assert_eq!(site.get(&format!("/jobs/find?id={typed}")).await.location(), "/jobs/1234");
     }
     assert_eq!(site.get("/jobs/find?id=../x").await.has(&["not a job id"]).status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
+    let bench = Bench::new().await;
+    let (client, later) = (&bench.client, jobs(3).into_iter().map(|job| job.run_in(HOUR)));
+    let ids = client.enqueue_many(later).await.unwrap();
+    let gate = format!(
+        "create sequence S.reached; create table S.gate (); create function S.wait() returns trigger language plpgsql as
+           $$begin perform nextval('S.reached'); while not exists (select from S.gate) loop perform pg_sleep(0.01); end loop; return old; end$$;
+         create trigger wait before delete on S.deferred_jobs for each row when (old.job_id = {}) execute function S.wait()",
+        ids[0]
+    );
+    bench.execute(&gate).await;
+    let site = bench.page(writable()).await;
+    let form = site.get("/jobs/change?state=scheduled&tag=even").await.form("Cancel 2 jobs");
+    let progress = site.post("/jobs/change", &form).await.location();
+    bench
+        .execute("do $$begin while not (select is_called from S.reached) loop perform pg_sleep(0.01); end loop; end$$")
+        .await;
+
+    client.reschedule(ids[2], None).await.unwrap();
+    let worker = Worker::new(client.clone()).queue("mail", 1).maintenance(None);
+    let working = worker.fallback(|_| std::future::pending()).start().await.unwrap();
+    let mut stats = working.watch();
+    let claimed = stats.wait_for(|stats| stats.claimed == 1);
+    tokio::time::timeout(WAIT_MAX, claimed).await.unwrap().unwrap();
+    bench.execute("insert into S.gate default values").await;
+    site.until(&progress, "Cancelled 1 job").await.has(&["claimed or locked</dt><dd>1<"]);
+    assert_eq!(bench.state(ids[2]).await, Some(JobState::Running));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invalid_filter_keeps_the_form() {
+    let site = Bench::new().await.page(Settings::default()).await;
+    let page = site.get("/jobs?state=retryable&kind=send&from=lately").await;
+    assert_eq!(page.has(&["Invalid job filter", "value=\"send\"", "value=\"lately\""]).status, 400);
 }

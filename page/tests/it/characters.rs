@@ -56,7 +56,7 @@ async fn every_view_treats_odd_characters_alike() {
     let form =
         site.send("GET", &format!("/jobs/change?{filter}"), &headers, "").await.form("Retry 1");
     let views = format!(
-        "/ /queues /jobs /jobs?{filter} /jobs?state=available /jobs?state={odd} /jobs?queue={odd} /jobs/{failed} \
+        "/ /queues /queue?name={name} /failures?queue={name} /jobs /jobs?{filter} /jobs?state=available /jobs?state={odd} /jobs?queue={odd} /jobs/{failed} \
          /jobs/{failed}/edit /jobs/find?id={odd} /jobs/change?{filter} /failures /schedules /workers /queues/pause?queue={odd}"
     );
     let changes = [

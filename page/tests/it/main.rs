@@ -8,6 +8,7 @@ mod bulk;
 mod characters;
 mod common;
 mod health;
+mod installations;
 mod limits;
 mod many_queues;
 mod retention;

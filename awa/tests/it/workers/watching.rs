@@ -267,8 +267,10 @@ async fn the_dashboard_shows_metrics_that_exist() {
     for panel in dashboard["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let text = |field: &str| target[field].as_str().unwrap();
-            // Each gauge of `awa serve` mirrors a gauge of the leader. The command's tests scrape both.
-            check_query(&text("expr").replace("awa_db_", "awa_"), text("legendFormat"), &known);
+            // Each gauge of `awa serve` mirrors a gauge of the leader. The command's tests scrape both,
+            // on a list of installations, which adds a label.
+            let query = text("expr").replace("awa_db_", "awa_").replace("(installation, ", "(");
+            check_query(&query, text("legendFormat"), &known);
         }
     }
     let reference = include_str!("../../../../docs/reference/metrics.md");

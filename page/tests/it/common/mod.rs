@@ -31,6 +31,7 @@ pub struct Bench {
     pub reader: Client,
     pub sql: tokio_postgres::Client,
     pub schema: String,
+    pub url: String,
 }
 
 impl Bench {
@@ -52,7 +53,7 @@ impl Bench {
         let mut config: tokio_postgres::Config = url.parse().unwrap();
         config.options("-c role=awa_page_reader");
         let reader = Client::connect(awa::Connector::new(config, NoTls), &schema).await.unwrap();
-        Self { client, reader, sql, schema }
+        Self { client, reader, sql, schema, url: url.clone() }
     }
 
     /// Enqueues a job of `mail` and has it fail for good with this error.
