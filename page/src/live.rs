@@ -66,8 +66,16 @@ where
     R: Fn(Arc<App>, Viewer) -> F + Send + 'static,
     F: Future<Output = Page> + Send + 'static,
 {
-    app.refresh_findings().await;
     let Some(every) = updates.interval().filter(|_| viewer.wants_stream) else {
+        // The doctor repeats the page's most expensive queries, so it starts once the page is ready.
+        let render = move |app: Arc<App>, viewer| {
+            let page = render(Arc::clone(&app), viewer);
+            async move {
+                let page = page.await;
+                app.refresh_findings().await;
+                page
+            }
+        };
         return document(app, viewer, section, updates, render).await;
     };
     let until = Instant::now() + STREAM_FOR;
