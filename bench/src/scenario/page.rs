@@ -138,7 +138,7 @@ async fn write_history(ours: &Ours, jobs: u64, retryable: u64) -> Result<()> {
     }
     fill(ours, 1, retryable, SMALL).await?;
     ending.postpone(0).await?;
-    Ok(())
+    forget_claims(&client).await
 }
 
 /// Serves a new router until `tasks` is dropped.
