@@ -25,6 +25,9 @@ use std::time::Duration;
 
 use awa_driver::core::Instant;
 
+/// The length of a Unix time in seconds, since 2001.
+const UNIX_TIME_DIGITS: usize = 10;
+
 /// Parses a duration, such as `90s`, `2 h`, `1h30m`, `1 day 02:00:00` or `PT10M`. A day is 24
 /// hours.
 ///
@@ -132,6 +135,17 @@ impl TimeParser {
         if let Some(timestamp) = calendar::parse(text, self) {
             return timestamp.map(When::At);
         }
+        let first = text.split([' ', ',']).next().unwrap_or(text);
+        if ["today", "tomorrow", "yesterday"].iter().any(|day| first.eq_ignore_ascii_case(day)) {
+            return Err(Cause::NamedDay);
+        }
+        // Advice to add a unit would turn such a number into a delay of decades.
+        let digits = text.strip_prefix('@').unwrap_or(text);
+        if digits.bytes().take_while(u8::is_ascii_digit).count() >= UNIX_TIME_DIGITS
+            && digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
+        {
+            return Err(Cause::UnixTime);
+        }
         let (is_ahead, text) = match (text.split_at_checked(3), text.strip_suffix(" from now")) {
             (Some((word, rest)), _) if word.eq_ignore_ascii_case("in ") => {
                 (true, rest.trim_start())
@@ -168,6 +182,8 @@ enum Cause {
     Invalid(String),
     NoZone,
     NoDate,
+    NamedDay,
+    UnixTime,
     Abbreviation(String),
     UnknownZone(String),
     PosixOffset,
@@ -213,6 +229,13 @@ impl fmt::Display for ParseError {
             Cause::Invalid(why) => f.write_str(why),
             Cause::NoZone => write!(f, "it has no time zone; add {ZONES}"),
             Cause::NoDate => f.write_str("it has no date; add one, or use a duration such as 2h"),
+            Cause::NamedDay => f.write_str(
+                "the day depends on the time zone; use a date, or a duration such as 24h",
+            ),
+            Cause::UnixTime => f.write_str(
+                "a Unix time could be in seconds or milliseconds; \
+                 use a timestamp such as 2026-11-30T08:15:00Z",
+            ),
             Cause::Abbreviation(name) => {
                 write!(f, "time zone abbreviations such as {name} are ambiguous; use {ZONES}")
             }

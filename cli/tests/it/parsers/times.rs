@@ -118,12 +118,16 @@ fn an_error_names_the_cause() {
         ("2026-01-01T00:00+24:00", "offset"),
         ("10000-01-01T00:00Z", "9999"),
         ("08:15:00", "no date"),
-        ("1796026530", "no unit"),
+        ("90", "no unit"),
+        ("1796026530", "Unix time"),
+        ("@1796026530.25", "Unix time"),
+        ("Tomorrow 9am", "depends on the time zone"),
+        ("yesterday", "depends on the time zone"),
         ("1 month", "vary in length"),
         ("1 mon", "vary in length"),
         ("P1M", "vary in length"),
         ("1M", "minutes or months"),
-        ("yesterday", "such as 30m"),
+        ("soon", "such as 30m"),
         ("", "such as 30m"),
     ] {
         let error = TimeParser::future().parse(text).unwrap_err().to_string();
