@@ -81,7 +81,7 @@ fn read(path: &Path) -> Result<Vec<Listed>, Failed> {
 
 /// No error quotes a line, which may contain a password.
 fn parse(text: &str) -> Result<Vec<Listed>, String> {
-    let (mut list, mut checked) = (Vec::new(), Installations::new());
+    let (mut list, mut checked) = (Vec::<Listed>::new(), Installations::new());
     for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -100,6 +100,9 @@ fn parse(text: &str) -> Result<Vec<Listed>, String> {
         }
         checked =
             checked.with(name, url, "awa").map_err(|error| format!("line {number}: {error:#}"))?;
+        if let Some(Listed { name: first, .. }) = list.iter().find(|listed| listed.url == url) {
+            return Err(format!("line {number}: {name} has the same connection string as {first}"));
+        }
         list.push(Listed { name: name.to_owned(), url: url.to_owned() });
     }
     if list.is_empty() { Err("it lists no installation".to_owned()) } else { Ok(list) }
@@ -139,6 +142,7 @@ mod tests {
             ("us = postgresql://ada:secret@b/shop # Ohio", "comment"),
             ("u/s = postgresql://ada:secret@b/shop", "cannot name an installation"),
             ("eu = postgresql://ada:secret@b/shop", "\"eu\""),
+            ("us = 'postgresql://a/shop'", "us has the same connection string as eu"),
             ("us = postgresql://ada:secret@b:port/shop", "port"),
         ] {
             let why = parse(&format!("eu = postgresql://a/shop\n{line}")).err().unwrap();
