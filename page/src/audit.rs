@@ -13,6 +13,8 @@ pub(crate) struct Record {
     user: Option<String>,
     action: &'static str,
     filter: String,
+    /// The reason for a pause and its end, as typed.
+    pause: Option<(String, String)>,
     /// The number of jobs processed so far.
     count: Arc<AtomicU64>,
     error: Option<String>,
@@ -23,7 +25,14 @@ impl Record {
     pub(crate) fn new(app: &App, viewer: &Viewer, action: &'static str, filter: String) -> Self {
         let (user, error) = (viewer.user.clone(), Some("interrupted".to_owned()));
         let installation = app.client.installation().map(str::to_owned);
-        Self { installation, user, action, filter: redacted(filter), count: Arc::default(), error }
+        let filter = redacted(filter);
+        Self { installation, user, action, filter, pause: None, count: Arc::default(), error }
+    }
+
+    /// The database forgets both when the pause is lifted.
+    pub(crate) fn of_pause(mut self, reason: &str, until: &str) -> Self {
+        self.pause = Some((redacted(reason.to_owned()), redacted(until.to_owned())));
+        self
     }
 
     pub(crate) fn counter(&self) -> Arc<AtomicU64> {
@@ -45,10 +54,31 @@ impl Drop for Record {
         let (user, filter) = (self.user.as_deref().unwrap_or("-"), self.filter.as_str());
         let (action, count) = (self.action, self.count.load(Ordering::Relaxed));
         let installation = self.installation.as_deref();
+        let reason = self.pause.as_ref().map(|(reason, _)| reason.as_str());
+        let until = self.pause.as_ref().map(|(_, until)| until.as_str()).filter(|u| !u.is_empty());
         match self.error.as_deref() {
-            None => tracing::info!(installation, user, action, filter, count, "change made"),
+            None => tracing::info!(
+                installation,
+                user,
+                action,
+                filter,
+                count,
+                reason,
+                until,
+                "change made"
+            ),
             Some(error) => {
-                tracing::warn!(installation, user, action, filter, count, error, "change failed")
+                tracing::warn!(
+                    installation,
+                    user,
+                    action,
+                    filter,
+                    count,
+                    reason,
+                    until,
+                    error,
+                    "change failed"
+                )
             }
         }
     }

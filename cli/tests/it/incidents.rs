@@ -110,8 +110,11 @@ fn each_change_on_the_dashboard_is_logged_once() {
         let line = log.find(|line| line.contains("awa_page::audit")).unwrap();
         assert!(parts.iter().chain(&["user=\"Zoë\""]).all(|part| line.contains(part)), "{line}");
     };
-    post("/queues/pause?queue=q", "reason=outage");
-    logged(&["INFO", r#"action="pause" filter="queue q" count=1"#]);
+    post("/queues/pause?queue=q", "reason=SMTP+%22down%22&until=2h");
+    logged(&[
+        "INFO",
+        r#"action="pause" filter="queue q" count=1 reason="SMTP \"down\"" until="2h""#,
+    ]);
     post("/schedules/run?name=a%0Ab", "");
     logged(&["WARN", r#"action="trigger" filter="schedule a\nb" count=0"#]);
     let run =

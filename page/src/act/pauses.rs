@@ -96,7 +96,8 @@ pub(super) async fn pause(
 ) -> Response {
     let (queue, by) = (queue_of(&address, &typed), viewer.author());
     let [reason, until] = ["reason", "until"].map(|name| text(&typed, name).trim().to_owned());
-    let record = Record::new(&app, &viewer, "pause", described(queue.as_deref()));
+    let record =
+        Record::new(&app, &viewer, "pause", described(queue.as_deref())).of_pause(&reason, &until);
     let pause = async move |client: Client| {
         let until = end_of(&client, &until).await?.map(awa::system_time);
         match client.pause(queue.as_deref(), &by, &reason, until).await.map_err(message)? {
