@@ -72,7 +72,11 @@ impl fmt::Display for Failed {
 impl From<awa::Error> for Failed {
     fn from(error: awa::Error) -> Self {
         let code = if error.as_user_error().is_some() { BAD_INPUT } else { 1 };
-        Self { what: format!("{error:#}"), code }
+        let failed = Self { what: format!("{error:#}"), code };
+        if matches!(error.as_user_error(), Some(awa::UserError::UnknownQueue { .. })) {
+            return failed.with("If the name is mistyped, `awa queues` lists the declared ones");
+        }
+        failed
     }
 }
 

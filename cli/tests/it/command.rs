@@ -186,7 +186,8 @@ fn an_unknown_queue_is_refused() {
         &["work", "nope", "--exec", "true"],
     ] {
         let fix = "run `awa --schema=tested_schema declare-queue 'nope'`";
-        bench.run(args).fails(65, &["queue \"nope\" is not declared", fix]);
+        let typo = "`awa --schema=tested_schema queues` lists";
+        bench.run(args).fails(65, &["queue \"nope\" is not declared", fix, typo]);
     }
     // A queue given twice has no certain concurrency, so it is refused.
     let twice = bench.run(&["work", "q", "q", "--drain", "--exec", "true"]);
