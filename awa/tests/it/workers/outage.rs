@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use awa::{DeactivateOutcome, Maintenance, MaintenanceService, UserError, Worker};
+use awa::{Attempt, DeactivateOutcome, Maintenance, MaintenanceService, UserError, Worker};
 use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::common;
-use crate::common::faults::{Faulty, soon};
+use crate::common::faults::{Faulty, private, soon};
 use crate::common::{Bench, WAIT_MAX};
 
 /// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
@@ -119,6 +119,48 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
     until("the job completes", || working.stats().completed == 1).await;
     let stats = working.shutdown(WAIT_MAX).await.unwrap();
     assert_eq!((stats.claimed, leader.stats().rescued), (1, 0));
+}
+
+/// Behind PgBouncer the connections stay open, and the pooler queues what the server does not answer.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_handler_with_a_longer_heartbeat_timeout_outlasts_a_frozen_server() {
+    let server = private(&[]);
+    let bench = Bench::on(&server).await;
+    let client = bench.client.clone().with_heartbeats_every(Duration::from_millis(500));
+    let (go, wait) = tokio::sync::watch::channel(false);
+    let (begun, mut handlers) = mpsc::unbounded_channel();
+    let mut start = async |configure: fn(Worker) -> Worker| {
+        let (wait, begun) = (wait.clone(), begun.clone());
+        let worker = Worker::new(client.clone()).queue("q", 1).fallback(move |attempt: Attempt| {
+            let (mut wait, (alive, ended)) = (wait.clone(), oneshot::channel::<()>());
+            begun.send((attempt.job_ref(), ended)).unwrap();
+            async move {
+                wait.wait_for(|go| *go).await?;
+                drop(alive);
+                Ok(())
+            }
+        });
+        let working = configure(worker).start().await.unwrap();
+        bench.enqueue(1).await;
+        (working, soon("the handler starts", handlers.recv()).await.unwrap())
+    };
+    let (patient, (first, mut outlasting)) =
+        start(|worker| worker.heartbeat_timeout(WAIT_MAX)).await;
+    let (plain, (second, stopped)) = start(|worker| worker).await;
+
+    server.freeze().unwrap();
+    soon("the plain worker stops its handler", stopped).await.unwrap_err();
+    // The other worker's last heartbeat may be one interval younger.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(outlasting.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+    server.thaw().unwrap();
+    go.send_replace(true);
+    until("both jobs complete", || patient.stats().completed + plain.stats().completed == 2).await;
+    let restarted: Vec<_> = std::iter::from_fn(|| Some(handlers.try_recv().ok()?.0)).collect();
+    assert!(restarted.contains(&second) && !restarted.contains(&first), "{restarted:?}");
+    for working in [patient, plain] {
+        working.shutdown(WAIT_MAX).await.unwrap();
+    }
 }
 
 /// A worker that was dropped runs no job any more.
