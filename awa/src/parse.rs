@@ -195,6 +195,7 @@ enum Cause {
     NoUnit,
     CalendarUnit,
     CapitalM,
+    ThousandsComma,
     TwoFields,
     Negative,
     TooLong,
@@ -256,6 +257,9 @@ impl fmt::Display for ParseError {
                 f.write_str("months and years vary in length; use days, such as 30d")
             }
             Cause::CapitalM => f.write_str("M could mean minutes or months; use m for minutes"),
+            Cause::ThousandsComma => f.write_str(
+                "the comma could separate thousands or decimals; omit it, or use a decimal point",
+            ),
             Cause::TwoFields => f.write_str(
                 "it could be hours and minutes, or minutes and seconds; use units, such as 1h30m",
             ),

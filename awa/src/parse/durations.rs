@@ -51,6 +51,9 @@ fn length(text: &str) -> Result<Duration, Cause> {
     if let Some(seconds) = number(text) {
         return seconds.ok().filter(Duration::is_zero).ok_or(Cause::NoUnit);
     }
+    if has_thousands_comma(text) {
+        return Err(Cause::ThousandsComma);
+    }
     let lower = text.to_ascii_lowercase();
     if !is_iso {
         if words(&lower).any(|unit| CALENDAR_UNITS.contains(&unit)) {
@@ -76,6 +79,14 @@ fn length(text: &str) -> Result<Duration, Cause> {
     let days = i64::from(span.get_weeks()) * 7 + i64::from(span.get_days());
     let rest = Duration::try_from(span.weeks(0).days(0))?;
     Ok(Duration::from_secs(days.unsigned_abs() * 86_400) + rest)
+}
+
+/// jiff reads a comma as a decimal point, so `3,600s` would last 3.6 s.
+fn has_thousands_comma(text: &str) -> bool {
+    text.match_indices(',').any(|(at, _)| {
+        text[..at].ends_with(|c: char| c.is_ascii_digit())
+            && text[at + 1..].bytes().take_while(u8::is_ascii_digit).count() == 3
+    })
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

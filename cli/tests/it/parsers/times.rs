@@ -80,6 +80,8 @@ fn durations_are_accepted() {
         ("5 h 20 min", 19_200_000),
         ("3 d 4 h", 273_600_000),
         ("0.6 s", 600),
+        ("1,5 s", 1_500),
+        ("1 min, 100 s", 160_000),
         ("12ms", 12),
         ("1.5d", 129_600_000),
         ("1w", 604_800_000),
@@ -127,12 +129,16 @@ fn an_error_names_the_cause() {
         ("1 mon", "vary in length"),
         ("P1M", "vary in length"),
         ("1M", "minutes or months"),
+        ("86,400s", "thousands or decimals"),
+        ("1,000 hours ago", "thousands or decimals"),
+        ("PT3,600S", "thousands or decimals"),
         ("soon", "such as 30m"),
         ("", "such as 30m"),
     ] {
         let error = TimeParser::future().parse(text).unwrap_err().to_string();
         assert!(error.split_once("valid time: ").unwrap().1.contains(cause), "{error}");
     }
+    assert!(parse::seconds("259,200").unwrap_err().to_string().contains("thousands"));
     for (text, cause) in [("-1h", "negative"), ("1:30", "hours and minutes"), ("5", "no unit")] {
         let error = parse::duration(text).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
