@@ -13,7 +13,7 @@ mod health;
 pub(crate) mod heartbeat;
 pub(crate) mod holdings;
 mod listen;
-mod measure;
+pub(crate) mod measure;
 pub(crate) mod observer;
 pub(crate) mod places;
 mod restarts;

@@ -71,13 +71,13 @@ groups:
           description: The dashboard's overview and awa doctor show the details and a remedy.
 
       - alert: AwaInstallationUnreachable
-        expr: max by (installation) (awa_db_up) == 0
+        expr: max by (installation) (awa_db_up) == 0 or max by (installation) (awa_connected) == 0
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "The dashboard cannot read installation {{ $labels.installation }}"
-          description: Its first page shows the error.
+          summary: "All dashboards or all workers have lost installation {{ $labels.installation }}"
+          description: The dashboard's first page and the workers' logs show the error.
 
       - alert: AwaNoMetrics
         expr: absent(awa_db_ring_slots) and absent(sum(awa_ring_slots) > 0)

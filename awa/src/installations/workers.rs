@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use super::{Installation, Installations};
 use crate::client::Client;
+use crate::worker::measure::Connected;
 use crate::worker::places::SharedPlaces;
 use crate::worker::{Health, ShutdownError, Worker, WorkerStats};
 
@@ -158,6 +159,7 @@ impl Starter {
                         tracing::warn!(error = text, "cannot serve the installation: retrying");
                     }
                     last_error = Some(text);
+                    Connected::of(&self.installation.client).set(false);
                     self.state.send_replace(State::Starting(last_error.clone()));
                     tell(Err(error));
                 }

@@ -29,6 +29,7 @@ use crate::clock::HostClock;
 use crate::worker::blocking;
 use crate::worker::cancels::Cancels;
 use crate::worker::holdings::Holdings;
+use crate::worker::measure::Connected;
 use crate::worker::times::Times;
 
 const SENDING: &str = "send a heartbeat";
@@ -89,6 +90,7 @@ pub(crate) async fn start(
         clock,
         lease: tell,
         confirmed: confirm,
+        connected: Connected::of(client),
         cancels: cancels.clone(),
         holdings: holdings.clone(),
         era: None,
@@ -281,6 +283,7 @@ struct Sender {
     clock: HostClock,
     lease: watch::Sender<Option<Lease>>,
     confirmed: watch::Sender<Instant>,
+    connected: Connected,
     cancels: Cancels,
     holdings: Holdings,
     /// The era of the last confirmed heartbeat's connection.
@@ -342,6 +345,7 @@ impl Sender {
                             "the server confirmed no heartbeat for too long: handlers are stopped, and their jobs handed back"
                         );
                         self.lease.send_replace(None);
+                        self.connected.set(false);
                     }
                 }
             }
@@ -370,6 +374,7 @@ impl Sender {
 
     fn sent(&mut self, sent: Result<Answer, Error>) -> Result<(), Error> {
         let now = self.clock.now();
+        self.connected.set(sent.is_ok());
         match sent {
             Ok(Answer { silent_for, cancels, era }) => {
                 self.heartbeat.handle_confirmed(silent_for, now);

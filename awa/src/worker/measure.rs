@@ -22,9 +22,22 @@ pub(super) fn outcome_of(end: &Finished) -> &'static str {
 #[cfg(feature = "metrics")]
 mod reported {
     use awa_driver::core::QueueName;
-    use metrics::{counter, histogram};
+    use metrics::{Gauge, counter, gauge, histogram};
 
     use super::{Client, Duration, Instant};
+
+    /// Reports whether the worker reaches its installation. The leader's gauges cannot: without a leader they are all 0.
+    pub(crate) struct Connected(Gauge);
+
+    impl Connected {
+        pub(crate) fn of(client: &Client) -> Self {
+            Self(gauge!("awa_connected", &client.metric_labels(&[])))
+        }
+
+        pub(crate) fn set(&self, is_connected: bool) {
+            self.0.set(f64::from(is_connected));
+        }
+    }
 
     /// A job that was due at `run_at` was claimed at `at`.
     pub(in crate::worker) fn claimed(
@@ -63,6 +76,16 @@ mod reported {
 
     use super::{Client, Duration, Instant};
 
+    pub(crate) struct Connected;
+
+    impl Connected {
+        pub(crate) const fn of(_: &Client) -> Self {
+            Self
+        }
+
+        pub(crate) const fn set(&self, _is_connected: bool) {}
+    }
+
     pub(in crate::worker) const fn claimed(
         _: &Client,
         _: &QueueName,
@@ -82,4 +105,5 @@ mod reported {
     }
 }
 
+pub(crate) use reported::Connected;
 pub(super) use reported::{claimed, ended};

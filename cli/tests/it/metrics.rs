@@ -5,6 +5,8 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 
+use awa::tokio_postgres;
+use awa_devpg::proxy::{Connections, Direction, Flow, Proxy};
 use serde_json::Value;
 
 use crate::common::{Bench, signal, unique_name, until};
@@ -17,13 +19,18 @@ const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yaml");
 type Served = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 /// Nothing is served before the process listens.
-fn scrape(address: &str) -> Served {
-    let (mut served, mut answer) = (Served::new(), String::new());
-    let Ok(mut stream) = TcpStream::connect(address) else { return served };
+fn exposition(address: &str) -> String {
+    let mut answer = String::new();
+    let Ok(mut stream) = TcpStream::connect(address) else { return answer };
     write!(stream, "GET /metrics HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n")
         .unwrap();
     stream.read_to_string(&mut answer).unwrap();
-    for line in answer.lines().filter(|line| line.starts_with("awa_")) {
+    answer
+}
+
+fn scrape(address: &str) -> Served {
+    let mut served = Served::new();
+    for line in exposition(address).lines().filter(|line| line.starts_with("awa_")) {
         let (name, rest) = line.split_at(line.find(['{', ' ']).unwrap());
         let labels = served.entry(name.to_owned()).or_default();
         for (label, value) in matchers(rest) {
@@ -167,4 +174,30 @@ fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     }
     let wrong = missing(&served, "sum by (a) (awa_jobs{state=\"b\"}) + awa_c", "{{d}}");
     assert_eq!(wrong, ["awa_jobs{a}", "awa_jobs{d}", "awa_jobs{state=b}", "awa_c"]);
+}
+
+#[test]
+fn a_worker_reports_the_installations_that_it_cannot_reach() {
+    let bench = Bench::new();
+    let proxy = Proxy::to(awa_devpg::Server::exclusive().unwrap()).unwrap();
+    let config: tokio_postgres::Config = bench.url.parse().unwrap();
+    let eu = format!("{} dbname={}", proxy.url(), config.get_dbname().unwrap());
+    let list = Path::new(env!("CARGO_TARGET_TMPDIR")).join(unique_name());
+    std::fs::write(&list, format!("eu = {eu}\nus = host=/nonexistent dbname=shop")).unwrap();
+    let health = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let mut work = bench.command(&["work", "q", "--exec", "true", "--health", &health]);
+    let mut worker = work.env("AWA_INSTALLATIONS", &list).spawn().unwrap();
+    let reports = |name: &str, value: u8| {
+        let line = format!("awa_connected{{installation=\"{name}\"}} {value}\n");
+        until(&line, || exposition(&health).contains(&line));
+    };
+    reports("us", 0);
+    reports("eu", 1);
+    proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
+    reports("eu", 0);
+    proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
+    reports("eu", 1);
+    signal(&worker, "TERM");
+    worker.wait().unwrap();
+    std::fs::remove_file(list).unwrap();
 }
