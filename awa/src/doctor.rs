@@ -20,12 +20,13 @@ mod server;
 mod words;
 mod workers;
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 pub use activity::{ActivitySample, JobError};
-use awa_driver::core::SchemaName;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
+use awa_driver::core::{Instant, SchemaName};
 use awa_driver::{Connector, Error, Look};
 pub use finding::{Finding, Problem, Severity};
 pub use jobs::UnsupportedKind;
@@ -77,8 +78,13 @@ impl Client {
         let (session, has_own_pool) = (self.checkout().await?, self.sessions().is_some());
         let mut found = looks::examine(session, options, silent_us, has_own_pool).await?;
         for finding in &mut found {
+            if finding.ends_with_retries {
+                failing::excuse_if_idle(self, finding).await?;
+            }
             finding.mend = finding.mend.take().map(|command| self.addressed(command));
         }
+        let age = |found: &Finding| found.since.map_or(i64::MAX, Instant::unix_us);
+        found.sort_by_key(|found| (Reverse(found.severity), age(found)));
         Ok(found)
     }
 

@@ -1,14 +1,21 @@
 //! Queues in which a high share of the latest attempts failed, according to the workers' reports.
 
+use std::time::Duration;
+
+use awa_driver::Error;
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
+use crate::client::Client;
 
 /// The least number of failed attempts, and their least percentage, for each severity.
 const THRESHOLDS: [(Severity, i64, i64); 2] =
     [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25)];
+
+/// The time limit of the doctor's other queries.
+const COUNT_WITHIN: Duration = Duration::from_secs(3);
 
 /// The latest attempts of a queue.
 #[derive(Debug, Deserialize)]
@@ -30,9 +37,7 @@ pub(super) fn judge(scene: &Scene<'_>, queues: Vec<Attempts>) -> Vec<Finding> {
 fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
     let Attempts { queue, attempts, kind, .. } = of;
     let failures = of.retried + of.failed;
-    let percent = failures.saturating_mul(100).checked_div(*attempts)?;
-    let (severity, ..) =
-        THRESHOLDS.into_iter().find(|(_, least, share)| failures >= *least && percent >= *share)?;
+    let (severity, percent) = grade(failures, *attempts)?;
     let sentence = format!(
         "In queue {queue:?}, {percent}% of the latest attempts failed: {failures} of {attempts} reported {}.",
         scene.since(of.since_us)
@@ -45,5 +50,34 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
     let state = if of.failed >= of.retried { "failed" } else { "retryable" };
     let list = Command::new(scene.schema, "list").option("state", state).option("queue", queue);
     let finding = Finding::new(Problem::AttemptsFail, severity, queue, sentence);
-    Some(finding.quoting(kind, quoted).mended_by(list))
+    let ends_with_retries = grade(of.failed, *attempts).is_none();
+    Some(Finding { ends_with_retries, ..finding.quoting(kind, quoted).mended_by(list) })
+}
+
+/// The severity and the percentage of so many failures, if they are worth reporting.
+fn grade(failures: i64, attempts: i64) -> Option<(Severity, i64)> {
+    let percent = failures.saturating_mul(100).checked_div(attempts)?;
+    let (severity, ..) =
+        THRESHOLDS.into_iter().find(|(_, least, share)| failures >= *least && percent >= *share)?;
+    Some((severity, percent))
+}
+
+/// Turns a finding into a note if its retries are over. An idle queue sends no later report that would end the finding.
+///
+/// # Errors
+/// The connection is lost. If the queue cannot be counted for another reason, the finding stands.
+pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Result<(), Error> {
+    let counts = match tokio::time::timeout(COUNT_WITHIN, client.counts(&finding.subject)).await {
+        Ok(Ok(counts)) => counts,
+        Ok(Err(error)) if error.is_connection() => return Err(error),
+        Ok(Err(_)) | Err(_) => return Ok(()),
+    };
+    if [counts.available, counts.running, counts.retryable] == [0; 3] {
+        let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
+        for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
+            sentence.push_str(" The queue is idle now, and no retry is pending.");
+        }
+        (finding.severity, finding.mend) = (Severity::Note, None);
+    }
+    Ok(())
 }

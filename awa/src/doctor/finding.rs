@@ -133,6 +133,8 @@ pub struct Finding {
     pub(super) sentence: String,
     /// The kind of the jobs whose error the sentence quotes, and the sentence without the quote.
     pub(super) quote: Option<(String, String)>,
+    /// Whether the problem is over once the queue in `subject` has nothing left to retry.
+    pub(super) ends_with_retries: bool,
 }
 
 impl Finding {

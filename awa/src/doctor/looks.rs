@@ -206,7 +206,7 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// The findings, most urgent first.
+    /// The findings, with notes on what could not be checked.
     fn conclude(mut self, sees_sessions: bool) -> Vec<Finding> {
         let (role, schema) = (&self.scene.role, self.scene.schema);
         let not_seen =
@@ -231,8 +231,6 @@ impl Examination<'_> {
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);
         }
-        let age = |found: &Finding| found.since.map_or(i64::MAX, Instant::unix_us);
-        self.found.sort_by_key(|found| (std::cmp::Reverse(found.severity), age(found)));
         self.found
     }
 }

@@ -40,7 +40,16 @@ impl Finding {
         sentence: String,
     ) -> Self {
         let subject = subject.into();
-        Self { problem, severity, subject, since: None, mend: None, sentence, quote: None }
+        Self {
+            problem,
+            severity,
+            subject,
+            since: None,
+            mend: None,
+            sentence,
+            quote: None,
+            ends_with_retries: false,
+        }
     }
 
     /// The same finding, with a `sentence` that quotes an error of a job of this kind.

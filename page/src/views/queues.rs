@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use awa::{Histogram, Pause, Problem, QueueStatus};
+use awa::{Histogram, Pause, Problem, QueueStatus, Severity};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -125,7 +125,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
 async fn failing(app: &App) -> BTreeSet<String> {
     let findings = app.last_findings().await;
     let all = findings.iter().flat_map(|findings| &findings.all);
-    all.filter(|it| it.problem == Problem::AttemptsFail).map(|it| it.subject.clone()).collect()
+    let failing =
+        all.filter(|it| it.problem == Problem::AttemptsFail && it.severity != Severity::Note);
+    failing.map(|it| it.subject.clone()).collect()
 }
 
 /// The heading: queues that need a hand by name, and how many others do well.
@@ -303,7 +305,7 @@ pub(super) fn pause_told(pause: &Pause, now: awa::Instant) -> Markup {
     html! {
         "paused by " (shown(&pause.by)) " "
         @match pause.until {
-            Some(until) => { "for " (stamped(until, &span(until.since(now).into()))) }
+            Some(until) => { "for another " (stamped(until, &span(until.since(now).into()))) }
             None => { (stamped(pause.paused_at, &format!("{} ago", span(now.since(pause.paused_at).into())))) }
         }
         ": " (shown(&pause.reason))

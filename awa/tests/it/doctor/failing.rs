@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::ask::ReportAttempts;
 use awa::engine::{KindOutcomes, KindTimes, Span};
-use awa::{Attempt, Failure, JobTimes, Problem, Severity, Worker, WorkerId};
+use awa::{Attempt, Failure, JobFilter, JobTimes, Problem, Severity, Worker, WorkerId};
 
 use super::{awa_on, finding, findings, reads, soon};
 use crate::common::{Bench, WAIT_MAX};
@@ -55,6 +55,22 @@ async fn retried_and_permanent_failures_are_reported_with_their_most_common_erro
     assert_eq!((&*found.subject, found.quoted_kind()), ("q", Some("k")));
     assert!(found.without_quote().starts_with(start) && !found.without_quote().contains("HTTP"));
     assert_eq!(found.mend, Some(format!("{}list --state=retryable --queue=q", awa_on(&bench))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_whose_retries_have_succeeded_is_only_noted() {
+    let bench = Bench::new().await;
+    work(&bench, |_| Err(Failure::retry_after("HTTP 503", HOUR))).await;
+    bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+    assert_eq!(finding(&bench.client, Problem::AttemptsFail).await.severity, Severity::Urgent);
+    work(&bench, |_| Ok(())).await;
+    // The failures and the repair fall into one minute.
+    bench.execute("update S.time_reports set reported_at = now()").await;
+    let found = finding(&bench.client, Problem::AttemptsFail).await;
+    assert_eq!((found.severity, &found.mend), (Severity::Note, &None));
+    for sentence in [&found.to_string(), found.without_quote()] {
+        assert!(sentence.contains("100 of 300") && sentence.ends_with("no retry is pending."));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
