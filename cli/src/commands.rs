@@ -80,8 +80,8 @@ impl Place {
 
     fn say(&self, text: &str, value: &impl Serialize) -> Result<(), Failed> {
         let Some(answer) = &self.answer else { return say(self.json, text, value) };
-        let value =
-            serde_json::to_value(value).map_err(|e| Failed::other("write the output", e))?;
+        let value = serde_json::value::to_raw_value(value)
+            .map_err(|e| Failed::other("write the output", e))?;
         answer.set(text, value);
         Ok(())
     }

@@ -8,7 +8,9 @@ use std::sync::{Mutex, PoisonError};
 
 use awa::Installations;
 use futures_util::future::join_all;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use tracing::Instrument as _;
 
 use self::list::{Listed, names, usage};
 use super::{Done, Place, doctor, drain, pause, queues, schedules, shown, workers};
@@ -17,12 +19,31 @@ use crate::output::{Failed, NOT_ALLOWED};
 
 /// Collects what a command says, so that answers do not interleave.
 #[derive(Default)]
-pub(super) struct Answer(Mutex<(String, Value)>);
+pub(super) struct Answer(Mutex<(String, Box<RawValue>)>);
 
 impl Answer {
-    pub(super) fn set(&self, text: &str, value: Value) {
+    pub(super) fn set(&self, text: &str, value: Box<RawValue>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (text.to_owned(), value);
     }
+}
+
+/// The JSON output of a command on several installations.
+#[derive(Serialize)]
+struct Report<'a> {
+    installations: Vec<Entry<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeated_schedules: Option<BTreeMap<String, Vec<String>>>,
+}
+
+#[derive(Serialize)]
+struct Entry<'a> {
+    name: &'a str,
+    exit_code: u8,
+    /// Kept as text, so that no number in a job's args is rounded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 impl Place {
@@ -69,36 +90,40 @@ async fn run_one(place: &Place, command: &Command) -> Option<Done> {
 
 pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
     let places: Vec<_> = place.list.iter().map(|listed| place.only(listed)).collect();
-    let results = join_all(places.iter().map(|place| run_one(place, command))).await;
+    let runs = places.iter().map(|own| {
+        run_one(own, command)
+            .instrument(tracing::error_span!("installation", name = names(&own.list)))
+    });
+    let results = join_all(runs).await;
     let Some(results) = results.into_iter().collect::<Option<Vec<_>>>() else {
         let names = names(&place.list);
         return Err(usage(format!(
             "this command needs one installation: add --on with one of {names}"
         )));
     };
-    let (mut text, mut values, mut codes, mut failed) =
-        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut text, mut installations, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for ((Listed { name, .. }, own), result) in place.list.iter().zip(&places).zip(results) {
-        let code = number(result.as_ref().map_or_else(Failed::code, |code| *code));
-        let mut value = json!({ "name": name, "exit_code": code });
+        let exit_code = number(result.as_ref().map_or_else(Failed::code, |code| *code));
+        let mut entry = Entry { name, exit_code, result: None, error: None };
         match (result, &own.answer) {
             (Ok(_), Some(Answer(answer))) => {
                 let (said, result) = answer.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 text.push(format!("{name}:\n  {}", said.trim_end().replace('\n', "\n  ")));
-                value["result"] = result;
+                entry.result = Some(result);
             }
             (Ok(_), None) => {}
             (Err(error), _) => {
                 failed.push(format!("awa: {name}: {error}"));
-                value["error"] = json!(error.to_string());
+                entry.error = Some(error.to_string());
             }
         }
-        values.push(value);
-        codes.push(code);
+        installations.push(entry);
     }
-    let mut value = json!({ "installations": values });
+    let codes: Vec<_> = installations.iter().map(|entry| entry.exit_code).collect();
+    let mut report = Report { installations, repeated_schedules: None };
     let code = if matches!(command, Command::Doctor(_)) {
-        let asked = places.iter().zip(&values).filter(|(_, value)| value.get("result").is_some());
+        let asked =
+            places.iter().zip(&report.installations).filter(|(_, entry)| entry.result.is_some());
         let repeated = repeated_schedules(asked.map(|(place, _)| place)).await;
         text.extend(repeated.iter().map(|(name, on)| {
             format!(
@@ -107,12 +132,12 @@ pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
                 on.join(" and ")
             )
         }));
-        value["repeated_schedules"] = json!(repeated);
+        report.repeated_schedules = Some(repeated);
         codes.into_iter().max().unwrap_or(0)
     } else {
         combined(&codes)
     };
-    place.say(&text.join("\n"), &value)?;
+    place.say(&text.join("\n"), &report)?;
     failed.iter().for_each(|line| eprintln!("{line}"));
     Ok(ExitCode::from(code))
 }

@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use awa::{NewSchedule, Schedule, ScheduleState, ScheduleStatus, UserError};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::pause::user;
@@ -15,7 +17,8 @@ pub(super) async fn list(place: &Place) -> Done {
     let schedules = place.client().await?.schedule_statuses().await?;
     let lines: Vec<_> = schedules.iter().map(line).collect();
     let text = if lines.is_empty() { "No schedules.".to_owned() } else { lines.join("\n") };
-    place.say(&text, &schedules.iter().map(as_json).collect::<Value>())?;
+    let listed: Result<Vec<_>, _> = schedules.iter().map(Listed::of).collect();
+    place.say(&text, &listed.map_err(|error| Failed::other("read a schedule's job", error))?)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -102,6 +105,57 @@ fn line(status: &ScheduleStatus) -> String {
     format!(
         "{name}: {expression} in {zone}; {next}{last}; enqueues {job}; declared by {by} at {at}"
     )
+}
+
+/// A schedule as JSON.
+#[derive(Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    status: Value,
+    job: JobInput<'a>,
+}
+
+/// A schedule's job, as `--job` accepts it.
+#[derive(Serialize)]
+struct JobInput<'a> {
+    kind: &'a str,
+    queue: &'a str,
+    args: &'a RawValue,
+    priority: i16,
+    shard: i16,
+    max_attempts: i16,
+    deadline_s: Option<f64>,
+    tags: Option<&'a RawValue>,
+    metadata: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct Payload<'a> {
+    deadline_us: Option<u64>,
+    #[serde(borrow)]
+    tags: Option<&'a RawValue>,
+    #[serde(borrow)]
+    metadata: Option<&'a RawValue>,
+}
+
+impl<'a> Listed<'a> {
+    fn of(status: &'a ScheduleStatus) -> serde_json::Result<Self> {
+        let job = &status.schedule.job;
+        let Payload { deadline_us, tags, metadata } =
+            serde_json::from_str(job.payload.as_deref().unwrap_or("{}"))?;
+        let job = JobInput {
+            kind: job.kind.as_str(),
+            queue: job.queue.as_str(),
+            args: serde_json::from_str(&job.args)?,
+            priority: job.priority.0,
+            shard: job.shard.0,
+            max_attempts: job.max_attempts,
+            deadline_s: deadline_us.map(|us| us as f64 / 1e6),
+            tags,
+            metadata,
+        };
+        Ok(Self { status: as_json(status), job })
+    }
 }
 
 fn as_json(status: &ScheduleStatus) -> Value {

@@ -1,8 +1,11 @@
 //! Commands on a list of installations.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use awa::tokio_postgres;
 use serde_json::json;
+use serde_json::value::RawValue;
 
 use crate::common::commands::Marks;
 use crate::common::{Bench, Ended, awa, unique_name};
@@ -50,6 +53,7 @@ fn commands_reach_every_installation_and_report_the_unreachable() {
             ended.out
         );
         assert!(ended.err.contains("awa: down: "), "{}", ended.err);
+        assert!(ended.err.lines().all(|line| line.contains("down")), "{}", ended.err);
         assert_eq!(ended.code, Some(1));
     }
     let listed = shards.run(&["queues", "--json"]).json();
@@ -122,4 +126,52 @@ fn one_worker_drains_all_installations() {
     assert_eq!(drain("us").out, "Timed out waiting for\n  queue q: 1 scheduled\n");
     shards.us.run(&["pause", "q", "--reason", "r"]).done();
     assert!(drain("us").out.contains("queue q (paused): 1 scheduled"));
+}
+
+/// Its number does not fit a double.
+const WHOLE_JOB: &str = r#"{"kind":"k","queue":"q","args":{"n":123456789012345678901234567890},"priority":1,
+    "max_attempts":3,"deadline_s":0.25,"tags":["a"],"metadata":{"b":1}}"#;
+
+#[test]
+fn a_schedule_is_recreated_from_its_listing() {
+    let shards = Shards::new("");
+    let copy = |name, job: &str| {
+        shards
+            .run(&["schedule", "set", "s", "--on", name, "--cron", "@daily", "--job", job])
+            .done();
+        let listed = shards.run(&["schedules", "--on", name, "--json"]).done().out;
+        let listed: Vec<BTreeMap<&str, &RawValue>> = serde_json::from_str(&listed).unwrap();
+        listed[0]["job"].get().to_owned()
+    };
+    let job = copy("eu", WHOLE_JOB);
+    let mut expected: serde_json::Value = serde_json::from_str(WHOLE_JOB).unwrap();
+    expected["shard"] = json!(0);
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&job).unwrap(), expected);
+    assert_eq!(copy("us", &job), job);
+    let both = shards.run(&["schedules", "--json"]).done().out;
+    assert_eq!(both.matches("123456789012345678901234567890").count(), 2, "{both}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_jobs_and_dead_letters_are_exported_as_documented() {
+    let Shards { eu, us, .. } = &Shards::new("");
+    let plain = r#"{"kind":"plain","max_attempts":1}"#;
+    let ids = eu.enqueue(&format!("{}\n{plain}", WHOLE_JOB.replace(":3,", ":1,")));
+    eu.run(&["work", "q", "--drain", "--exec", "false"]).done();
+    eu.run(&["dead-letter", &ids[0].to_string()]).done();
+
+    let manual = include_str!("../../../docs/operations/installations.md");
+    let query = manual.split("```sql").nth(1).unwrap().split("```").next().unwrap();
+    let sql = awa::connect(eu.url.as_str()).await.unwrap();
+    let rows = sql.simple_query(&query.replace("awa.", &format!("{}.", eu.schema))).await.unwrap();
+    let lines = rows.iter().filter_map(|message| match message {
+        tokio_postgres::SimpleQueryMessage::Row(row) => row.get(0),
+        _ => None,
+    });
+    assert_eq!(us.enqueue(&lines.collect::<Vec<_>>().join("\n")), [1, 2]);
+    let copy = us.run(&["show", "1", "--json"]).done();
+    assert!(copy.out.contains("123456789012345678901234567890"), "{}", copy.out);
+    let copy = copy.json();
+    assert_eq!((&copy["priority"], &copy["max_attempts"]), (&json!(1), &json!(1)));
+    assert_eq!(copy["payload"], json!({"tags": ["a"], "metadata": {"b": 1}}));
 }
