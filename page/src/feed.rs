@@ -13,6 +13,7 @@ use awa::{
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
+use tracing::Instrument as _;
 
 use crate::flow::{Flow, Flows};
 use crate::limited::{self, Groups, Limited};
@@ -67,7 +68,7 @@ impl<K: Eq + Hash, T: Send + Sync + 'static> Shared<K, T> {
             return reading.clone();
         }
         let (keep_for, last_took) = (self.keep_for, Arc::clone(&self.took));
-        let reading = tokio::spawn(async move {
+        let share = async move {
             let read = async {
                 let begun = Instant::now();
                 let reading = read.await.map(Arc::new).map_err(Arc::new);
@@ -81,8 +82,8 @@ impl<K: Eq + Hash, T: Send + Sync + 'static> Shared<K, T> {
                 (Instant::now() + kept, reading)
             };
             cell.get_or_init(|| read).await.1.clone()
-        });
-        match reading.await {
+        };
+        match tokio::spawn(share.in_current_span()).await {
             Ok(reading) => reading,
             Err(ended) => std::panic::resume_unwind(ended.into_panic()),
         }

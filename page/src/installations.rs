@@ -14,6 +14,7 @@ use axum::response::Response;
 use axum::routing::get;
 use futures_util::future::join_all;
 use maud::{Markup, html};
+use tracing::Instrument as _;
 
 use crate::feed::Queues;
 use crate::layout::{self, Page, Section, Viewer};
@@ -111,7 +112,8 @@ where
             app.refresh_findings().await;
             read(Arc::clone(&app)).await
         };
-        let result = match tokio::time::timeout(limit, read).await {
+        let span = tracing::error_span!("installation", name = app.client.installation());
+        let result = match tokio::time::timeout(limit, read.instrument(span)).await {
             Ok(read) => read.map_err(|error| format!("{error:#}")),
             Err(_) => Err(format!("No response within {} s.", limit.as_secs())),
         };
@@ -197,7 +199,7 @@ fn page(viewer: &Viewer, read: &[Read]) -> Page {
             tbody { @for (app, read) in read { tr {
                 td { a href={ (viewer.root) "on/" (app.settings.place) "/now" } { b { (app.settings.place) } } }
                 @match read {
-                    Ok(queues) => { (Sums::of(&queues.all).cells()) td data-l="Health" { (health(app)) } },
+                    Ok(queues) => { (Sums::of(&queues.all).cells()) td data-l="Health" { (health(viewer, app)) } },
                     Err(why) => td.wide.now colspan=(COLUMNS.len() + 1) { (shown(why)) },
                 }
             } } }
@@ -214,12 +216,12 @@ fn page(viewer: &Viewer, read: &[Read]) -> Page {
     }
 }
 
-fn health(app: &App) -> Markup {
+fn health(viewer: &Viewer, app: &App) -> Markup {
     let is_known = app.last_findings.try_lock().is_ok_and(|last| last.is_some());
     html! { @match app.urgent.load(Ordering::Relaxed) {
         0 if is_known => "No problems",
         0 => span.soft { "Checking…" },
-        problems => span.now { (counted(problems as i64, "problem")) },
+        problems => a.now href={ (viewer.root) "on/" (app.settings.place) "/now" } { (counted(problems as i64, "problem")) },
     } }
 }
 

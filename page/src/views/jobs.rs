@@ -140,7 +140,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         } @else if rows.is_empty() {
             p.lede {
                 "No matching jobs."
-                @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma." }
+                @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }
         }
         @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, retention, queues.clock()))) }
