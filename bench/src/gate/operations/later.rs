@@ -11,7 +11,7 @@ use awa::engine::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa::{JobFilter, QueueName, TerminalFilter};
 
 use super::{BATCH, FEWER, Gate, TIMES};
-use crate::contender::queue_name;
+use crate::contender::{SCHEMA, queue_name};
 
 /// An attempt with this deadline is overdue at once.
 const AT_ONCE: Span = Span::from_us(1);
@@ -40,6 +40,9 @@ impl Gate<'_> {
     }
 
     async fn schedule(&mut self) -> Result<()> {
+        // Rescued jobs have random run times, which would decide how many index pages these few jobs split.
+        let place = self.observer.place;
+        place.sql.batch_execute(&format!("reindex table {SCHEMA}.deferred_jobs")).await?;
         self.repeat("schedule 1", TIMES, 1, async |gate| {
             let due = DueTime::after(Span::from_secs(3600));
             let jobs = gate.jobs(1)?.into_iter().map(|job| (job, due)).collect();
