@@ -74,7 +74,12 @@ async fn work(url: &str) -> Result<()> {
         client.enqueue(job()).await?;
         runs.recv().await;
     }
-    client.enqueue_many((0..BACKLOG).map(|_| job()).collect::<Vec<_>>()).await?;
+    // A claim that ran during the insert would read the index entries of the whole uncommitted backlog.
+    let mut sql = connect(url).await?;
+    let tx = sql.transaction().await?;
+    tx.batch_execute(&format!("lock table {SCHEMA}.ready_entries")).await?;
+    client.enqueue_many((0..BACKLOG).map(|_| job()).collect::<Vec<_>>()).tx(&tx).await?;
+    tx.commit().await?;
     for _ in 0..RUN {
         runs.recv().await;
     }
