@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::{JobFilter, JobState, ListFilter, QueueName};
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
@@ -67,17 +68,29 @@ fn grade(failures: i64, attempts: i64) -> Option<(Severity, i64)> {
 /// # Errors
 /// The connection is lost. If the queue cannot be counted for another reason, the finding stands.
 pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Result<(), Error> {
-    let counts = match tokio::time::timeout(COUNT_WITHIN, client.counts(&finding.subject)).await {
-        Ok(Ok(counts)) => counts,
+    match tokio::time::timeout(COUNT_WITHIN, is_idle(client, &finding.subject)).await {
+        Ok(Ok(true)) => {}
         Ok(Err(error)) if error.is_connection() => return Err(error),
-        Ok(Err(_)) | Err(_) => return Ok(()),
-    };
-    if [counts.available, counts.running, counts.retryable] == [0; 3] {
-        let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
-        for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
-            sentence.push_str(" The queue is idle now, and no retry is pending.");
-        }
-        (finding.severity, finding.mend) = (Severity::Note, None);
+        Ok(Ok(false) | Err(_)) | Err(_) => return Ok(()),
     }
+    let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
+    for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
+        sentence.push_str(" The queue is idle now, and no retry is pending.");
+    }
+    (finding.severity, finding.mend) = (Severity::Note, None);
     Ok(())
+}
+
+async fn is_idle(client: &Client, queue: &str) -> Result<bool, Error> {
+    // During an outage, finding one retry is much cheaper than counting.
+    let jobs = JobFilter::of_queue(QueueName::existing(queue)?);
+    if !client
+        .list(ListFilter { jobs, ..ListFilter::newest(JobState::Retryable, 1) })
+        .await?
+        .is_empty()
+    {
+        return Ok(false);
+    }
+    let counts = client.counts(queue).await?;
+    Ok([counts.available, counts.running, counts.retryable] == [0; 3])
 }
