@@ -58,6 +58,11 @@ fn date(year: &str, month: &str, day: &str) -> Result<Date, Cause> {
 
 /// Reads dates such as `Mon, 30 Nov 2026` and `Mon Nov 30 08:15:00 UTC 2026`.
 fn worded_date(mut words: Vec<&str>) -> Result<Dated<'_>, Cause> {
+    // In "1 Feb 20 0815", the four digits may be the time.
+    let numbers = words.iter().filter(|word| is_digits(word));
+    if numbers.take_while(|number| number.len() != 4).count() > 1 {
+        return Err(Cause::ShortYear);
+    }
     let mut take = |is_wanted: &dyn Fn(&str) -> bool| {
         words.iter().position(|word| is_wanted(word)).map(|at| words.remove(at))
     };

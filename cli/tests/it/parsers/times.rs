@@ -114,6 +114,7 @@ fn an_error_names_the_cause() {
         ("2026-10-25 02:30 Europe/Berlin", "repeats it"),
         ("01/02/2026 08:15Z", "day and month"),
         ("30/11/26 08:15Z", "year is ambiguous"),
+        ("1 Feb 20 0815 UTC", "year is ambiguous"),
         ("Tue, 30 Nov 2026 08:15Z", "weekday"),
         ("2026-02-29T00:00Z", "day"),
         ("2026-01-01T24:00Z", "hour"),
