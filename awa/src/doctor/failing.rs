@@ -66,12 +66,19 @@ fn grade(failures: i64, attempts: i64) -> Option<(Severity, i64)> {
 /// Turns a finding into a note if its retries are over. An idle queue sends no later report that would end the finding.
 ///
 /// # Errors
-/// The connection is lost. If the queue cannot be counted for another reason, the finding stands.
+/// The connection is lost. If the queue cannot be counted for another reason, that is logged and the finding stands.
 pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Result<(), Error> {
-    match tokio::time::timeout(COUNT_WITHIN, is_idle(client, &finding.subject)).await {
-        Ok(Ok(true)) => {}
+    let queue = finding.subject.as_str();
+    let checked = match tokio::time::timeout(COUNT_WITHIN, is_idle(client, queue)).await {
         Ok(Err(error)) if error.is_connection() => return Err(error),
-        Ok(Ok(false) | Err(_)) | Err(_) => return Ok(()),
+        Ok(checked) => checked.map_err(|error| format!("{error:#}")),
+        Err(elapsed) => Err(elapsed.to_string()),
+    };
+    if let Err(error) = &checked {
+        tracing::warn!(queue, error, "could not check whether a failing queue is idle");
+    }
+    if checked != Ok(true) {
+        return Ok(());
     }
     let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
     for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
