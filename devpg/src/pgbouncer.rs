@@ -1,5 +1,4 @@
-//! Runs PgBouncer in transaction mode in front of a private server, for tests of a client behind a
-//! transaction pooler.
+//! Runs PgBouncer in front of a private server, for tests of a client behind a pooler.
 
 use std::env;
 use std::io::Read;
@@ -42,7 +41,7 @@ const PORT: u16 = 6432;
 /// Server connections of a shared pooler per database: few, so that clients really share them.
 const SHARED_POOL_SIZE: u32 = 4;
 
-/// A PgBouncer that gives each transaction another server connection. It is stopped, and its directory
+/// A PgBouncer in transaction mode or session mode. It is stopped, and its directory
 /// removed, when this value is dropped, and also when the program ends in any way. It must be installed.
 #[derive(Debug)]
 pub struct PgBouncer {
@@ -54,14 +53,28 @@ pub struct PgBouncer {
 }
 
 impl PgBouncer {
-    /// Starts a PgBouncer in front of `server`, with `pool_size` server connections per database.
-    /// It accepts connections when this returns.
+    /// Starts a PgBouncer in transaction mode in front of `server`, with `pool_size` server
+    /// connections per database. It accepts connections when this returns.
     ///
     /// # Errors
     ///
     /// [`DevPgError::PgBouncer`]: it is not installed or does not start, or the server isn't private.
     /// [`DevPgError::Account`] and [`DevPgError::Spawn`].
     pub fn start(server: &Server, pool_size: u32) -> Result<Self, DevPgError> {
+        Self::launch(server, pool_size, "transaction")
+    }
+
+    /// Like [`PgBouncer::start`], but each client keeps its server connection until it disconnects.
+    /// Clients beyond `pool_size` wait at their first query.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`PgBouncer::start`].
+    pub fn start_in_session_mode(server: &Server, pool_size: u32) -> Result<Self, DevPgError> {
+        Self::launch(server, pool_size, "session")
+    }
+
+    fn launch(server: &Server, pool_size: u32, mode: &str) -> Result<Self, DevPgError> {
         let failed = |detail: &str| DevPgError::PgBouncer { detail: detail.to_owned() };
         let socket = server.private.as_ref().map(|private| private.socket.as_path());
         let socket = socket
@@ -75,6 +88,7 @@ impl PgBouncer {
             .args([&directory, server_directory])
             .arg(server_port)
             .args([PORT.to_string(), pool_size.to_string()])
+            .arg(mode)
             .current_dir("/")
             // Its own process group, because Ctrl-C in a terminal goes to the whole foreground group.
             .process_group(0)

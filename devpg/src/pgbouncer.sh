@@ -1,12 +1,12 @@
-# Runs PgBouncer in transaction mode before a private server, and outlives the program that asked for it, so
+# Runs PgBouncer in front of a private server, and outlives the program that asked for it, so
 # that the pooler and its directory are gone also when that program was killed.
 #
-#     sh -c SCRIPT awa-devpg DIRECTORY SERVER-DIRECTORY SERVER-PORT PORT POOL-SIZE
+#     sh -c SCRIPT awa-devpg DIRECTORY SERVER-DIRECTORY SERVER-PORT PORT POOL-SIZE POOL-MODE
 #
 # Standard input is a pipe whose other end only the program holds: its end of file means "stop".
 # Standard output takes the line `ready`, or why PgBouncer did not start.
 
-directory=$1 server_directory=$2 server_port=$3 port=$4 pool_size=$5
+directory=$1 server_directory=$2 server_port=$3 port=$4 pool_size=$5 pool_mode=$6
 
 # Signals for the program's process group or session are not for us: we leave at end of file.
 trap '' HUP INT QUIT TERM PIPE
@@ -22,13 +22,14 @@ mkdir "$directory" 2>&1 || exit 1
 echo '"postgres" ""' >"$directory/users"
 # Clients are not told of server connections, and a server connection is not reset between two of them: so it
 # is where transactions are pooled. Server connections that nobody uses are closed soon, for tests that wait until a
-# database has no sessions.
+# database has no sessions. sqlx sends `extra_float_digits`, which PgBouncer rejects by default.
 cat >"$directory/pgbouncer.ini" <<end
 [databases]
 * = host='$server_directory' port=$server_port
 [pgbouncer]
-pool_mode = transaction
+pool_mode = $pool_mode
 default_pool_size = $pool_size
+ignore_startup_parameters = extra_float_digits
 max_client_conn = 1000
 server_idle_timeout = 2
 listen_port = $port
