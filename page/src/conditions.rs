@@ -55,9 +55,6 @@ impl<'a> Conditions<'a> {
         app.check_search(self.kind, self.error)?;
         let since = given(self.from).map(|text| instant(FROM, text)).transpose()?;
         let until = given(self.to).map(|text| instant(TO, text)).transpose()?;
-        if since.zip(until).is_some_and(|(since, until)| until < since) {
-            return Err("The period ends before it begins.".to_owned());
-        }
         Ok(JobFilter {
             queue: given(self.queue).map(QueueName::existing).transpose().map_err(told)?,
             kind: given(self.kind).map(Kind::existing).transpose().map_err(told)?,

@@ -37,8 +37,9 @@ impl Conditions {
         let [since, until] = [since, until].map(|when| when.map(|when| when.resolve(now)));
         if let Some((since, until)) = since.zip(until).filter(|(since, until)| until < since) {
             let (since, until) = (since.rfc3339(), until.rfc3339());
-            let why = format!("the period is empty: --until ({until}) is before --since ({since})");
-            return Err(Failed::input(why));
+            eprintln!(
+                "awa: warning: no job can match, because --until ({until}) is before --since ({since})"
+            );
         }
         Ok(JobFilter {
             queue: queue.as_deref().map(QueueName::existing).transpose()?,

@@ -24,8 +24,6 @@ fn flags_accept_times_as_people_type_them() {
     let list = ["list", "--state=scheduled"];
     let listed = json(&[&list[..], &["--since", &day, "--until", &day]].concat());
     assert_eq!(listed.as_array().unwrap().len(), 1);
-    let backwards = [&list[..], &["--since=1h", "--until=2h"]].concat();
-    bench.run(&backwards).fails(65, &["is before --since"]);
 }
 
 #[test]
@@ -39,4 +37,21 @@ fn a_filter_needs_a_zone_unless_local_time_is_utc() {
     for zone in ["Europe/London", "Asia/Tokyo"] {
         list(zone).fails(2, &["no time zone"]);
     }
+}
+
+#[test]
+fn a_period_that_ends_before_it_begins_is_empty() {
+    let bench = Bench::new();
+    bench.enqueue(r#"{"kind":"k"}"#);
+    let run = |command: &[&str]| {
+        let period = ["--queue=q", "--since=2999-01-01", "--until=2020-01-01", "--json"];
+        let done = bench.run(&[command, &period].concat()).done();
+        assert_eq!(done.err.matches("is before --since").count(), 1, "{done:?}");
+        done.json()
+    };
+    assert_eq!(run(&["list"]), serde_json::json!([]));
+    for command in ["cancel", "retry", "discard"] {
+        run(&[command]);
+    }
+    assert_eq!(bench.count("available"), 1);
 }

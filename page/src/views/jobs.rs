@@ -105,6 +105,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Ok(filter) => filter,
         Err(why) => return invalid_form(app, &asked, &why).await,
     };
+    let period = filter.0.jobs.since.zip(filter.0.jobs.until);
     let read = tokio::try_join!(
         app.feed.queues(&app.client),
         find(app, filter, asked.is_search),
@@ -140,6 +141,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         } @else if rows.is_empty() {
             p.lede {
                 "No matching jobs."
+                @if period.is_some_and(|(since, until)| until < since) { " The period ends before it begins." }
                 @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }
         }

@@ -20,11 +20,11 @@ async fn times_survive_the_form_and_relative_times_are_pinned() {
         let pinned = moved.head.lines().find_map(|line| line.strip_prefix("location: ")).unwrap();
         site.get(&format!("/jobs{pinned}")).await.has(&[&format!("{found} of kind send")]);
     }
-    for (query, cause) in [
-        ("from=01/02/2026", "day and month"),
-        ("from=2026-01-02+08:15+CST", "abbreviations"),
-        ("from=2026-01-02&to=2026-01-01", "ends before it begins"),
-    ] {
+    for (query, cause) in
+        [("from=01/02/2026", "day and month"), ("from=2026-01-02+08:15+CST", "abbreviations")]
+    {
         assert_eq!(site.get(&format!("/jobs?{query}")).await.has(&[cause]).status, 400);
     }
+    let backwards = site.get("/jobs?from=2999-01-01&to=2020-01-01").await;
+    assert_eq!(backwards.has(&["0 failed jobs", "ends before it begins"]).status, 200);
 }
