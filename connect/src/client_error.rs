@@ -94,8 +94,24 @@ impl ClientError {
     /// Whether the server or a pooler refused a connection because it has too many.
     #[doc(hidden)]
     pub fn is_connection_limit(&self) -> bool {
+        // Supavisor reports its limits as internal errors.
+        let is_supavisors = |server: &ServerError| {
+            server.code == SqlState::INTERNAL_ERROR
+                && server.message.to_ascii_lowercase().contains("max client")
+        };
         self.code() == Some(&SqlState::TOO_MANY_CONNECTIONS)
             || self.is_pgbouncers(&["no more connections allowed"])
+            || self.server().is_some_and(is_supavisors)
+    }
+
+    /// For an error from connecting: whether a limit may be the cause. Each proxy has its own code for that, or just hangs up.
+    #[doc(hidden)]
+    pub fn may_be_connection_limit(&self) -> bool {
+        // The login, the database, privileges, and a server that is starting or stopping.
+        const OTHER_CAUSES: [&str; 4] = ["28", "3D", "42", "57"];
+        let has_other_cause =
+            |code: &SqlState| OTHER_CAUSES.iter().any(|class| code.code().starts_with(class));
+        !self.is_rejected_login() && !self.code().is_some_and(has_other_cause)
     }
 
     /// Whether a pooler rejected the user, password, database or options, so that retrying won't help.

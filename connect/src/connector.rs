@@ -290,7 +290,7 @@ impl Connector {
         let mut unfinished = CloseOnDrop(Some(opened.closer.clone()));
         let backend = match timeout_at(end, self.admit(&opened.client, wanted, begun)).await {
             Ok(admitted) => admitted?,
-            Err(_) => return Err(Reason::Silent(plan.limit)),
+            Err(_) => return Err(Reason::Queued(plan.limit)),
         };
         unfinished.0 = None;
         Ok(opened.admitted(backend))

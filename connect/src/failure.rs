@@ -24,6 +24,8 @@ pub(crate) enum Reason {
     Name(io::Error),
     /// No answer came within this limit.
     Silent(Duration),
+    /// The login succeeded, but the first query got no response within this limit, as when a pooler has no free session.
+    Queued(Duration),
     /// The server answers, but is not of the kind that was asked for.
     Unsuitable(String),
     /// The callback gave no password.
@@ -80,6 +82,9 @@ impl fmt::Display for Reason {
             Self::Tls(_) => f.write_str("no TLS session can be made for its name"),
             Self::Name(_) => f.write_str("its address can't be found"),
             Self::Silent(limit) => write!(f, "it did not answer within {limit:?}"),
+            Self::Queued(limit) => {
+                write!(f, "it accepted the login, but did not answer within {limit:?}")
+            }
             Self::Unsuitable(why) => f.write_str(why),
             Self::Password(_) => f.write_str("the password callback gave none"),
         }
@@ -92,7 +97,7 @@ impl std::error::Error for Reason {
             Self::Postgres(said) => said.source(),
             Self::Socket(error) | Self::Name(error) => Some(error),
             Self::Tls(error) | Self::Password(error) => Some(&**error),
-            Self::Silent(_) | Self::Unsuitable(_) => None,
+            Self::Silent(_) | Self::Queued(_) | Self::Unsuitable(_) => None,
         }
     }
 }
@@ -105,6 +110,27 @@ impl Tried {
     pub(crate) fn is_passing(&self) -> bool {
         let is_final = self.0.last().is_some_and(|(_, reason)| reason.is_final());
         !is_final && self.0.iter().any(|(_, reason)| reason.is_passing())
+    }
+
+    /// Whether a server turned the connection down, so that existing connections may still work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        self.0.iter().any(|(_, reason)| match reason {
+            Reason::Postgres(_) | Reason::Queued(_) | Reason::Password(_) => true,
+            Reason::Socket(error) => error.kind() == io::ErrorKind::ConnectionRefused,
+            Reason::Tls(_) | Reason::Name(_) | Reason::Silent(_) | Reason::Unsuitable(_) => false,
+        })
+    }
+
+    /// Whether closing another connection might let this one in.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_be_connection_limit(&self) -> bool {
+        self.0.iter().any(|(_, reason)| {
+            matches!(reason, Reason::Queued(_))
+                || reason.client_error().is_some_and(ClientError::may_be_connection_limit)
+        })
     }
 
     /// tokio-postgres's last error.

@@ -166,6 +166,26 @@ impl Error {
         self.client_error().is_some_and(ClientError::is_connection_limit)
     }
 
+    /// For an error from connecting: whether the connection was turned down, so that existing ones may still work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_connection_refused(&self) -> bool {
+        if let Kind::Connect(awa_connect::Error::Unreachable(tried)) = &*self.0 {
+            return tried.is_refusal();
+        }
+        self.client_error().is_some()
+    }
+
+    /// For an error from connecting: whether closing another connection might help.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_be_connection_limit(&self) -> bool {
+        if let Kind::Connect(awa_connect::Error::Unreachable(tried)) = &*self.0 {
+            return tried.may_be_connection_limit();
+        }
+        self.client_error().is_some_and(ClientError::may_be_connection_limit)
+    }
+
     /// Whether a write was rejected because the server is read-only, as after a failover. This also
     /// counts as a connection error.
     #[must_use]

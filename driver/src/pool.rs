@@ -21,8 +21,8 @@ use crate::error::Error;
 use crate::interface::{BoxFuture, Connection, Driver, Era, Need, Subscription};
 use crate::listen;
 use crate::session::{Exclusive, Session};
-use shortage::Shortage;
 pub use shortage::Starvation;
+use shortage::{Census, Shortage};
 
 /// Maximum wait for a session while all are in use.
 const FREE_WITHIN: Duration = Duration::from_secs(30);
@@ -50,6 +50,7 @@ pub struct Sessions {
     permits: Arc<Semaphore>,
     shortage: Shortage,
     starvation: Starvation,
+    census: Census,
     /// Connections made outside the pool.
     dedicated: AtomicU64,
 }
@@ -133,8 +134,18 @@ impl Sessions {
         in_range(Field::Connections, asked, 1, CONNECTIONS_MAX.into())?;
         let permits = Arc::new(Semaphore::new(options.connections));
         let (shortage, starvation) = (Shortage::default(), Starvation::default());
-        let (shared, dedicated) = Default::default();
-        Ok(Self { connector, sql, options, shared, permits, shortage, starvation, dedicated })
+        let (shared, dedicated, census) = Default::default();
+        Ok(Self {
+            connector,
+            sql,
+            options,
+            shared,
+            permits,
+            shortage,
+            starvation,
+            census,
+            dedicated,
+        })
     }
 
     /// The statements of the installation.
@@ -154,7 +165,7 @@ impl Sessions {
     /// If others use all sessions that there are, one of theirs may come back within `patience`: it is taken then,
     /// and no connection is made. A new one costs the server a process, which plans all of its statements anew.
     ///
-    /// If the server is at a connection limit, the caller waits for one of the pool's existing connections.
+    /// If a new connection is refused, the caller waits for one of the pool's existing connections.
     ///
     /// # Errors
     /// No session became free in time, or a new connection was needed and failed.
@@ -171,9 +182,14 @@ impl Sessions {
             if let Some(idle) = self.idle_within(purpose, patience).await {
                 break (idle, permit);
             }
-            match self.grow(&mut permit).await {
+            let connecting = self.census.connecting();
+            let grown = self.grow(&mut permit).await.inspect(|_| self.census.handle_taken());
+            drop(connecting);
+            match grown {
                 Ok(session) => break ((session, purpose), permit),
-                Err(error) if error.is_connection_limit() => self.shrink(permit, error)?,
+                Err(error) if error.is_connection_refused() => {
+                    self.fall_back(permit, error, deadline).await?;
+                }
                 Err(error) => return Err(error),
             }
         };
@@ -226,6 +242,7 @@ impl Sessions {
             let preferred = idle.iter().rposition(|(_, served)| *served == purpose);
             let (session, served) = idle.remove(preferred.unwrap_or(last));
             if session.is_reusable() {
+                self.census.handle_taken();
                 return Some((session, served));
             }
         }
@@ -247,10 +264,11 @@ impl Driver for Sessions {
     ) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
         Box::pin(async move {
             let mut link = self.connector.connect().await;
-            if link.as_ref().is_err_and(Error::is_connection_limit) && self.close_spare().await {
+            if link.as_ref().is_err_and(Error::may_be_connection_limit) && self.close_spare().await
+            {
                 link = self.connector.connect().await;
             }
-            if link.as_ref().is_err_and(Error::is_connection_limit) {
+            if link.as_ref().is_err_and(Error::may_be_connection_limit) {
                 self.connector.request_room();
             }
             let (connector, sql) = (self.connector.clone(), self.sql.clone());
@@ -320,6 +338,7 @@ impl Drop for Taken<'_> {
         } else if session.is_interrupted() {
             in_background(self.permit.take(), session.close());
         }
+        self.home.census.handle_returned();
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use awa_driver::core::SchemaName;
 use awa_driver::core::ask::ReadHome;
 use awa_driver::{Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{Client, ClientOptions, connector};
 use crate::process::{Host, Process};
@@ -161,30 +161,58 @@ impl Client {
     }
 }
 
+/// Refused connection attempts take at most one part in this many of a [`Dedicated`] connection's time.
+const RETRY_RATIO: u32 = 6;
+
 /// A connection outside the pool, which is replaced when it is lost.
 pub(crate) struct Dedicated {
     driver: Arc<dyn Driver>,
     sql: Sql,
     answer_within: Duration,
     own: Option<Checkout<'static>>,
+    /// After a refusal, the earliest time for the next attempt.
+    retry_at: Option<Instant>,
     /// How often it has tried to connect.
     pub(crate) connects: u64,
 }
 
 impl Dedicated {
     pub(crate) fn new(driver: &Arc<dyn Driver>, sql: &Sql, answer_within: Duration) -> Self {
-        Self { driver: Arc::clone(driver), sql: sql.clone(), answer_within, own: None, connects: 0 }
+        Self {
+            driver: Arc::clone(driver),
+            sql: sql.clone(),
+            answer_within,
+            own: None,
+            retry_at: None,
+            connects: 0,
+        }
     }
 
-    /// Connects if necessary. `None`: the server is at a connection limit.
+    /// Connects if necessary. `None`: the connection was refused, so the caller must use the pool.
     pub(crate) async fn connection(&mut self) -> Result<Option<&mut Checkout<'static>>, Error> {
         if !self.own.as_ref().is_some_and(Checkout::is_reusable) {
             self.close();
-            self.own = match self.driver.connect(self.answer_within).await {
-                Ok(own) => Some(Checkout::new(own, &self.sql, self.answer_within)),
-                Err(error) if error.is_connection_limit() => None,
+            let begun = Instant::now();
+            if self.retry_at.is_some_and(|at| begun < at) {
+                return Ok(None);
+            }
+            match self.driver.connect(self.answer_within).await {
+                Ok(own) => {
+                    self.own = Some(Checkout::new(own, &self.sql, self.answer_within));
+                    self.retry_at = None;
+                }
+                Err(error) if self.driver.is_postgres() && error.is_connection_refused() => {
+                    // A pooler may refuse by making the client wait, which must not delay every heartbeat.
+                    let is_first =
+                        self.retry_at.replace(begun + begun.elapsed() * RETRY_RATIO).is_none();
+                    // An outage is logged elsewhere.
+                    if is_first && !error.is_connection() {
+                        let error = format!("{error:#}");
+                        tracing::warn!(%error, "a dedicated connection was refused: using the pool instead");
+                    }
+                }
                 Err(error) => return Err(error),
-            };
+            }
         }
         Ok(self.own.as_mut())
     }

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::{Connector, Driver, Error, Sessions};
+use tokio::time::Instant;
 
 use super::Worker;
 use crate::client::Client;
 
 /// A connection that was just closed counts against the server's limits until its process has
-/// exited, so a refusal is retried this often, with this pause.
-const RETRIES: u32 = 10;
+/// exited, so a refusal is retried for this long, with this pause.
+const RETRY_FOR: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// The way to the server for heartbeats and `LISTEN`.
@@ -26,7 +27,8 @@ pub(crate) struct Bypass {
 impl Worker {
     /// Sends heartbeats and listens for new jobs at `place`, a connection string or [`Connector`]
     /// that bypasses the client's transaction pooler. Handlers that use up the pooler then cannot
-    /// starve the heartbeat, and new jobs wake the worker without waiting for a poll.
+    /// starve the heartbeat, and new jobs wake the worker without waiting for a poll. It may lead through a proxy in
+    /// session mode.
     ///
     /// This takes two connections. Everything else stays on the client, including the leader
     /// election: a worker that cannot reach the database for maintenance must not remain the leader.
@@ -58,9 +60,10 @@ async fn retried<T, F>(connect: impl Fn() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
-    for _ in 0..RETRIES {
+    let give_up = Instant::now() + RETRY_FOR;
+    while Instant::now() < give_up {
         match connect().await {
-            Err(error) if error.is_connection_limit() => {}
+            Err(error) if error.may_be_connection_limit() => {}
             done => return done,
         }
         tokio::time::sleep(RETRY_AFTER).await;

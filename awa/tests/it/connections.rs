@@ -7,6 +7,7 @@ mod lost_servers;
 mod outcomes;
 mod pgbouncer;
 mod pooled_windows;
+mod refusals;
 mod sessions;
 mod settings;
 mod stalled;

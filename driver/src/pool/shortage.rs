@@ -1,14 +1,14 @@
-//! Lets a pool work with fewer connections than its size while the server is at a connection limit.
+//! Lets a pool work with fewer connections than its size while the server or a proxy refuses more.
 //!
 //! After a refusal, the pool withholds the permits that have no connection behind them. Callers then
 //! queue for the existing connections, as in a smaller pool, until the permits are returned.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Permit, Sessions, in_background};
 use crate::error::Error;
@@ -18,7 +18,7 @@ const SHRINK_FOR: Duration = Duration::from_secs(5);
 /// Minimum time between two warnings.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Reports whether a pool is starved: it has no connection, and the server is at a connection limit.
+/// Reports whether a pool is starved: it has no connection, and is refused one as at a connection limit.
 #[derive(Clone, Debug, Default)]
 pub struct Starvation(Arc<AtomicBool>);
 
@@ -50,6 +50,37 @@ impl Shortage {
     }
 }
 
+/// Counts the sessions that callers hold, and the connection attempts that they are waiting for.
+#[derive(Default)]
+pub(super) struct Census {
+    taken: AtomicUsize,
+    connecting: watch::Sender<usize>,
+}
+
+/// Counts a connection attempt until it is dropped.
+pub(super) struct Counted<'a>(&'a Census);
+
+impl Census {
+    pub(super) fn connecting(&self) -> Counted<'_> {
+        self.connecting.send_modify(|attempts| *attempts += 1);
+        Counted(self)
+    }
+
+    pub(super) fn handle_taken(&self) {
+        self.taken.fetch_add(1, Ordering::AcqRel);
+    }
+
+    pub(super) fn handle_returned(&self) {
+        self.taken.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.connecting.send_modify(|attempts| *attempts -= 1);
+    }
+}
+
 /// Returns the withheld permits when it is dropped, also with its runtime.
 struct Regrow(Shortage);
 
@@ -70,21 +101,45 @@ impl Sessions {
     ///
     /// # Errors
     /// `refusal`, if the pool has no other connection to wait for.
-    pub(super) fn shrink(&self, own: Permit, refusal: Error) -> Result<(), Error> {
+    pub(super) async fn fall_back(
+        &self,
+        own: Permit,
+        refusal: Error,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        // Another caller's attempt may have got the last connection.
+        let mut attempts = self.census.connecting.subscribe();
+        let decided = attempts.wait_for(|attempts| *attempts == 0 || self.has_connection());
+        let is_in_time = timeout_at(deadline, decided).await.is_ok();
+        if is_in_time && self.has_connection() {
+            self.shrink(own, &refusal);
+            return Ok(());
+        }
+        if refusal.may_be_connection_limit() {
+            self.starvation.set(true);
+            self.connector.request_room();
+        }
+        Err(refusal)
+    }
+
+    fn has_connection(&self) -> bool {
+        // Under this lock, a session that is being taken or returned is counted at least once.
+        let idle = self.shared.idle();
+        !idle.is_empty() || self.census.taken.load(Ordering::Acquire) > 0
+    }
+
+    fn shrink(&self, own: Permit, refusal: &Error) {
         let mut state = self.shortage.state();
         let withheld: usize = state.withheld.iter().map(OwnedSemaphorePermit::num_permits).sum();
         let (idle, free) = (self.shared.idle().len(), self.permits.available_permits());
         let in_use = self.options.connections - withheld - free - 1;
-        if idle + in_use == 0 {
-            self.starvation.set(true);
-            self.connector.request_room();
-            return Err(refusal);
-        }
         if free + in_use == 0 {
             // The last permit is needed for the idle connection.
-            return Ok(());
+            return;
         }
-        let spare = u32::try_from(free.saturating_sub(idle)).unwrap_or(u32::MAX);
+        // One permit always remains, even if the last connection has just been lost.
+        let spare = u32::try_from(free.saturating_sub(idle.max(usize::from(in_use == 0))))
+            .unwrap_or(u32::MAX);
         state.withheld.extend(own);
         state.withheld.extend(Arc::clone(&self.permits).try_acquire_many_owned(spare).ok());
         if state.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
@@ -103,7 +158,6 @@ impl Sessions {
                 drop(regrow);
             });
         }
-        Ok(())
     }
 
     /// Closes an idle connection, but never the last, so that a more important one can take its
