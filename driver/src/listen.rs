@@ -5,9 +5,10 @@ use std::time::Duration;
 use awa_core::{LaneId, WorkerId};
 use awa_sqlgen::Sql;
 
+use crate::checkout::Checkout;
 use crate::connect::{Connector, Link};
 use crate::error::Error;
-use crate::interface::{BoxFuture, Subscription};
+use crate::interface::{BoxFuture, Driver, Need, Subscription};
 use crate::pool::SessionOptions;
 
 /// A connection that listens until it is dropped or lost.
@@ -41,6 +42,8 @@ pub struct Notification {
     pub notified: Notified,
     /// Whether jobs that follow within 50 ms may get no notification of their own.
     pub is_throttled: bool,
+    /// Whether other lanes may have jobs that get no notification of their own.
+    pub covers_all_lanes: bool,
 }
 
 impl Notification {
@@ -49,13 +52,17 @@ impl Notification {
     pub fn parse(payload: &str) -> Self {
         let lanes = || Notified::Lanes(Sql::woken_lanes(payload));
         let notified = Sql::asked_worker(payload).map_or_else(lanes, Notified::Cancel);
-        Self { notified, is_throttled: Sql::is_throttled(payload) }
+        Self {
+            notified,
+            is_throttled: Sql::is_throttled(payload),
+            covers_all_lanes: Sql::covers_all_lanes(payload),
+        }
     }
 }
 
 impl From<Notified> for Notification {
     fn from(notified: Notified) -> Self {
-        Self { notified, is_throttled: false }
+        Self { notified, is_throttled: false, covers_all_lanes: false }
     }
 }
 
@@ -144,6 +151,38 @@ pub(crate) async fn subscribe(
         Listening::Started(listener) => Some(Box::new(Subscribed(listener, sql.clone()))),
         Listening::Pooled => None,
     })
+}
+
+/// Listens at a worker's direct URL, which may lead through a proxy. `None`: that proxy delivers no notifications.
+///
+/// A proxy must deliver a notification from `main` while the connection is idle, which one in transaction mode cannot do. The test
+/// has a channel of its own, because such a proxy leaves the `LISTEN` on a session that other clients use. Draw `nonce` at random.
+#[doc(hidden)]
+pub async fn subscribe_directly(
+    direct: &Connector,
+    main: &dyn Driver,
+    sql: &Sql,
+    answer_within: Duration,
+    nonce: u64,
+) -> Result<Option<Box<dyn Subscription>>, Error> {
+    if direct.behind_pooler() {
+        return Ok(None);
+    }
+    let mut listener = Listener { link: direct.connect().await?, check_every: answer_within };
+    if !listener.link.backend().is_direct {
+        let [listen, notify] = Sql::listen_probe(nonce);
+        listener.execute(&listen).await?;
+        let notifier = main.acquire(Need::default()).await?;
+        Checkout::new(notifier, sql, answer_within).query("test LISTEN", &notify).await?;
+        let received = tokio::time::timeout(answer_within, listener.link.notification()).await;
+        // This fails if the connection was lost, which says nothing about the proxy.
+        listener.pause().await?;
+        if !matches!(received, Ok(Some(probe)) if notify.trim_end().ends_with(probe.channel())) {
+            return Ok(None);
+        }
+    }
+    listener.resume(sql).await?;
+    Ok(Some(Box::new(Subscribed(listener, sql.clone()))))
 }
 
 struct Subscribed(Listener, Sql);

@@ -64,6 +64,23 @@ impl Sql {
         payload.ends_with(" throttled")
     }
 
+    /// Whether a throttled notification also stands for lanes that it doesn't name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers_all_lanes(payload: &str) -> bool {
+        payload.ends_with(" all throttled")
+    }
+
+    /// The statements that listen on a private channel and notify it, to test `LISTEN`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn listen_probe(nonce: u64) -> [String; 2] {
+        let channel = format!("probe_of_awa_{nonce:x}");
+        ["listen", "notify"].map(|verb| {
+            template!("session/ProbeChannel").spell_alone(&[("verb", &verb), ("channel", &channel)])
+        })
+    }
+
     /// The worker that a notification asks to cancel an attempt (`RequestCancel.sql`).
     #[must_use]
     pub fn asked_worker(payload: &str) -> Option<WorkerId> {

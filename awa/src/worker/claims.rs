@@ -263,6 +263,14 @@ impl Claimer {
                     .for_each(|lane| self.scheduler.handle_throttled(*lane, self.clock.now()));
                 self.wake(Woken::Lanes(lanes));
             }
+            Woken::Unannounced => {
+                let now = self.clock.now();
+                for lane in self.lanes_of.iter().filter_map(|lanes| lanes.first()) {
+                    self.scheduler.handle_throttled(*lane, now);
+                }
+                self.tell_limited(None, LimitedClaims::handle_wake);
+                self.scheduler.handle_wake(Wake::All);
+            }
             Woken::All => {
                 self.tell_limited(None, LimitedClaims::handle_wake);
                 self.scheduler.handle_wake(Wake::All);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use awa_driver::core::ops::{SCHEDULES_LANE, WAKE_UP_LANE};
 use awa_driver::core::runtime::listening::{self, ListeningAction};
 use awa_driver::core::{LaneId, QueueName, Span};
-use awa_driver::listen::{Notification, Notified};
+use awa_driver::listen::{Notification, Notified, subscribe_directly};
 use awa_driver::{Error, Sessions, Subscription};
 use tokio::sync::mpsc::Sender;
 
@@ -22,6 +22,9 @@ const RETRY: std::time::Duration = std::time::Duration::from_secs(5);
 /// The same while the server is at a connection limit, so that required connections get there first.
 const RETRY_AT_LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
+/// The least time between two polls for skipped notifications. Every role of the database can claim that there were some.
+const UNANNOUNCED_EVERY: Span = Span::from_ms(25);
+
 /// Lanes that may have new jobs.
 #[derive(Debug)]
 pub(crate) enum Woken {
@@ -29,6 +32,8 @@ pub(crate) enum Woken {
     Lanes(Vec<LaneId>),
     /// These lanes, whose next jobs may get no notification.
     Throttled(Vec<LaneId>),
+    /// Any lane, now and in the next moments, because SQL producers have skipped notifications.
+    Unannounced,
     /// Any lane.
     All,
     /// Any lane, because a queue was resumed.
@@ -53,10 +58,17 @@ pub(crate) async fn listen(
         Some(connector) => connector.room_requested().await,
         None => std::future::pending().await,
     };
+    let subscribe = async || match &at.direct {
+        Some(direct) => {
+            let (main, answer_within) = (&**client.driver(), client.options().answer_within);
+            subscribe_directly(direct, main, client.sql(), answer_within, client.seed()).await
+        }
+        None => at.driver.listen(client.sql()).await,
+    };
     let mut has_warned = false;
     loop {
         // `None`: the connection was given up for a required one.
-        let error = match at.driver.listen(client.sql()).await {
+        let error = match subscribe().await {
             Ok(None) => break,
             Ok(Some(listener)) => tokio::select! {
                 biased;
@@ -81,12 +93,14 @@ pub(crate) async fn listen(
         tokio::time::sleep(RETRY_AT_LIMIT).await;
     }
     if at.direct.is_some() {
-        tracing::warn!("the direct URL leads through a pooler: new jobs are found by polling");
+        tracing::warn!(
+            "the direct URL leads through a pooler that delivers no notifications: new jobs are found by polling"
+        );
     } else if connector.is_none() {
         tracing::info!("the driver does not listen: new jobs are found by polling");
     } else {
         tracing::info!(
-            "behind a transaction pooler LISTEN delivers nothing: new jobs are found by polling"
+            "behind a pooler, a worker listens only at a direct URL: new jobs are found by polling"
         );
     }
 }
@@ -102,6 +116,7 @@ async fn forward(
     let (clock, mut listening) = (HostClock::start(), listening::Listening::default());
     // Jobs may have come while nobody listened.
     let mut woken = Some(Woken::All);
+    let mut next_unannounced = clock.now();
     loop {
         if let Some(Woken::All) = woken {
             cancels.handle_notified(None);
@@ -128,7 +143,14 @@ async fn forward(
                         cancels.handle_notified(Some(worker));
                         woken = listener.has_missed().then_some(Woken::All);
                     }
-                    Notification { notified: Notified::Lanes(lanes), is_throttled, .. } => {
+                    Notification { notified: Notified::Lanes(lanes), is_throttled, covers_all_lanes, .. } => {
+                        if covers_all_lanes && clock.now() >= next_unannounced {
+                            next_unannounced = clock.now().after(UNANNOUNCED_EVERY);
+                            wake_ups.handle_unannounced();
+                            if wakes.send(Woken::Unannounced).await.is_err() {
+                                return Ok(());
+                            }
+                        }
                         if lanes.contains(&WAKE_UP_LANE) {
                             wake_ups.handle_notified(is_throttled);
                         }

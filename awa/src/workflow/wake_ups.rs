@@ -39,6 +39,13 @@ impl WakeUps {
         self.request();
     }
 
+    /// Like [`WakeUps::handle_missed`], and wake-ups that follow may be unannounced too.
+    pub(crate) fn handle_unannounced(&self) {
+        if self.is_used.load(Ordering::Relaxed) {
+            self.handle_notified(true);
+        }
+    }
+
     /// Notifications may have been missed. A worker that has never seen a wake-up leaves that to the leader.
     pub(crate) fn handle_missed(&self) {
         if self.is_used.load(Ordering::Relaxed) {

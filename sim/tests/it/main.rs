@@ -10,3 +10,4 @@ mod lost_heartbeats;
 mod schedules;
 mod sequences;
 mod timing;
+mod unannounced;

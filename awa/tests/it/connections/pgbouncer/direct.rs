@@ -8,8 +8,10 @@ use awa::engine::ask::LockLane;
 use awa::{Client, JobState, Worker};
 use awa_devpg::PgBouncer;
 use tokio::sync::watch;
+use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::soon;
+use crate::common::log::Log;
 use crate::common::{self, Bench, Staged, WAIT_MAX, job};
 
 struct Tight {
@@ -84,20 +86,55 @@ async fn heartbeats_on_a_direct_url_pass_a_full_pooler() {
     working.shutdown(WAIT_MAX).await.unwrap();
 }
 
-/// The lane is empty, so no poll leads to a claim; and it is locked, so the claim can be seen waiting.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PgBouncer: .ci/run runs them"]
 async fn a_notification_on_a_direct_url_wakes_the_worker() {
     let tight = Tight::new().await;
+    assert_is_woken(&tight, &tight.bench.url).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PgBouncer: .ci/run runs them"]
+async fn a_direct_url_may_lead_through_a_session_pooler() {
+    let tight = Tight::new().await;
+    let pooler = PgBouncer::start_in_session_mode(common::exclusive(), 2).unwrap();
+    assert_is_woken(&tight, &common::of_database(&pooler.url(), &tight.bench.database())).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PgBouncer: .ci/run runs them"]
+async fn a_worker_listens_neither_unasked_nor_through_a_transaction_pooler() {
+    let tight = Tight::new().await;
+    let (bench, (log, _guard)) = (&tight.bench, Log::start(LevelFilter::INFO));
+    let pooler = PgBouncer::start_in_session_mode(common::exclusive(), 20).unwrap();
+    let url = common::of_database(&pooler.url(), &bench.database());
+    let client = Client::connect(url, &bench.schema).await.unwrap();
+    let worker = || Worker::new(client.clone()).queue("q", 1).fallback(|_| async { Ok(()) });
+    for (worker, reason) in [
+        (worker(), "listens only at a direct URL"),
+        (worker().direct_url(&tight.url), "delivers no notifications"),
+    ] {
+        let working = worker.start().await.unwrap();
+        log.until(reason).await;
+        bench.enqueue(1).await;
+        soon("a poll", working.watch().wait_for(|s| s.completed == 1)).await.unwrap();
+        working.shutdown(WAIT_MAX).await.unwrap();
+    }
+    let shared = awa::connect(&tight.url).await.unwrap();
+    assert!(shared.query_typed("select pg_listening_channels()", &[]).await.unwrap().is_empty());
+}
+
+/// The lane is empty, so no poll leads to a claim; and it is locked, so the claim can be seen waiting.
+async fn assert_is_woken(tight: &Tight, direct_url: &str) {
     let bench = &tight.bench;
     let (holding, mut gate) = Staged::stopped(LockLane { lane: bench.lane().await });
     let client = bench.client.clone();
     let holding = tokio::spawn(async move { client.run(holding).await });
     gate.reached().await;
-    let worker = tight.worker(Duration::from_secs(5)).await.direct_url(&bench.url);
+    let worker = tight.worker(Duration::from_secs(5)).await.direct_url(direct_url);
     let working = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
     let listening = "select count(*) from pg_stat_activity
-         where datname = current_database() and state = 'idle' and query like 'listen %'";
+         where datname = current_database() and state = 'idle' and query like 'listen _awa%'";
     bench.until(listening, |n| n == 1).await;
     assert_eq!(bench.ungranted().await, 0);
     bench.client.notify_workers("q").await.unwrap();
