@@ -12,6 +12,7 @@ mod jobs;
 mod limits;
 mod looks;
 mod pins;
+mod privileges;
 mod retention;
 mod ring;
 mod scene;

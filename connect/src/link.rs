@@ -126,6 +126,9 @@ impl Opened {
     }
 }
 
+/// The SQLSTATE of the notice that a transaction activates its installation.
+const ACTIVATES: &str = "AWA11";
+
 /// Moves data between the client and the socket, until the client is gone or the connection lost.
 async fn drive<S, T>(
     mut connection: Connection<S, T>,
@@ -142,6 +145,9 @@ async fn drive<S, T>(
                 if let Err(TrySendError::Full(_)) = notify.try_send(notification) {
                     missed.store(true, Ordering::Relaxed);
                 }
+            }
+            Ok(AsyncMessage::Notice(notice)) if notice.code().code() == ACTIVATES => {
+                tracing::warn!("{}", notice.message());
             }
             Ok(AsyncMessage::Notice(notice)) => tracing::debug!(%notice, "PostgreSQL says"),
             Ok(_) => {}

@@ -327,6 +327,8 @@ replies! {
     ParkedRead(parked: Option<ParkedJob>);
     /// A page of jobs, with the beginning of their args.
     JobsSearched(jobs: Vec<Result<crate::FoundJob, UnreadableJob>>);
+    /// The releases of workers, by worker.
+    WorkerSchemasRead(workers: Vec<crate::WorkerSchema>);
 }
 
 /// The result of a poll.

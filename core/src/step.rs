@@ -46,6 +46,7 @@ mod rows {
     pub(super) mod limits;
     pub(super) mod promises;
     pub(super) mod recovery;
+    pub(super) mod releases;
     pub(super) mod schedules;
     pub(super) mod storage;
     pub(super) mod workers;
@@ -63,4 +64,4 @@ pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
 // Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity content] }
+table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity content releases] }

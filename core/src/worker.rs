@@ -34,6 +34,26 @@ pub struct ListedWorker {
     pub silent_for: Span,
 }
 
+/// The release of a worker process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct WorkerSchema {
+    /// The worker.
+    pub worker: WorkerId,
+    /// The newest schema version that it knows.
+    pub version: u32,
+    /// Whether activation excludes it.
+    pub is_excluded: bool,
+}
+
+impl WorkerSchema {
+    /// Creates the value from its fields.
+    #[must_use]
+    pub const fn new(worker: WorkerId, version: u32, is_excluded: bool) -> Self {
+        Self { worker, version, is_excluded }
+    }
+}
+
 /// A worker process that has sent no heartbeat for some time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SilentWorker {

@@ -199,6 +199,12 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
         if found.is_installed {
             done.renewed.push("functions and views".to_owned());
         }
+    } else {
+        let lost = transaction.query_typed_one(&migrations::lost_restrictions(name), &[]).await;
+        if lost.map_err(doing)?.get(0) {
+            run(&migrations::restrict_functions(name)).await?;
+            done.renewed.push("the privileges of functions".to_owned());
+        }
     }
     let missing = transaction.query_typed(&migrations::missing_rows(name), &[]).await;
     let missing = missing.map_err(doing)?;

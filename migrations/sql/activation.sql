@@ -35,6 +35,28 @@ begin
 end
 {quote};
 
+-- An older worker that was unresponsive during activation still has its row. Without heartbeats it reports that it is not ready.
+create or replace function {schema}.reject_older_heartbeat() returns trigger
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  perform {schema}.older_protocol();
+  return null;
+end
+{quote};
+do {quote}
+begin
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.workers', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'reject_older_heartbeat') then
+    create trigger reject_older_heartbeat after update on {schema}.workers for each row
+      when (new.protocol is null and new.beat_at operator(pg_catalog.>) old.beat_at)
+      execute function {schema}.reject_older_heartbeat();
+  end if;
+end
+{quote};
+
 -- Activates the installation. Every transaction that adds something to activation_blockers() must call this.
 --
 -- Reading the table locks it against deactivate() until the transaction ends. deactivate() truncates, so an old snapshot
@@ -46,8 +68,23 @@ as {quote}
 declare
   seen_at timestamptz;
   older   text[];
+  seqscan text;
+  is_seen boolean;
 begin
-  if exists (select from {schema}.activations) then
+  if current_setting('transaction_isolation') = 'serializable'
+     and pg_relation_size(format('%I.activations', {schema_name})) <= current_setting('block_size')::int then
+    -- A scan would lock the whole table against other first uses: see probe_promise. A page has 291 rows at most.
+    seqscan := current_setting('enable_seqscan');
+    perform set_config('enable_seqscan', 'off', true);
+    for item in 1 .. 291 loop
+      is_seen := exists (select from {schema}.activations a where a.ctid = format('(0,%s)', item)::tid);
+      exit when is_seen;
+    end loop;
+    perform set_config('enable_seqscan', seqscan, true);
+  else
+    is_seen := exists (select from {schema}.activations);
+  end if;
+  if is_seen then
     return;
   end if;
   -- A transaction's snapshot shows the heartbeats of the time when it began.
@@ -66,6 +103,9 @@ begin
       using errcode = 'AWA10', hint = 'Upgrade or stop them before using this feature.';
   end if;
   insert into {schema}.activations (protocol) values ({PROTOCOL});
+  -- Programs recognise the code, and log the message.
+  raise notice 'this transaction activates the installation in schema "%": once it commits, workers of schema v044 cannot run until `awa deactivate`',
+    {schema_name} using errcode = 'AWA11';
 end
 {quote};
 

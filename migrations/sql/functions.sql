@@ -639,12 +639,14 @@ begin
 end
 {quote};
 
+-- The views bound run_at, so that its year has four digits in every time zone. Clients fail on other years, and the times that mark
+-- dependent and parked jobs are beyond the bound.
 create or replace view {schema}.terminal_jobs as
 select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
        d.ready_slot, d.ready_generation, d.lane_id, d.lane_seq,
        coalesce(d.args, r.args) as args,
        coalesce(d.max_attempts, r.max_attempts) as max_attempts,
-       coalesce(d.run_at, r.run_at) as run_at,
+       timestamptz_larger(timestamptz_smaller(coalesce(d.run_at, r.run_at), '{READABLE_MAX}'), '{READABLE_MIN}') as run_at,
        coalesce(d.created_at, r.created_at) as created_at,
        d.attempted_at, d.finalized_at,
        case when d.args is null then coalesce(d.payload, r.payload) else d.payload end as payload,
@@ -661,7 +663,7 @@ union all
 select coalesce(u.job_id, u.lane_seq), 'completed', l.queue, l.priority, l.enqueue_shard, r.kind,
        coalesce(u.attempt, b.attempts[1]), coalesce(u.run_lease, b.run_leases[1]),
        b.ready_slot, b.ready_generation, b.lane_id, u.lane_seq,
-       r.args, r.max_attempts, r.run_at, r.created_at,
+       r.args, r.max_attempts, timestamptz_larger(timestamptz_smaller(r.run_at, '{READABLE_MAX}'), '{READABLE_MIN}'), r.created_at,
        coalesce(u.attempted_at, b.attempted_at[1]), b.finalized_at,
        r.payload, r.unique_key, r.unique_states, true, r.lane_seq is null
   from {schema}.receipt_completion_batches b
@@ -681,7 +683,8 @@ comment on view {schema}.terminal_jobs is
 -- conditions on ids are always true: they lower the planner's estimate, so that it doesn't compile the statement.
 create or replace view {schema}.live_jobs as
 select r.job_id, 'available'::text collate "C" as state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attempt, r.run_lease,
-       r.args, r.max_attempts, r.run_at, r.created_at, null::timestamptz as attempted_at, r.payload
+       r.args, r.max_attempts, timestamptz_larger(timestamptz_smaller(r.run_at, '{READABLE_MAX}'), '{READABLE_MIN}') as run_at,
+       r.created_at, null::timestamptz as attempted_at, r.payload
   from {schema}.queue_lanes l
  cross join lateral (select coalesce(max(e.spent_to), 0) as position
                        from {schema}.ready_claim_attempt_batches e
@@ -699,7 +702,8 @@ select r.job_id, 'available'::text collate "C" as state, l.queue, l.priority, l.
 union all
 select d.job_id, case when {is_suspended} then 'waiting_external' when d.flow_queue is not null then 'available' else d.state end,
        l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
-       d.args, d.max_attempts, coalesce(d.due_at, d.run_at), d.created_at, d.attempted_at, d.payload
+       d.args, d.max_attempts, timestamptz_larger(timestamptz_smaller(coalesce(d.due_at, d.run_at), '{READABLE_MAX}'), '{READABLE_MIN}'),
+       d.created_at, d.attempted_at, d.payload
   from {schema}.deferred_jobs d
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
 union all
@@ -707,7 +711,8 @@ select r.job_id,
        case when (r.job_id, a.run_lease) in (select w.job_id, w.run_lease from {schema}.leases w where w.state = 'waiting_external')
             then 'waiting_external' else 'running' end,
        l.queue, l.priority, l.enqueue_shard, r.kind, a.attempt, a.run_lease,
-       r.args, r.max_attempts, r.run_at, r.created_at, a.claimed_at, r.payload
+       r.args, r.max_attempts, timestamptz_larger(timestamptz_smaller(r.run_at, '{READABLE_MAX}'), '{READABLE_MIN}'),
+       r.created_at, a.claimed_at, r.payload
   from (select b.ready_slot, b.lane_id, a.lane_seq, a.attempt, a.run_lease, b.claimed_at
           from (select b.claim_slot, b.batch_id, b.ready_slot, b.lane_id, b.lane_seqs, b.attempts, b.run_leases, b.claimed_at
                   from {schema}.lease_claim_batches b
@@ -897,43 +902,138 @@ end
 comment on function {schema}.delete_finished(bigint) is
   'Deletes a completed, failed or cancelled job from listings and counts, in the caller''s transaction. False if the job is unfinished or not stored.';
 
--- Notifies a lane's workers when the caller commits. This is only a hint, so it is skipped wherever it could fail the commit:
--- NOTIFY prevents PREPARE TRANSACTION, takes a lock at commit, and needs room in the notification queue.
---
--- Commits that notify run one at a time, so each 50 ms interval has at most one per lane and about eight in total. The state is
--- in a sequence, which is not transactional: 16 bits of the interval's number, and a bit for each lane modulo 47. The modulus is
--- prime because the lanes of one priority are four apart. A race costs an extra notification.
-create or replace function {schema}.announce_job(lane bigint) returns void
-language plpgsql volatile security definer
+{notification_functions}
+
+create or replace function {schema}.damage_message() returns text
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  return
+    'schema "' || {schema_name} || '" has no open slot to put jobs in, as after TRUNCATE of all its tables: run `'
+    || case when {schema_name} = 'awa' then 'awa migrate'
+            when {schema_name} ~ '^[A-Za-z0-9_.-]+$' then 'awa --schema ' || {schema_name} || ' migrate'
+            else 'awa --schema ''' || replace({schema_name}, '''', '''' || chr(92) || '''''') || ''' migrate' end
+    || '` of your newest Awa, which repairs it';
+end
+{quote};
+
+-- Validates a job, and returns its lane and its payload.
+create or replace function {schema}.check_job(
+  queue text, kind text, args jsonb, priority int, run_at timestamptz, max_attempts int, shard int, metadata jsonb, tags text[],
+  deadline interval, out lane bigint, out body jsonb
+)
+language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
 declare
-  flag      constant bigint := 1::bigint << (announce_job.lane % 47)::int;
-  -- A long transaction announces a lane once, or it would use up the intervals of others.
-  memory    constant text := 'awa.announced_' || {channel};
-  announced constant bigint := coalesce(nullif(current_setting(memory, true), ''), '0');
-  wanted    constant text := lower(coalesce(current_setting('awa.notify', true), ''));
-  tick      bigint;
-  lanes     bigint;
+  -- Unicode's control characters, and its separators of lines and paragraphs.
+  control constant text := E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]';
+  time_us constant bigint := extract(epoch from check_job.deadline) * 1000000;
+  wrong text;
+  long  int;
+  is_marked boolean;
 begin
-  if wanted not in ('', 'on', 'true', 'off', 'false') then
-    raise exception 'the setting awa.notify is "%"; it must be on or off', wanted using errcode = '22023';
+  -- The same bounds as the library's, in the same words. Each level of nesting takes two bytes, so short
+  -- documents are not searched for their depth.
+  wrong := case
+    when check_job.queue is null then 'queue must not be null'
+    when check_job.queue = '' then 'queue must not be empty'
+    when octet_length(check_job.queue) > {NAME_BYTES_MAX} then
+      format('queue is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(check_job.queue))
+    when check_job.queue ~ control then 'queue holds a control character'
+    when check_job.kind is null then 'kind must not be null'
+    when check_job.kind = '' then 'kind must not be empty'
+    when octet_length(check_job.kind) > {NAME_BYTES_MAX} then
+      format('kind is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(check_job.kind))
+    when check_job.kind ~ control then 'kind holds a control character'
+    when check_job.args is null then 'args must not be null'
+    when octet_length(check_job.args::text) > {ARGS_BYTES_MAX} then
+      format('args is %s bytes long; at most {ARGS_BYTES_MAX} are allowed', octet_length(check_job.args::text))
+    when octet_length(check_job.args::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
+           check_job.args, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
+      'args is nested too deep; at most {ARGS_DEPTH_MAX} levels are allowed'
+    when check_job.priority is null then 'priority must not be null'
+    when check_job.priority not between 1 and {PRIORITY_MAX} then
+      format('priority is %s; it must lie between 1 and {PRIORITY_MAX}', check_job.priority)
+    when check_job.run_at > '{RUN_AT_MAX}' or not isfinite(check_job.run_at) then
+      format('run_at is %s; it must not be later than the end of the year 9999', check_job.run_at)
+    when check_job.max_attempts is null then 'max_attempts must not be null'
+    when check_job.max_attempts not between 1 and {ATTEMPTS_MAX} then
+      format('max_attempts is %s; it must lie between 1 and {ATTEMPTS_MAX}', check_job.max_attempts)
+    when check_job.shard is null then 'shard must not be null'
+    when check_job.shard not between 0 and {SHARD_LAST} then
+      format('shard is %s; it must lie between 0 and {SHARD_LAST}', check_job.shard)
+    when jsonb_typeof(check_job.metadata) <> 'object' then 'metadata must be a JSON object'
+    when array_ndims(check_job.tags) > 1 then 'tags must have one dimension'
+    when array_position(check_job.tags, null) is not null then 'tag must not be null'
+    when '' = any (check_job.tags) then 'tag must not be empty'
+    when time_us not between {DEADLINE_MIN_US} and {DELAY_MAX_US} then
+      format('deadline is %s; it must lie between a millisecond and a century', check_job.deadline)
+  end;
+  if wrong is null and cardinality(check_job.tags) > 0 then
+    select format('tag is %s bytes long; at most {NAME_BYTES_MAX} are allowed', max(octet_length(t.tag)))
+      into wrong
+      from unnest(check_job.tags) as t (tag)
+    having max(octet_length(t.tag)) > {NAME_BYTES_MAX};
+    if wrong is null and array_to_string(check_job.tags, '') ~ control then
+      wrong := 'tag holds a control character';
+    end if;
   end if;
-  if announced & flag <> 0 or current_setting('max_prepared_transactions') <> '0' or current_setting('lock_timeout') <> '0'
-     -- The holder of that lock may be waiting for a standby, which this caller chose not to do.
-     or (current_setting('synchronous_commit') in ('off', 'local') and current_setting('synchronous_standby_names') <> '')
-     or wanted in ('off', 'false') then
-    return;
+  if wrong is null then
+    body := nullif(
+      case when check_job.metadata <> '{}' then jsonb_build_object('metadata', check_job.metadata) else '{}' end
+      || case when cardinality(check_job.tags) > 0 then jsonb_build_object('tags', check_job.tags) else '{}' end,
+      '{}');
+    wrong := case
+      when octet_length(body::text) > {ARGS_BYTES_MAX} then
+        format('metadata is %s bytes long with tags; at most {ARGS_BYTES_MAX} are allowed', octet_length(body::text))
+      when octet_length(body::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
+             body, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
+        'metadata is nested too deep; at most {METADATA_DEPTH_MAX} levels are allowed'
+    end;
   end if;
-  tick := floor(date_part('epoch', clock_timestamp()) * 20)::bigint & 65535;
-  lanes := coalesce(pg_sequence_last_value({notify_seq}), 0);
-  lanes := case when lanes >> 47 = tick then lanes - (tick << 47) else 0 end;
-  if lanes & flag <> 0 or bit_count(lanes::bit(47)) >= 8 then
-    return;
+  -- The longest number, as it is written out: 1e131071 has 131072 characters.
+  if wrong is null and octet_length(check_job.args::text) > {NUMBER_BYTES_MAX} then
+    select max(octet_length(n.number::text)) into long
+      from jsonb_path_query(check_job.args, 'strict $.** ? (@.type() == "number")') as n (number);
+    if long > {NUMBER_BYTES_MAX} then
+      wrong := format('args holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
+    end if;
   end if;
-  perform setval({notify_seq}, (tick << 47) | lanes | flag);
-  if pg_notification_queue_usage() < 0.1 then
-    perform pg_notify({channel}, announce_job.lane::text || ' throttled'), set_config(memory, (announced | flag)::text, true);
+  if wrong is null and octet_length(body::text) > {NUMBER_BYTES_MAX} then
+    select max(octet_length(n.number::text)) into long
+      from jsonb_path_query(body, 'strict $.** ? (@.type() == "number")') as n (number);
+    if long > {NUMBER_BYTES_MAX} then
+      wrong := format('metadata holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
+    end if;
+  end if;
+  if wrong is null then
+    select l.lane_id, exists (select from {schema}.removed_queues r where r.queue = check_job.queue) into lane, is_marked
+      from {schema}.queue_lanes l
+     where l.queue = check_job.queue and l.priority = check_job.priority and l.enqueue_shard = check_job.shard;
+  end if;
+  -- Nested, because PostgreSQL checks the privilege to execute a function even in a branch that it doesn't evaluate.
+  if is_marked then
+    if not {schema}.reopen_queue(check_job.queue) then
+      lane := null;
+    end if;
+  end if;
+  if wrong is null and lane is null then
+    wrong := case
+      when not exists (select from {schema}.queue_ring_state) then {schema}.damage_message()
+      when is_marked is null and exists (select from {schema}.queues q where q.queue = check_job.queue) then
+        format('shard %s of queue "%s" is not declared: run `awa declare-queue %L --shards %s`, or call Client::declare_queue',
+               check_job.shard, check_job.queue, check_job.queue, check_job.shard + 1)
+      else format('queue "%s" is not declared in this schema: run `awa declare-queue %L`, or call Client::declare_queue',
+                  check_job.queue, check_job.queue)
+    end;
+  end if;
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
+  end if;
+  if time_us is not null then
+    body := coalesce(body, '{}') || jsonb_build_object('deadline_us', time_us);
   end if;
 end
 {quote};
@@ -958,15 +1058,6 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
 declare
-  -- Unicode's control characters, and its separators of lines and paragraphs.
-  control constant text := E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]';
-  damaged constant text :=
-    'schema "' || {schema_name} || '" has no open slot to put jobs in, as after TRUNCATE of all its tables: run `'
-    || case when {schema_name} = 'awa' then 'awa migrate'
-            when {schema_name} ~ '^[A-Za-z0-9_.-]+$' then 'awa --schema ' || {schema_name} || ' migrate'
-            else 'awa --schema ''' || replace({schema_name}, '''', '''' || chr(92) || '''''') || ''' migrate' end
-    || '` of your newest Awa, which repairs it';
-  time_us constant bigint := extract(epoch from insert_job.deadline) * 1000000;
   -- As a worker reads it from jobs that run in turn with others of their unique keys.
   turn    constant jsonb := case when until in ('in_turn', 'replaced') then
                               jsonb_build_object('key', encode(held, 'hex'), 'replaced', until = 'replaced') end;
@@ -976,120 +1067,26 @@ declare
   states  constant bigint := case when held is not null then
                                array_position(array['started', 'in_turn', 'done'], coalesce(until, 'done')) end;
   kept    constant bytea := case when states is not null then held end;
-  wrong text;
-  long  int;
-  body  jsonb;
-  lane  bigint;
-  is_marked boolean;
-  job   bigint;
+  checked record;
+  body    jsonb;
+  lane    bigint;
+  job     bigint;
+  -- An assignment is cheaper than PERFORM.
+  unused  text;
 begin
-  -- The same bounds as the library's, in the same words. Each level of nesting takes two bytes, so short
-  -- documents are not searched for their depth.
-  wrong := case
-    when insert_job.queue is null then 'queue must not be null'
-    when insert_job.queue = '' then 'queue must not be empty'
-    when octet_length(insert_job.queue) > {NAME_BYTES_MAX} then
-      format('queue is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(insert_job.queue))
-    when insert_job.queue ~ control then 'queue holds a control character'
-    when insert_job.kind is null then 'kind must not be null'
-    when insert_job.kind = '' then 'kind must not be empty'
-    when octet_length(insert_job.kind) > {NAME_BYTES_MAX} then
-      format('kind is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(insert_job.kind))
-    when insert_job.kind ~ control then 'kind holds a control character'
-    when insert_job.args is null then 'args must not be null'
-    when octet_length(insert_job.args::text) > {ARGS_BYTES_MAX} then
-      format('args is %s bytes long; at most {ARGS_BYTES_MAX} are allowed', octet_length(insert_job.args::text))
-    when octet_length(insert_job.args::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
-           insert_job.args, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
-      'args is nested too deep; at most {ARGS_DEPTH_MAX} levels are allowed'
-    when insert_job.priority is null then 'priority must not be null'
-    when insert_job.priority not between 1 and {PRIORITY_MAX} then
-      format('priority is %s; it must lie between 1 and {PRIORITY_MAX}', insert_job.priority)
-    when insert_job.run_at > '{RUN_AT_MAX}' or not isfinite(insert_job.run_at) then
-      format('run_at is %s; it must not be later than the end of the year 9999', insert_job.run_at)
-    when insert_job.max_attempts is null then 'max_attempts must not be null'
-    when insert_job.max_attempts not between 1 and {ATTEMPTS_MAX} then
-      format('max_attempts is %s; it must lie between 1 and {ATTEMPTS_MAX}', insert_job.max_attempts)
-    when insert_job.shard is null then 'shard must not be null'
-    when insert_job.shard not between 0 and {SHARD_LAST} then
-      format('shard is %s; it must lie between 0 and {SHARD_LAST}', insert_job.shard)
-    when jsonb_typeof(insert_job.metadata) <> 'object' then 'metadata must be a JSON object'
-    when array_ndims(insert_job.tags) > 1 then 'tags must have one dimension'
-    when array_position(insert_job.tags, null) is not null then 'tag must not be null'
-    when '' = any (insert_job.tags) then 'tag must not be empty'
-    when time_us not between {DEADLINE_MIN_US} and {DELAY_MAX_US} then
-      format('deadline is %s; it must lie between a millisecond and a century', insert_job.deadline)
-  end;
-  if wrong is null and cardinality(insert_job.tags) > 0 then
-    select format('tag is %s bytes long; at most {NAME_BYTES_MAX} are allowed', max(octet_length(t.tag)))
-      into wrong
-      from unnest(insert_job.tags) as t (tag)
-    having max(octet_length(t.tag)) > {NAME_BYTES_MAX};
-    if wrong is null and array_to_string(insert_job.tags, '') ~ control then
-      wrong := 'tag holds a control character';
-    end if;
-  end if;
-  if wrong is null then
-    body := nullif(
-      case when insert_job.metadata <> '{}' then jsonb_build_object('metadata', insert_job.metadata) else '{}' end
-      || case when cardinality(insert_job.tags) > 0 then jsonb_build_object('tags', insert_job.tags) else '{}' end,
-      '{}');
-    wrong := case
-      when octet_length(body::text) > {ARGS_BYTES_MAX} then
-        format('metadata is %s bytes long with tags; at most {ARGS_BYTES_MAX} are allowed', octet_length(body::text))
-      when octet_length(body::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
-             body, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
-        'metadata is nested too deep; at most {METADATA_DEPTH_MAX} levels are allowed'
-    end;
-  end if;
-  -- The longest number, as it is written out: 1e131071 has 131072 characters.
-  if wrong is null and octet_length(insert_job.args::text) > {NUMBER_BYTES_MAX} then
-    select max(octet_length(n.number::text)) into long
-      from jsonb_path_query(insert_job.args, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > {NUMBER_BYTES_MAX} then
-      wrong := format('args holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
-    end if;
-  end if;
-  if wrong is null and octet_length(body::text) > {NUMBER_BYTES_MAX} then
-    select max(octet_length(n.number::text)) into long
-      from jsonb_path_query(body, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > {NUMBER_BYTES_MAX} then
-      wrong := format('metadata holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
-    end if;
-  end if;
-  if wrong is null then
-    select l.lane_id, exists (select from {schema}.removed_queues r where r.queue = insert_job.queue) into lane, is_marked
-      from {schema}.queue_lanes l
-     where l.queue = insert_job.queue and l.priority = insert_job.priority and l.enqueue_shard = insert_job.shard;
-  end if;
-  -- Nested, because PostgreSQL checks the privilege to execute a function even in a branch that it doesn't evaluate.
-  if is_marked then
-    if not {schema}.reopen_queue(insert_job.queue) then
-      lane := null;
-    end if;
-  end if;
-  if wrong is null and lane is null then
-    wrong := case
-      when not exists (select from {schema}.queue_ring_state) then damaged
-      when is_marked is null and exists (select from {schema}.queues q where q.queue = insert_job.queue) then
-        format('shard %s of queue "%s" is not declared: run `awa declare-queue %L --shards %s`, or call Client::declare_queue',
-               insert_job.shard, insert_job.queue, insert_job.queue, insert_job.shard + 1)
-      else format('queue "%s" is not declared in this schema: run `awa declare-queue %L`, or call Client::declare_queue',
-                  insert_job.queue, insert_job.queue)
-    end;
-  end if;
-  if wrong is not null then
-    raise exception '%', wrong using errcode = '22023';
-  end if;
-
-  if time_us is not null or turn is not null or barrier is not null then
-    body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('deadline_us', time_us, 'turn', turn, 'barrier', barrier));
+  checked := {schema}.check_job(insert_job.queue, insert_job.kind, insert_job.args, insert_job.priority, insert_job.run_at,
+                                insert_job.max_attempts, insert_job.shard, insert_job.metadata, insert_job.tags, insert_job.deadline);
+  lane := checked.lane;
+  body := checked.body;
+  if turn is not null or barrier is not null then
+    body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('turn', turn, 'barrier', barrier));
   end if;
   if insert_job.run_at > now() then
     insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
     values (lane, insert_job.run_at, insert_job.kind, insert_job.args, insert_job.max_attempts, body, kept, states)
     returning job_id into job;
   else
+    unused := {schema}.begin_announcing();
     insert into {schema}.ready_entries
            (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
     -- A past instant means now, which is the default.
@@ -1097,12 +1094,9 @@ begin
       from {schema}.queue_ring_state s
     returning job_id into job;
     if job is null then
-      raise exception '%', damaged using errcode = '55000';
+      raise exception '%', {schema}.damage_message() using errcode = '55000';
     end if;
-    -- An older program may have granted the role its privileges.
-    if has_function_privilege(to_regprocedure({announce_job})::oid, 'execute') then
-      perform {schema}.announce_job(lane);
-    end if;
+    unused := set_config('awa.announcing', '', true);
   end if;
   return job;
 end
@@ -1355,6 +1349,22 @@ begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
+  -- A new queue needs no read, whose predicate lock would conflict with the declaration of any other queue.
+  if current_setting('transaction_isolation') = 'serializable' then
+    with declared as (
+      insert into {schema}.queues (queue, shards) values (declare_queue.queue, declare_queue.shards) on conflict do nothing returning queue
+    )
+    insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
+    select d.queue, p.priority, s.shard
+      from declared d
+     cross join generate_series(1, {PRIORITY_MAX}) as p (priority)
+     cross join unnest(array(select generate_series(0, declare_queue.shards - 1))) as s (shard)
+     order by p.priority, s.shard
+        on conflict (queue, priority, enqueue_shard) do nothing;
+    if found then
+      return declare_queue.shards;
+    end if;
+  end if;
   -- Rows that exist are neither written nor locked.
   insert into {schema}.queues as q (queue, shards)
   select declare_queue.queue, declare_queue.shards
@@ -1376,28 +1386,6 @@ end
 {quote};
 comment on function {schema}.declare_queue(text, int) is
   'Creates a queue, or adds shards to it, and returns its number of shards. Idempotent; shards are never removed.';
-
-create or replace function {schema}.notify_workers(queue text) returns void
-language plpgsql volatile
-set search_path = pg_catalog, pg_temp
-as {quote}
-declare
-  lanes text;
-begin
-  select string_agg(l.lane_id::text, ' ' order by l.lane_id) into lanes
-    from {schema}.queue_lanes l where l.queue = notify_workers.queue;
-  if lanes is null then
-    raise exception using errcode = '22023', message =
-      format('queue "%s" is not declared in this schema: run `awa declare-queue %L`, or call Client::declare_queue',
-             notify_workers.queue, notify_workers.queue);
-  end if;
-  if pg_notification_queue_usage() < 0.5 then
-    perform pg_notify({channel}, lanes);
-  end if;
-end
-{quote};
-comment on function {schema}.notify_workers(text) is
-  'Wakes the workers of a queue, without the throttle and the exceptions of enqueue. Call it after the COMMIT of jobs: inside, it makes commits wait for one another.';
 
 -- Requests to cancel and retry jobs: stored in the caller's transaction, and run by a worker after its COMMIT. They take no
 -- lock that others wait for, and run with the rights of their owner, so that a role needs no other right.
@@ -1501,133 +1489,41 @@ begin
 end
 {quote};
 
--- Owners and privileges of the functions. They are selected by signature: the schema may hold the application's overloads.
+-- Owners and privileges of the functions, as sqlgen/sql/leaf/own_functions.sql lists them.
 do {quote}
 declare
-  signatures constant text[] := array[
-    'await_producers(bytea, bigint, bigint)', 'lock_keys(bytea[], bigint, boolean)',
-    'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
-    'can_be_read(jsonb, timestamptz)', 'cancel(bigint, interval)', 'claim_error(smallint, bigint, jsonb, jsonb)',
-    'concat(anycompatiblearray)', 'counts(text)', 'declare_queue(text, int)', 'digest_text(jsonb)', 'end_of_period(bigint)',
-    'enqueue(text, text, jsonb, int, timestamptz, int, int, jsonb, text[])',
-    'enqueue_job(text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text)',
-    'enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[])',
-    'enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[])',
-    'functions_version()', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
-    'batch(jsonb, jsonb)', 'batch_progress(text)', 'cancel_batch(text, interval)', 'promise_of(text)', 'read_job(jsonb, text)',
-    'read_members(text, bigint, bigint)', 'read_promises(text[])', 'result(text)', 'send_signal(text, jsonb)',
-    'settle_ended_job()', 'settle_jobs(bigint[], bigint[], text[], jsonb[])', 'signal(text, jsonb)', 'track(jsonb, text[])',
-    'track_documents(jsonb[], text[], text[], text)',
-    'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
-    'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
-    'list_schedules()', 'remove_schedule(text)', 'set_schedule(text, text, jsonb, text, int, boolean)',
-    'remove_queue(text)', 'reopen_queue(text)',
-    'append_group_pause(text, text, timestamptz)', 'check_limited(text, boolean, text)',
-    'checked_limit(text, int, int, interval, int)',
-    'has_other_order(text, text, text)', 'pause_group(text, text, interval)', 'remove_limits(text)', 'resume_group(text, text)',
-    'set_group_limit(text, text, int, int, interval, int)', 'set_limits(text, int, int, interval, int, text, int, int, interval, int, text)',
-    'activate()', 'activation_blockers()', 'deactivate()', 'older_protocol()',
-    'carried_receipts(bigint, bigint)', 'history_id(boolean)', 'announce_job(bigint)', 'delete_finished(bigint)',
-    'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
-    'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])',
-    'cached_position(bigint)',
-    'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
-    'cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
-    'cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int)',
-    'cached_complete_one(bigint, int, bigint, bigint, int)',
-    'cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int)',
-    'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
-    'is_open(int, bigint)', 'job_state(bigint)', 'keep_token(bytea, bytea, bigint, bigint[])',
-    'key_holders(bytea[], text)', 'notify_workers(text)', 'read_token(bytea)', 'request_outcome(bigint)',
-    'retake_keys(bytea[])', 'retry(bigint)', 'take_keys(bytea[], bigint)',
-    'take_turn(bytea, bigint, int, bigint, boolean, bigint)', 'tell_rotation()'];
-  own   constant oid[] := array(select pg_catalog.format('%I.%s', {schema_name}, s.signature)::pg_catalog.regprocedure
-                                  from pg_catalog.unnest(signatures) as s (signature));
   existing constant oid[] := pg_catalog.current_setting('awa.existing_functions');
-  keyed constant text[] := array['key_holders', 'take_keys', 'lock_keys', 'hold_keys', 'keep_token', 'read_token'];
-  asked constant text[] := array['cancel', 'retry', 'request_outcome', 'job_state', 'cancel_batch'];
-  tracks constant text[] := array['track', 'batch', 'track_jobs', 'signal', 'send_signal'];
-  results constant text[] := array['result', 'batch_progress', 'read_promises', 'read_members'];
-  scheduling constant text[] := array['set_schedule', 'remove_schedule', 'list_schedules'];
-  entry record;
+  owner    constant regrole :=
+    (select c.relowner from pg_catalog.pg_class c where c.oid = pg_catalog.format('%I.ready_entries', {schema_name})::pg_catalog.regclass);
+  own      oid[];
+  entry    record;
+  grantee  text;
 begin
-  -- They belong to the installation's owner, also if a superuser migrates: some run with the privileges of their owner, and only
-  -- an owner can replace them later.
   for entry in
-    select p.oid::pg_catalog.regprocedure as function, c.relowner::pg_catalog.regrole as owner
-      from pg_catalog.pg_proc p
-      join pg_catalog.pg_class c on c.relnamespace = p.pronamespace and c.relname = 'ready_entries'
-     where p.oid = any (own) and p.proowner <> c.relowner
+    with granted as materialized ({table_grants})
+    select f.*, p.proowner,
+           array(select distinct case when g.grantee = 0 then 'public' else g.grantee::pg_catalog.regrole::text end
+                   from granted g where g.privilege = any (f.implied_by)) as grantees,
+           -- Numbered migrations create these two with default privileges.
+           p.oid <> all (existing) or p.proname in ('can_be_read', 'tell_rotation') as is_new
+      from ({own_functions}) as f
+      join pg_catalog.pg_proc p on p.oid = f.function
   loop
-    execute pg_catalog.format('alter routine %s owner to %s', entry.function, entry.owner);
-  end loop;
-
-  for entry in
-    select p.oid::pg_catalog.regprocedure as function
-      from pg_catalog.pg_proc p
-     where p.oid = any (own) and p.oid <> all (existing)
-       and p.proname = any (keyed || asked || tracks || results || array['activate', 'deactivate', 'settle_ended_job']
-                            || scheduling || array['remove_queue'])
-  loop
-    execute pg_catalog.format('revoke execute on function %s from public', entry.function);
-  end loop;
-
-  -- Also for roles that an older program grants later. A caller can only add a missing marker.
-  if pg_catalog.format('%I.history_id(boolean)', {schema_name})::pg_catalog.regprocedure <> all (existing) then
-    grant execute on function {schema}.history_id(boolean) to public;
-  end if;
-  -- Likewise. It has the caller's privileges, and an enqueue in a caller's transaction cannot fall back on its statement.
-  if pg_catalog.format('%I.cached_enqueue(bigint, text, jsonb, smallint, jsonb)', {schema_name})::pg_catalog.regprocedure
-     <> all (existing) then
-    grant execute on function {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb) to public;
-  end if;
-  -- Likewise. It has the caller's privileges, and every outcome on the general path names it.
-  if pg_catalog.format('%I.carried_receipts(bigint, bigint)', {schema_name})::pg_catalog.regprocedure <> all (existing) then
-    grant execute on function {schema}.carried_receipts(bigint, bigint) to public;
-  end if;
-
-  for entry in
-    with granted as (
-      select c.relname, a.privilege_type, a.grantee
-        from pg_catalog.pg_class c
-        left join pg_catalog.pg_attribute t on t.attrelid = c.oid and c.relname = 'ready_entries' and t.attname = 'args'
-       cross join lateral (select * from pg_catalog.aclexplode(c.relacl)
-                            union all
-                           select * from pg_catalog.aclexplode(t.attacl)) as a
-       where c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}))
-    )
-    select distinct p.oid::pg_catalog.regprocedure as function,
-           case when g.grantee = 0 then 'public' else g.grantee::pg_catalog.regrole::text end as grantee
-      from (values
-        -- Only roles that may cancel and retry jobs in other ways may request it, unless the owner grants more. Those that may read
-        -- jobs may ask what became of a request, and for the state of a job.
-        ('requests', 'INSERT', asked),
-        ('requests', 'SELECT', array['request_outcome', 'job_state']),
-        -- Only producers can take unique keys, and only readers can ask for their holders, too. Every insert of a job calls
-        -- can_be_read, so roles from before v037 need it if the database's default privileges exclude PUBLIC.
-        ('ready_entries', 'INSERT', keyed || array['can_be_read', 'enqueue_unique', 'cached_enqueue']),
-        ('ready_entries', 'SELECT', array['key_holders']),
-        ('queues', 'INSERT', array['declare_queue', 'remove_queue']),
-        ('ready_entries', 'INSERT', array['reopen_queue']),
-        ('schedules', 'INSERT', scheduling),
-        ('schedules', 'SELECT', array['list_schedules']),
-        ('ready_entries', 'INSERT', array['activate']),
-        ('lease_claim_batches', 'INSERT', array['deactivate', 'activation_blockers']),
-        ('done_entries', 'DELETE', array['delete_finished']),
-        ('ready_entries', 'INSERT', tracks || results),
-        ('ready_entries', 'SELECT', results),
-        ('lease_claim_batches', 'INSERT', array['promise_of', 'read_job', 'track_documents', 'settle_jobs', 'write_promise']),
-        ('lease_claim_batches', 'INSERT', array['append_group_pause', 'check_limited', 'checked_limit', 'has_other_order',
-          'pause_group', 'remove_limits', 'resume_group', 'set_group_limit', 'set_limits']),
-        -- Workers.
-        ('lease_claim_batches', 'INSERT', array['take_turn', 'await_producers', 'is_open', 'retake_keys', 'cached_poll',
-          'cached_position', 'cached_claim', 'cached_claim_open', 'cached_complete', 'cached_complete_one', 'cached_close'])
-      ) as r (relname, privilege_type, functions)
-      join granted g on g.relname = r.relname and g.privilege_type = r.privilege_type
-      join pg_catalog.pg_proc p on p.oid = any (own) and p.proname = any (r.functions)
-     where p.oid <> all (existing) or p.proname = 'can_be_read'
-  loop
-    execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
+    own := own || entry.function::oid;
+    -- They belong to the installation's owner, also if a superuser migrates: some run with the privileges of their owner, and only
+    -- an owner can replace them later.
+    if entry.proowner <> owner then
+      execute pg_catalog.format('alter routine %s owner to %s', entry.function, owner);
+    end if;
+    continue when not entry.is_new;
+    if entry.for_public = 'never' then
+      execute pg_catalog.format('revoke execute on function %s from public', entry.function);
+    elsif entry.for_public = 'always' then
+      execute pg_catalog.format('grant execute on function %s to public', entry.function);
+    end if;
+    foreach grantee in array entry.grantees loop
+      execute pg_catalog.format('grant execute on function %s to %s', entry.function, grantee);
+    end loop;
   end loop;
 
   -- Those who may run a function may run the ones that it calls, also if new functions are nobody's by the database's default.
@@ -1644,3 +1540,5 @@ begin
   end loop;
 end
 {quote};
+
+{restrict_functions}

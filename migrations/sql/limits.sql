@@ -1,5 +1,7 @@
 -- Limits (docs/internals/limits.md). Part of functions.sql, whose rules apply. These functions only store settings: the next
 -- claim of the queue applies them. They check what core/src/flow/settings.rs checks.
+--
+-- They disable sequential scans, which at SERIALIZABLE would conflict with changes to any other queue.
 
 -- Validates a limit, and returns its rate's period and burst. `prefix` names the caller's arguments.
 create or replace function {schema}.checked_limit(
@@ -76,8 +78,16 @@ declare
   of_queue record;
   of_group record;
   wrong    text;
+  is_new   boolean := false;
+  seqscan  constant text := current_setting('enable_seqscan');
 begin
+  perform set_config('enable_seqscan', 'off', true);
   perform {schema}.check_limited(queue, false, null);
+  -- A queue's first limits need no search, which would conflict with another queue's first limits: see probe_promise.
+  if current_setting('transaction_isolation') = 'serializable' then
+    insert into {schema}.queue_limits (queue, epoch, version, is_removed) values (queue, 0, 0, true) on conflict do nothing;
+    is_new := found;
+  end if;
   select * into of_queue from {schema}.checked_limit('', running, rate, per, burst);
   select * into of_group from {schema}.checked_limit('group_', group_running, group_rate, group_per, group_burst);
   wrong := case
@@ -89,6 +99,7 @@ begin
       'a limit for each group needs an argument to group by'
     when num_nonnulls(running, rate, group_by, order_by) = 0 then
       'no limit, group or ordering is given: set one, or call remove_limits'
+    when is_new then null
     when {schema}.has_other_order(queue, group_by, order_by) then
       format('queue "%s" has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first', queue)
   end;
@@ -97,7 +108,7 @@ begin
   end if;
   perform {schema}.activate();
   -- Overrides and pauses name values of the old argument.
-  perform from {schema}.queue_limits q where q.queue = queue and q.group_by is distinct from group_by for update;
+  perform from {schema}.queue_limits q where not is_new and q.queue = queue and q.group_by is distinct from group_by for update;
   if found then
     delete from {schema}.group_limits g where g.queue = queue;
     delete from {schema}.group_pauses g where g.queue = queue;
@@ -111,6 +122,7 @@ begin
          period_us = excluded.period_us, burst = excluded.burst, group_by = excluded.group_by,
          group_running = excluded.group_running, group_rate = excluded.group_rate, group_period_us = excluded.group_period_us,
          group_burst = excluded.group_burst, order_by = excluded.order_by;
+  perform set_config('enable_seqscan', seqscan, true);
 end
 {quote};
 comment on function {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text) is
@@ -121,19 +133,24 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
 #variable_conflict use_variable
+declare
+  seqscan constant text := current_setting('enable_seqscan');
+  existed boolean;
 begin
+  perform set_config('enable_seqscan', 'off', true);
   perform {schema}.check_limited(queue, false, null);
   update {schema}.queue_limits q
      set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
          burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
          order_by = null
    where q.queue = queue and not q.is_removed;
-  if not found then
-    return false;
+  existed := found;
+  if existed then
+    delete from {schema}.group_limits g where g.queue = queue;
+    delete from {schema}.group_pauses g where g.queue = queue;
   end if;
-  delete from {schema}.group_limits g where g.queue = queue;
-  delete from {schema}.group_pauses g where g.queue = queue;
-  return true;
+  perform set_config('enable_seqscan', seqscan, true);
+  return existed;
 end
 {quote};
 comment on function {schema}.remove_limits(text) is
@@ -147,17 +164,25 @@ set search_path = pg_catalog, pg_temp
 as {quote}
 #variable_conflict use_variable
 declare
+  seqscan constant text := current_setting('enable_seqscan');
   checked record;
+  changed boolean;
 begin
+  perform set_config('enable_seqscan', 'off', true);
   select * into checked from {schema}.checked_limit('', running, rate, per, burst);
   -- The row lock orders this call with other changes, and the new version makes claims review the groups.
   update {schema}.queue_limits q set version = q.version + 1 where q.queue = queue;
   perform {schema}.check_limited(queue, true, group_name);
-  delete from {schema}.group_limits g where g.queue = queue and g.group_name = group_name;
   if num_nonnulls(running, rate) > 0 then
-    insert into {schema}.group_limits values (queue, group_name, running, rate, checked.period_us, checked.max_burst);
+    insert into {schema}.group_limits values (queue, group_name, running, rate, checked.period_us, checked.max_burst)
+        on conflict on constraint group_limits_pkey do update
+       set running = excluded.running, rate = excluded.rate, period_us = excluded.period_us, burst = excluded.burst;
+  else
+    delete from {schema}.group_limits g where g.queue = queue and g.group_name = group_name;
   end if;
-  return found;
+  changed := found;
+  perform set_config('enable_seqscan', seqscan, true);
+  return changed;
 end
 {quote};
 comment on function {schema}.set_group_limit(text, text, int, int, interval, int) is
@@ -168,24 +193,31 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
 #variable_conflict use_variable
+declare
+  seqscan constant text := current_setting('enable_seqscan');
 begin
+  perform set_config('enable_seqscan', 'off', true);
   perform {schema}.check_limited(queue, true, group_name);
   if extract(epoch from duration) * 1000000 not between 1 and {DELAY_MAX_US} then
     raise exception 'duration is %; it must be positive and at most a century', duration using errcode = '22023';
   end if;
   perform {schema}.append_group_pause(queue, group_name, coalesce(clock_timestamp() + duration, 'infinity'));
+  perform set_config('enable_seqscan', seqscan, true);
 end
 {quote};
 comment on function {schema}.pause_group(text, text, interval) is
   'Stops a group''s jobs from starting for this long, or until resume_group. The longest pause holds.';
 
--- Also deletes the queue's expired pauses, without waiting for any.
+-- Also deletes the queue's expired pauses, without waiting for any. Under an older snapshot that can conflict with pauses of other
+-- groups, so it is left to other callers while the table is small.
 create or replace function {schema}.append_group_pause(queue text, group_name text, until timestamptz) returns void
 language sql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
   delete from {schema}.group_pauses p
-   where p.ctid = any (array(select e.ctid from {schema}.group_pauses e
+   where (select current_setting('transaction_isolation') in ('read committed', 'read uncommitted')
+                 or pg_relation_size(format('%I.group_pauses', {schema_name})) > 256 * 1024)
+     and p.ctid = any (array(select e.ctid from {schema}.group_pauses e
                               where e.queue = $1 and e.until < now() for update skip locked));
   insert into {schema}.group_pauses values ($1, $2, $3)
 {quote};
@@ -196,12 +228,15 @@ set search_path = pg_catalog, pg_temp
 as {quote}
 #variable_conflict use_variable
 declare
+  seqscan    constant text := current_setting('enable_seqscan');
   was_paused boolean;
 begin
+  perform set_config('enable_seqscan', 'off', true);
   update {schema}.queue_limits q set version = q.version + 1 where q.queue = queue;
   perform {schema}.check_limited(queue, true, group_name);
   with ended as (delete from {schema}.group_pauses p where p.queue = queue and p.group_name = group_name returning p.until)
   select exists (select from ended e where e.until > clock_timestamp()) into was_paused;
+  perform set_config('enable_seqscan', seqscan, true);
   return was_paused;
 end
 {quote};

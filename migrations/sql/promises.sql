@@ -1,17 +1,87 @@
 -- Promises (docs/internals/promises.md). Part of functions.sql, whose rules apply. The functions that producers call run with
 -- their owner's privileges and find rows only by handle, so a producer still cannot read other jobs.
 
--- Finds the promise that a handle or a token names. All NULL if there is none.
-create or replace function {schema}.promise_of(handle text, out job_id bigint, out name text, out kind text)
+-- At SERIALIZABLE, searching an index takes a predicate lock on its page, and every transaction that tracks a job writes to the last
+-- page. Unrelated transactions would then abort one another. ON CONFLICT searches without a predicate lock, and a read by address
+-- locks only its row.
+--
+-- Returns the address of a job's registration or, given its secret, of a signal. Nothing stays written or locked. NULL means that the
+-- caller must search the index: at other isolation levels, or if the row is missing or being changed.
+create or replace function {schema}.probe_promise(job bigint, signal uuid) returns tid
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+declare
+  address tid;
+begin
+  if job is null or current_setting('transaction_isolation') <> 'serializable' or current_setting('transaction_read_only') = 'on' then
+    return null;
+  end if;
+  begin
+    perform set_config('awa.probed', '', true), set_config('lock_timeout', '10ms', true);
+    if signal is null then
+      insert into {schema}.promises as p (job_id, name, kind) values (job, '', 'job')
+          on conflict (job_id, name) do update set value = null where set_config('awa.probed', p.ctid::text, true) is null;
+    else
+      insert into {schema}.promises as p (job_id, name, kind, secret) values (-1, signal::text, 'signal', signal)
+          on conflict (secret) where kind = 'signal' do update set value = null where set_config('awa.probed', p.ctid::text, true) is null;
+    end if;
+    address := nullif(current_setting('awa.probed'), '');
+    raise exception using errcode = 'AWA01', message = 'undoes the probe';
+  exception when sqlstate 'AWA01' or serialization_failure or lock_not_available then
+    return address;
+  end;
+end
+{quote};
+
+-- Finds the promise that a handle or a token names. All NULL if there is none. `address` is that of probe_promise.
+create or replace function {schema}.find_promise(
+  handle text, out job_id bigint, out name text, out kind text, out secret uuid, out outcome text, out value jsonb,
+  out deadline timestamptz, out address tid
+)
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
 declare
-  part constant text[] := regexp_match(handle, '^(job|batch|signal)_([0-9]{1,18})_([0-9a-f]{32})$');
+  part    constant text[] := regexp_match(handle, '^(job|batch|signal)_([0-9]{1,18})_([0-9a-f]{32})$');
+  probed  constant tid := {schema}.probe_promise(part[2]::bigint, case when part[1] = 'signal' then part[3]::uuid end);
+  promise record;
 begin
-  select p.job_id, p.name, p.kind into job_id, name, kind
-    from {schema}.promises p
-   where p.job_id = part[2]::bigint and p.kind = part[1] and p.secret = part[3]::uuid;
+  if probed is null then
+    select p.* into promise from {schema}.promises p where p.job_id = part[2]::bigint and p.kind = part[1] and p.secret = part[3]::uuid;
+  else
+    select p.* into promise from {schema}.promises p where p.ctid = probed;
+  end if;
+  if promise.job_id = part[2]::bigint and promise.kind = part[1] and promise.secret = part[3]::uuid then
+    select promise.job_id, promise.name, promise.kind, promise.secret, promise.outcome, promise.value, promise.deadline, probed
+      into job_id, name, kind, secret, outcome, value, deadline, address;
+  end if;
+end
+{quote};
+
+create or replace function {schema}.promise_of(handle text, out job_id bigint, out name text, out kind text)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+begin
+  select f.job_id, f.name, f.kind into job_id, name, kind from {schema}.find_promise(handle) as f;
+end
+{quote};
+
+-- Keeps a job's promises until the transaction ends: the sweep skips locked registrations. False if the job has none.
+create or replace function {schema}.lock_registration(job bigint) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+declare
+  probed constant tid := {schema}.probe_promise(job, null);
+begin
+  if probed is null then
+    perform from {schema}.promises p where p.job_id = job and p.name = '' for key share;
+  else
+    perform from {schema}.promises p where p.ctid = probed for key share;
+  end if;
+  return found;
 end
 {quote};
 
@@ -75,9 +145,10 @@ begin
   if exists (select from {schema}.promises p
               where p.job_id = new.job_id and p.name = ''
                 and (p.outcome is null or p.outcome <> 'completed' and p.run_lease < new.run_lease)) then
+    perform {schema}.begin_announcing();
     perform {schema}.settle_jobs(array[new.job_id], array[new.run_lease], array[new.state::text],
                                  array[to_jsonb(new.payload #>> '{errors,-1,error}')]);
-    perform {schema}.announce_job(0);
+    perform set_config('awa.announcing', '', true);
   end if;
   return null;
 end
@@ -117,13 +188,14 @@ declare
   deferred  bigint[];
   jobs      bigint[];
   has_lanes boolean;
+  -- New handles are built from these, because a search would take a predicate lock: see probe_promise.
+  secret    uuid;
+  secrets   uuid[];
 begin
   foreach handle in array parents || nullif(batch, 'new') loop
     continue when handle is null;
-    select * into target from {schema}.promise_of(handle);
-    -- The sweep skips locked registrations.
-    perform from {schema}.promises p where p.job_id = target.job_id and p.name = '' and p.kind = target.kind for key share;
-    if not found then
+    target := {schema}.find_promise(handle);
+    if not {schema}.lock_registration(case when target.name = '' then target.job_id end) then
       problem := 'unknown';
       return;
     end if;
@@ -133,13 +205,13 @@ begin
   if batch = 'new' then
     insert into {schema}.promises as p (job_id, name, kind, secret, check_at)
     values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at)
-    returning p.job_id into owner;
+    returning p.job_id, p.secret into owner, secret;
     -- A batch begins by watching itself, which is always due.
     insert into {schema}.watches values (owner, null, owner, '');
     insert into {schema}.wake_ups values (array[owner]);
   elsif batch is not null then
     -- Settling the batch conflicts with this lock.
-    select p.job_id into owner from {schema}.promises p
+    select p.job_id, p.secret into owner, secret from {schema}.promises p
      where p.job_id = target.job_id and p.name = '' and p.kind = 'batch' and p.outcome is null for share;
     if not found then
       problem := 'finished';
@@ -204,8 +276,9 @@ begin
 
   if is_new then
     xid := pg_current_xact_id();
+    secrets := array(select gen_random_uuid() from unnest(jobs));
     insert into {schema}.promises (job_id, name, kind, secret, check_at)
-    select j.job_id, '', 'job', gen_random_uuid(), check_at from unnest(jobs) as j (job_id);
+    select j.job_id, '', 'job', j.secret, check_at from unnest(jobs, secrets) as j (job_id, secret);
     if roles && array['hook', 'cancel_hook'] then
       insert into {schema}.failure_hooks (job_id, lane_id, max_attempts, on_cancel, kind, args, payload)
       select jobs[h.number], case when has_lanes then h.lane_id end, h.max_attempts, h.role = 'cancel_hook', h.kind, h.args, h.payload
@@ -229,12 +302,16 @@ begin
       insert into {schema}.watches values (waiter, 0, needed[1], '');
       insert into {schema}.wake_ups values (needed[:1]);
     end if;
+  else
+    secrets := array(select p.secret from {schema}.promises p where p.job_id = jobs[1] and p.name = '');
   end if;
 
-  select p.kind || '_' || p.job_id || '_' || replace(p.secret::text, '-', '') into handle
-    from {schema}.promises p where p.job_id = coalesce(owner, jobs[1]) and p.name = '';
-  select 'job_' || p.job_id || '_' || replace(p.secret::text, '-', '') into follow_up
-    from {schema}.promises p where p.job_id = waiter and p.name = '' and owner is not null;
+  if owner is null then
+    handle := 'job_' || jobs[1] || '_' || replace(secrets[1]::text, '-', '');
+  else
+    handle := 'batch_' || owner || '_' || replace(secret::text, '-', '');
+    follow_up := 'job_' || waiter || '_' || replace(secrets[array_position(jobs, waiter)]::text, '-', '');
+  end if;
   if handle is null then
     problem := 'untracked';
     handle := jobs[1];
@@ -242,7 +319,7 @@ begin
 end
 {quote};
 
--- Validates a job that is given as a JSON object. insert_job has the checks, so the job is stored by it and removed again.
+-- Validates a job that is given as a JSON object.
 create or replace function {schema}.read_job(
   job jsonb, role text,
   out lane_id bigint, out kind text, out args jsonb, out max_attempts smallint, out payload jsonb, out run_at timestamptz
@@ -255,7 +332,6 @@ declare
     || case when role in ('job', 'member') then array['run_at'] end
     || case when role = 'hook' then array['on_cancel'] when role <> 'scheduled job' then array['on_failure'] end;
   wrong text;
-  id    bigint;
 begin
   if jsonb_typeof(job) is distinct from 'object' then
     raise exception 'a % must be a JSON object, such as {"kind": "mail", "args": {}}', role using errcode = '22023';
@@ -265,14 +341,14 @@ begin
     raise exception 'a % cannot have the field "%"; its fields are %', role, wrong, array_to_string(allowed, ', ') using errcode = '22023';
   end if;
   run_at := case when (job ->> 'run_at')::timestamptz > now() then (job ->> 'run_at')::timestamptz end;
-  id := {schema}.insert_job(
-    coalesce(job ->> 'queue', 'default'), job ->> 'kind', coalesce(job -> 'args', '{}'),
-    coalesce((job ->> 'priority')::int, {PRIORITY_DEFAULT}), coalesce(run_at, '{RUN_AT_MAX}'),
-    coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT}), coalesce((job ->> 'shard')::int, 0), nullif(job -> 'metadata', 'null'),
-    case when job -> 'tags' <> 'null' then array(select jsonb_array_elements_text(job -> 'tags')) end, (job ->> 'deadline')::interval);
-  delete from {schema}.deferred_jobs j
-   where j.ctid = (select d.ctid from {schema}.deferred_jobs d where d.job_id between id and id order by d.job_id limit 1)
-  returning j.lane_id, j.kind, j.args, j.max_attempts, j.payload into lane_id, kind, args, max_attempts, payload;
+  kind := job ->> 'kind';
+  args := coalesce(job -> 'args', '{}');
+  select c.lane, c.body into lane_id, payload
+    from {schema}.check_job(
+      coalesce(job ->> 'queue', 'default'), kind, args, coalesce((job ->> 'priority')::int, {PRIORITY_DEFAULT}), run_at,
+      coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT}), coalesce((job ->> 'shard')::int, 0), nullif(job -> 'metadata', 'null'),
+      case when job -> 'tags' <> 'null' then array(select jsonb_array_elements_text(job -> 'tags')) end, (job ->> 'deadline')::interval) as c;
+  max_attempts := coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT});
 end
 {quote};
 
@@ -301,14 +377,14 @@ begin
            cross join lateral (values (1, u.job, u.role), (2, u.job -> 'on_failure', 'hook')) as v (part, job, role)
            where v.part = 1 or v.job <> 'null') as d
    cross join lateral {schema}.read_job(d.job, d.role) as r;
+  perform {schema}.begin_announcing();
   select t.handle, t.follow_up, t.problem into handle, follow_up, problem
     from {schema}.track_jobs(given.lanes, given.kinds, given.args, given.max_attempts, given.payloads, given.run_at, given.roles,
                              parents, batch, null, null, null, null) as t;
   if problem is not null then
     raise exception 'no tracked job or batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
   end if;
-  perform {schema}.announce_job(l.lane)
-     from (select unnest(given.lanes) union select 0 where batch is not null or cardinality(parents) > 0) as l (lane);
+  perform set_config('awa.announcing', '', true);
 end
 {quote};
 
@@ -365,19 +441,22 @@ declare
   target  record;
   earlier text;
 begin
-  select * into target from {schema}.promise_of(token);
-  -- The sweep skips locked registrations, so it never waits for this transaction.
-  perform from {schema}.promises p where p.job_id = target.job_id and p.name = '' and target.kind = 'signal' for key share;
-  if not found then
+  target := {schema}.find_promise(token);
+  if not {schema}.lock_registration(case when target.kind = 'signal' then target.job_id end) then
     return 'unknown_token';
   end if;
-  update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
-   where p.job_id = target.job_id and p.name = target.name and p.outcome is null;
+  if target.address is null then
+    update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
+     where p.job_id = target.job_id and p.name = target.name and p.outcome is null;
+  else
+    update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
+     where p.ctid = target.address and p.outcome is null;
+  end if;
   if found then
     insert into {schema}.wake_ups values (array[target.job_id]);
     return 'accepted';
   end if;
-  select p.outcome into earlier from {schema}.promises p where p.job_id = target.job_id and p.name = target.name;
+  earlier := coalesce(target.outcome, ({schema}.find_promise(token)).outcome);
   return case earlier when 'completed' then 'duplicate' when 'timed_out' then 'timed_out' else 'unknown_token' end;
 end
 {quote};
@@ -398,10 +477,9 @@ begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
+  perform {schema}.begin_announcing();
   outcome := {schema}.send_signal(token, value);
-  if outcome = 'accepted' then
-    perform {schema}.announce_job(0);
-  end if;
+  perform set_config('awa.announcing', '', true);
   return outcome;
 end
 {quote};
@@ -474,14 +552,10 @@ set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off
 as {quote}
 begin
   return query
-  select p.*
+  select f.job_id, f.name, f.kind, f.secret, f.outcome, f.value, f.deadline
     from unnest(handles) as h (handle)
-   cross join lateral {schema}.promise_of(h.handle) as f
-   cross join lateral (select p.job_id, p.name::text collate "default", p.kind::text collate "default", p.secret,
-                              p.outcome::text collate "default", p.value, p.deadline
-                         from {schema}.promises p
-                        where p.job_id = f.job_id and p.name = f.name
-                       offset 0) as p;
+   cross join lateral {schema}.find_promise(h.handle) as f
+   where f.job_id is not null;
 end
 {quote};
 

@@ -42,6 +42,7 @@ begin
     perform {schema}.activate();
   end if;
 
+  perform {schema}.begin_announcing();
   insert into {schema}.schedules as s
          (name, expression, zone, queue, priority, enqueue_shard, kind, args, max_attempts, payload, catch_up, skip_overlap,
           next_at, declared_by, declared_at, worker_id)
@@ -67,10 +68,7 @@ begin
     raise exception 'schedule "%": a running worker declares it, so change it in that worker''s code', set_schedule.name
       using errcode = '22023';
   end if;
-  -- A transaction that notifies cannot be prepared. Workers then find the schedule by polling.
-  if current_setting('max_prepared_transactions') = '0' and pg_notification_queue_usage() < 0.5 then
-    perform pg_notify({channel}, '{SCHEDULES_LANE}');
-  end if;
+  perform set_config('awa.announcing', '', true);
   return state;
 end
 {quote};
@@ -81,12 +79,27 @@ create or replace function {schema}.remove_schedule(name text) returns boolean
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp
 as {quote}
+declare
+  seqscan constant text := current_setting('enable_seqscan');
+  probed  record;
 begin
   if remove_schedule.name is null then
     raise exception 'schedule must not be null' using errcode = '22023';
   end if;
-  delete from {schema}.schedules s where s.name = remove_schedule.name;
-  return found;
+  if current_setting('transaction_isolation') <> 'serializable' then
+    delete from {schema}.schedules s where s.name = remove_schedule.name;
+    return found;
+  end if;
+  -- A search would conflict with changes to other schedules (see probe_promise), so an upsert finds the row or adds a placeholder.
+  insert into {schema}.schedules as s
+         (name, expression, zone, queue, priority, enqueue_shard, kind, args, max_attempts, catch_up, next_at, declared_by, declared_at, worker_id)
+  values (left(remove_schedule.name, {NAME_BYTES_MAX} + 1), '', '', '-', 0, 0, '-', '{}', 0, 0, now(), '', now(), 0)
+      on conflict on constraint schedules_pkey do update set worker_id = 1
+  returning s.ctid as address, s.worker_id = 1 as existed into probed;
+  perform set_config('enable_seqscan', 'off', true);
+  delete from {schema}.schedules s where s.ctid = probed.address;
+  perform set_config('enable_seqscan', seqscan, true);
+  return probed.existed;
 end
 {quote};
 comment on function {schema}.remove_schedule(text) is 'Removes a schedule, but not its jobs. Returns whether it existed.';

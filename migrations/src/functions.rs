@@ -5,9 +5,25 @@ use std::fmt::Display;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{flow, limits};
 
+const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
+
 /// The text of all functions and views, with placeholders only for names.
 pub(crate) fn template() -> String {
+    filled(include_str!("../sql/functions.sql"))
+}
+
+/// The part that restricts functions after a restore, likewise.
+pub(crate) fn restriction() -> String {
+    filled(RESTRICT)
+}
+
+fn filled(text: &str) -> String {
     let words: &[(&str, &dyn Display)] = &[
+        ("restrict_functions", &RESTRICT.trim_end()),
+        ("lost_restrictions", &statement(include_str!("../sql/generated/lost_restrictions.sql"))),
+        ("own_functions", &statement(include_str!("../sql/generated/own_functions.sql"))),
+        ("table_grants", &statement(include_str!("../sql/grants/table_grants.sql"))),
+        ("notification_functions", &include_str!("../sql/notifications.sql").trim_end()),
         ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
@@ -47,6 +63,8 @@ pub(crate) fn template() -> String {
         ("PROMISE_BYTES_MAX", &limits::PROMISE_BYTES_MAX),
         ("PROMISE_CHECKED_AFTER_US", &limits::PROMISE_CHECKED_AFTER.us()),
         ("PROTOCOL", &limits::PROTOCOL),
+        ("READABLE_MAX", &"9999-12-31T00:00:00Z"),
+        ("READABLE_MIN", &"0001-01-02T00:00:00Z"),
         ("RUN_AT_MAX", &limits::RUN_AT_MAX.rfc3339()),
         ("SCHEDULES_LANE", &awa_core::ops::SCHEDULES_LANE.0),
         ("SHARDS_MAX", &limits::SHARDS_MAX),
@@ -56,12 +74,12 @@ pub(crate) fn template() -> String {
         ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),
     ];
-    words.iter().fold(include_str!("../sql/functions.sql").to_owned(), |text, (word, value)| {
+    words.iter().fold(text.to_owned(), |text, (word, value)| {
         text.replace(&format!("{{{word}}}"), &value.to_string())
     })
 }
 
-/// A generated file without its header.
+/// A file without its header, which is one line.
 fn statement(file: &str) -> &str {
     file.split_once('\n').map_or(file, |(_, statement)| statement.trim())
 }

@@ -170,13 +170,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v053.sql"),
     },
+    Migration {
+        version: 54,
+        name: "versions of workers, and the switch for notifications",
+        oldest: 35,
+        template: include_str!("../sql/v054.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 10;
+pub const FUNCTIONS: u32 = 11;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;
@@ -295,6 +301,20 @@ pub fn functions(schema: &str) -> String {
     spell(&functions::template().replace("{functions_source}", &source), schema)
 }
 
+/// Asks whether the functions have lost their privileges, as in a restore with `--no-acl`.
+#[doc(hidden)]
+#[must_use]
+pub fn lost_restrictions(schema: &str) -> String {
+    spell(include_str!("../sql/generated/lost_restrictions.sql"), schema)
+}
+
+/// Restricts the functions again if they have lost their privileges.
+#[doc(hidden)]
+#[must_use]
+pub fn restrict_functions(schema: &str) -> String {
+    spell(&functions::restriction(), schema)
+}
+
 /// The end of the source of `functions_version`. Programs of all versions read it, so it stays as it is.
 const MADE_FOR: &str = " from (select {schema_name}) as made_for";
 
@@ -385,7 +405,8 @@ pub fn grants(schema: &str, role: &str, access: Access) -> String {
         Access::Worker => vec![reader, enqueue, worker],
         Access::Maintainer => vec![reader, enqueue, worker, maintainer],
     };
-    let body: Vec<_> = scripts.iter().map(|sql| spell_for(sql, schema, role)).collect();
+    let mut body: Vec<_> = scripts.iter().map(|sql| spell_for(sql, schema, role)).collect();
+    body.push(restrict_functions(schema));
     // Run by the owner, with functions and operators of PostgreSQL's alone (H85).
     format!("begin;\nset local search_path = '';\n\n{}\ncommit;\n", body.join("\n"))
 }
@@ -398,7 +419,7 @@ mod tests {
     #[test]
     fn versions_ascend() {
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.version));
-        assert_eq!(LATEST, 53);
+        assert_eq!(LATEST, awa_core::limits::SCHEMA_VERSION);
         assert!(MIGRATIONS.is_sorted_by_key(|m| m.oldest));
         assert!(MIGRATIONS.iter().all(|m| m.oldest <= m.version));
     }

@@ -36,7 +36,6 @@ pub(crate) fn spell_with(
                 "position_seq" | "open_segment_seq" | "strays_seq" | "notify_seq" => {
                     format!("{}::pg_catalog.regclass", quoted_literal(&format!("{ident}.{word}")))
                 }
-                "announce_job" => quoted_literal(&format!("{ident}.announce_job(bigint)")),
                 "channel" => quoted_literal(&channel(schema)),
                 "role" => quoted(role),
                 "role_name" => quoted_literal(role),

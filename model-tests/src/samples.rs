@@ -325,6 +325,7 @@ fn workers() -> Result<Vec<Step>, UserError> {
         Step::DeclareLease { worker: WorkerId(7), lease: Span::from_secs(60) },
         Step::ReadDeclaredLeases,
         Step::ListWorkers,
+        Step::ReadWorkerSchemas,
         Step::FindAbandoned { worker, limit: 100, except: vec![BatchId(4096)] },
         Step::LockSilent { worker, beat_at },
         Step::RemoveWorker { worker },

@@ -75,6 +75,8 @@ pub enum Inspection {
     Stranded,
     /// The share of failures among each queue's latest attempts.
     FailingQueues,
+    /// Privileges beyond a role's access level.
+    ExcessGrants,
 }
 
 impl From<Look> for Inspection {
@@ -92,6 +94,7 @@ impl Display for Inspection {
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
+            Self::ExcessGrants => f.write_str("excess privileges"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -152,7 +155,10 @@ impl Sql {
                 let words: &Words<'_> = &[("failed_us", &failed_us), ("dead_us", &dead_us)];
                 spelled(template!("doctor/Failures"), words)
             }
-            Look::Workers(us) => spelled(template!("doctor/Workers"), &[("silent_us", &us)]),
+            Look::Workers(us) => {
+                let schemas = spelled(template!("ReadWorkerSchemas"), &[]);
+                spelled(template!("doctor/Workers"), &[("silent_us", &us), ("schemas", &schemas)])
+            }
             Look::Maintenance => spelled(template!("doctor/Maintenance"), &[]),
             Look::Ring => spelled(template!("doctor/Ring"), &[]),
             Look::Attempts => spelled(template!("doctor/Attempts"), &[]),
@@ -179,6 +185,7 @@ impl Sql {
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),
+            Inspection::ExcessGrants => template!("doctor/ExcessGrants"),
             Inspection::Publications => template!("doctor/Publications"),
             Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
             Inspection::Schedules(silent_us) => {

@@ -15,7 +15,8 @@ use awa_core::{
     Generation, Instant, JobId, JobTimes, KindTimes, Lane, LaneId, LaneSeq, ListedQueue,
     ListedWorker, Miscount, OldestJob, Opening, Pause, Priority, QueueCounts, QueueName, ReceiptId,
     Reply, RequestId, Ring, RingView, Segment, Shard, SilentWorker, Slot, SlotLoad, SlotState,
-    SlotView, Snapshot, Span, Step, TerminalSurvey, WaitingJobs, WorkerId, WorkerProcess, Xid,
+    SlotView, Snapshot, Span, Step, TerminalSurvey, WaitingJobs, WorkerId, WorkerProcess,
+    WorkerSchema, Xid,
 };
 
 use crate::row::{Answer, Misshapen, Row, Timestamptz, Xid8};
@@ -153,6 +154,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::TimesRead => Reply::TimesRead(each(rows, kind_times)?),
         Kind::SilentFound => Reply::SilentFound(each(rows, silent_worker)?),
         Kind::DeclaredLeasesRead => Reply::DeclaredLeasesRead(each(rows, declared_lease)?),
+        Kind::WorkerSchemasRead => Reply::WorkerSchemasRead(each(rows, worker_schema)?),
         Kind::WorkersListed => Reply::WorkersListed(each(rows, listed_worker)?),
         Kind::Closed => Reply::Closed(closed(rows)?),
         Kind::ReceiptsFound => Reply::ReceiptsFound(closed(rows)?),
@@ -373,6 +375,11 @@ fn listed_worker<R: Row>(row: &R) -> Result<ListedWorker, Misshapen> {
 
 fn declared_lease<R: Row>(row: &R) -> Result<(WorkerId, Span), Misshapen> {
     Ok((WorkerId(row.get("worker_id")?), span(row.get("lease_us")?)))
+}
+
+fn worker_schema<R: Row>(row: &R) -> Result<WorkerSchema, Misshapen> {
+    let version = row.get::<i32>("schema_version")?.cast_unsigned();
+    Ok(WorkerSchema::new(WorkerId(row.get("worker_id")?), version, row.get("is_excluded")?))
 }
 
 fn silent_worker<R: Row>(row: &R) -> Result<SilentWorker, Misshapen> {

@@ -81,6 +81,7 @@ pub const TABLES: &[Table] = &[
     plain("schema_home"),
     plain("history_marker"),
     plain("activations"),
+    plain("notification_settings"),
     plain("schema_migrations"),
 ];
 

@@ -203,6 +203,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!("DeclareLease"), values![worker.0, lease.us()])
         }
         Step::ReadDeclaredLeases => sql.plan_and_bind(sql!("ReadDeclaredLeases"), values![]),
+        Step::ReadWorkerSchemas => sql.plan_and_bind(sql!("ReadWorkerSchemas"), values![]),
         Step::ListWorkers => sql.bind(sql!("ListWorkers"), values![]),
         Step::FindAbandoned { worker, limit, except } => {
             workers::find_abandoned(sql, *worker, *limit, except)

@@ -7,7 +7,7 @@ use awa_core::{Ring, SchemaName, Slot};
 
 use crate::names::dollar_quote;
 pub(crate) use crate::names::{quoted, quoted_literal};
-use crate::registry::name_of;
+use crate::registry::{TABLES, name_of};
 
 /// The text of one `.sql` file, or of a leaf that several share.
 #[derive(Clone, Copy, Debug)]
@@ -115,6 +115,10 @@ const LEAVES: &[(&str, &str)] = &[
     ("unparked", include_str!("../sql/leaf/unparked.sql")),
     ("weight", include_str!("../sql/leaf/weight.sql")),
     ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
+    ("expected_privileges", include_str!("../sql/leaf/expected_privileges.sql")),
+    ("privilege_text", include_str!("../sql/leaf/privilege_text.sql")),
+    ("lost_restrictions", include_str!("../sql/leaf/lost_restrictions.sql")),
+    ("own_functions", include_str!("../sql/leaf/own_functions.sql")),
 ];
 
 impl Template {
@@ -210,6 +214,10 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
         }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
         "protocol" => awa_core::limits::PROTOCOL.to_string(),
+        "schema_version" => awa_core::limits::SCHEMA_VERSION.to_string(),
+        "own_tables" => {
+            Vec::from_iter(TABLES.iter().map(|table| quoted_literal(table.name))).join(", ")
+        }
         "quote" => dollar_quote("awa", name),
         _ => return None,
     })

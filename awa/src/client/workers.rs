@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases};
+use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
 use awa_driver::core::{ListedWorker, WorkerId, WorkerProcess};
 
 use crate::client::Client;
@@ -34,6 +34,10 @@ pub struct WorkerStatus {
     /// How long its handlers run without a confirmed heartbeat
     /// ([`Worker::heartbeat_timeout`](crate::Worker::heartbeat_timeout)).
     pub heartbeat_timeout: Duration,
+    /// The newest schema version that the worker knows, which identifies its release.
+    pub schema_version: u32,
+    /// Whether the worker is too old for this [activated](Client::is_activated) installation, and cannot run jobs.
+    pub is_excluded: bool,
 }
 
 impl Client {
@@ -43,12 +47,16 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
-        let (listed, leases) = self.run_settled((ListWorkers, ReadDeclaredLeases)).await?;
+        let (listed, leases, schemas) =
+            self.run_settled((ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas)).await?;
+        let schemas = BTreeMap::from_iter(schemas.into_iter().map(|of| (of.worker, of)));
         let (usual, leases) = (self.heartbeats(), BTreeMap::from_iter(leases));
         let status = |ListedWorker { process, silent_for }: ListedWorker| {
             let WorkerProcess { worker, host, process, version, queues, kinds } = process;
             let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));
-            WorkerStatus {
+            // The worker may have left between the two reads.
+            let schema = schemas.get(&worker)?;
+            Some(WorkerStatus {
                 worker,
                 host,
                 process,
@@ -58,9 +66,11 @@ impl Client {
                 silent_for: silent_for.into(),
                 is_silent: silent_for > times.silent_after,
                 heartbeat_timeout: times.lease.into(),
-            }
+                schema_version: schema.version,
+                is_excluded: schema.is_excluded,
+            })
         };
-        let mut all: Vec<_> = listed.into_iter().map(status).collect();
+        let mut all: Vec<_> = listed.into_iter().filter_map(status).collect();
         all.sort_by(|a, b| (&a.host, a.process).cmp(&(&b.host, b.process)));
         Ok(all)
     }

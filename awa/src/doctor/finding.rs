@@ -107,6 +107,10 @@ problems! {
     LimitsMissing = "limits_missing",
     /// A high share of a queue's latest attempts failed. Subject: the queue.
     AttemptsFail = "attempts_fail",
+    /// A worker's release is too old for this activated installation. Subject: its host.
+    WorkerExcluded = "worker_excluded",
+    /// A role has privileges beyond its access level. Subject: the role, or `PUBLIC`.
+    GrantExcess = "grant_excess",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -13,8 +13,8 @@ use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 use super::{
-    DiagnoseOptions, backups, failing, failures, jobs, limits, pins, retention, ring, schedules,
-    server, workers,
+    DiagnoseOptions, backups, failing, failures, jobs, limits, pins, privileges, retention, ring,
+    schedules, server, workers,
 };
 
 /// The clock and the role.
@@ -127,7 +127,8 @@ impl Examination<'_> {
         self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;
-        self.judge(Look::Grants, server::grants).await
+        self.judge(Look::Grants, privileges::missing).await?;
+        self.judge(Inspection::ExcessGrants, privileges::excess).await
     }
 
     /// Checks failed jobs against the stored retention, or against the options where none is stored.
@@ -226,7 +227,7 @@ impl Examination<'_> {
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if self.is_pooled {
-            let sentence = "This connection goes through a transaction pooler. Workers behind it poll for new jobs every 2 s instead of being notified, and handlers can starve their heartbeats. Give workers a direct URL (`--direct-url`) if you can.";
+            let sentence = "This connection goes through a pooler or a proxy. Workers behind it poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. Give workers a direct URL (`--direct-url`), which may lead through a proxy in session mode.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);

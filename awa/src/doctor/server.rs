@@ -1,4 +1,4 @@
-//! The server and the installation: sequences, rights, catalogs and settings.
+//! The server and the installation: sequences, catalogs and settings.
 
 use awa_driver::core::human_bytes;
 use awa_driver::{Mend, Remedy};
@@ -6,7 +6,6 @@ use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::Command;
 
 /// A sequence that is behind its rows.
 #[derive(Debug, Deserialize)]
@@ -30,29 +29,6 @@ pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Findin
         );
         let mend = Remedy::AdvanceIfBehind { schema: scene.schema, name: &name, needed, target };
         Finding::new(Problem::SequenceBehind, Severity::Urgent, &name, sentence).mended_by(mend)
-    });
-    found.collect()
-}
-
-/// A role that lacks rights.
-#[derive(Debug, Deserialize)]
-pub(super) struct Lacking {
-    role: String,
-    access: String,
-    missing: i64,
-    first: String,
-}
-
-/// Reports roles that lack a part of the rights that others like them have.
-pub(super) fn grants(scene: &Scene<'_>, roles: Vec<Lacking>) -> Vec<Finding> {
-    let found = roles.into_iter().map(|Lacking { role, access, missing, first }| {
-        let more = if missing > 1 { format!(" and {} more", missing - 1) } else { String::new() };
-        let sentence = format!(
-            "Role {role:?} is used as a {access} but lacks the privilege to {first}{more}."
-        );
-        let mend = Command::new(scene.schema, &format!("grants {access}")).option("to", &role);
-        Finding::new(Problem::GrantMissing, Severity::Warning, &role, sentence)
-            .mended_by(mend.run_by_psql())
     });
     found.collect()
 }

@@ -13,12 +13,23 @@ pub(super) struct Silent {
     process: i64,
     beat_us: i64,
     queues: String,
+    schema_version: u32,
+    /// Whether the server rejects its heartbeats, because of activation.
+    is_excluded: bool,
 }
 
 /// Reports workers that fell silent. Those that ended as they should have left the table.
 pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
     let found = workers.into_iter().map(|of| {
-        let Silent { host, process, beat_us, queues } = of;
+        let Silent { host, process, beat_us, queues, schema_version, is_excluded } = of;
+        if is_excluded {
+            let sentence = format!(
+                "Worker process {process} on host {host:?} (queues {queues:?}) cannot run jobs: its release has schema v{schema_version:03}, and a newer feature has activated the installation. Upgrade it if it is still running, or roll back with `awa deactivate`."
+            );
+            return Finding::new(Problem::WorkerExcluded, Severity::Warning, &host, sentence)
+                .begun(beat_us)
+                .mended_by(Command::new(scene.schema, "workers"));
+        }
         let sentence = format!(
             "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen or cannot reach the server.",
             scene.since(beat_us)

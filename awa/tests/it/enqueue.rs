@@ -1,5 +1,6 @@
 //! Enqueuing from Rust and from SQL.
 
+mod isolation;
 mod producers;
 mod repeats;
 mod scheduled;

@@ -5,3 +5,4 @@ mod grants;
 mod hostile_code;
 mod hostile_data;
 mod hostile_locks;
+mod restores;

@@ -308,3 +308,25 @@ mod slow {
         assert_eq!(standby.count("failed"), 3);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_changes_nothing_after_a_restore_without_privileges() {
+    let server = Server::exclusive().unwrap();
+    let Some(shop) = Shop::on(server) else { return };
+    let (copy, role) = (empty_database(server).await, unique_name());
+    shop.run_on(&shop.bench, r#"pg_dump --format=custom --file=shop.dump "$DATABASE_URL""#).done();
+    shop.run_on(&copy, r#"pg_restore --no-acl --no-owner --dbname="$DATABASE_URL" shop.dump"#)
+        .done();
+    assert!(copy.run(&["doctor"]).out.contains("--no-acl"));
+    assert!(copy.run(&["migrate"]).done().out.contains("the privileges of functions"));
+
+    let grants = copy.run(&["grants", "reader", "--to", &role]).done().out;
+    let reader = awa::connect(&*copy.url).await.unwrap();
+    reader.batch_execute(&format!("create role {role}; {grants} set role {role}")).await.unwrap();
+    until_true(&reader, "select awa.job_state(1) = 'failed'").await;
+    for call in ["cancel(1)", "remove_queue('default')", "signal('x')", "set_notifications(false)"]
+    {
+        let error = reader.batch_execute(&format!("select awa.{call}")).await.unwrap_err();
+        assert_eq!(error.code().unwrap().code(), "42501", "{call}");
+    }
+}

@@ -87,3 +87,14 @@ fn a_reused_command_pauses_its_group_and_the_waits_are_explained() {
         assert!(!out.contains(['\u{1b}', '\u{202e}']), "{out:?}");
     }
 }
+
+#[test]
+fn only_the_command_that_activates_says_so() {
+    let bench = Bench::new();
+    let activates = |ended: Ended| ended.done().err.contains("activates the installation");
+    assert!(activates(run(&bench, "limit set q --running 1")));
+    assert!(!activates(run(&bench, "limit set q --running 2")));
+    run(&bench, "limit remove q").done();
+    run(&bench, "deactivate").done();
+    assert!(activates(bench.feed(&["track", "--queue=q", "-"], r#"{"kind":"k"}"#)));
+}

@@ -5,6 +5,8 @@ grant execute on function {schema}.enqueue(text, text, jsonb, int, timestamptz, 
   {schema}.enqueue_keyed(text, text, text, jsonb, text, interval, int, timestamptz, int, int, jsonb, text[]),
   {schema}.enqueue_once(text, text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[]),
   {schema}.insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text),
+  {schema}.check_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval),
+  {schema}.begin_announcing(), {schema}.damage_message(), {schema}.notifications_enabled(),
   {schema}.can_be_read(jsonb, timestamptz), {schema}.digest_text(jsonb), {schema}.end_of_period(bigint),
   {schema}.announce_job(bigint), {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb),
   {schema}.functions_version(), {schema}.notify_workers(text), {schema}.reopen_queue(text) to {role};

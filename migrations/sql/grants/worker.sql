@@ -12,7 +12,7 @@ grant insert, update, delete
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
 grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.activation_blockers(),
-  {schema}.older_protocol() to {role};
+  {schema}.older_protocol(), {schema}.set_notifications(boolean) to {role};
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean),
@@ -35,6 +35,7 @@ grant insert, update, delete
 grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, jsonb), {schema}.cancel_batch(text, interval),
   {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
   {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.promise_of(text),
+  {schema}.find_promise(text), {schema}.lock_registration(bigint), {schema}.probe_promise(bigint, uuid),
   {schema}.read_job(jsonb, text), {schema}.track_documents(jsonb[], text[], text[], text),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};

@@ -115,6 +115,7 @@ impl World {
             )),
             Step::FindSilent { after } => Ok(self.find_silent(s, *after)),
             Step::ListWorkers => Ok(self.list_workers(s)),
+            Step::ReadWorkerSchemas => Ok(self.worker_schemas(s)),
             Step::FindAbandoned { worker, limit, except } => {
                 self.find_abandoned(s, *worker, *limit, except)
             }

@@ -7,7 +7,7 @@
 
 use std::fmt::Display;
 
-use awa_core::limits::PROTOCOL;
+use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
 use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
 
 use super::World;
@@ -256,7 +256,7 @@ impl World {
         for w in t.workers.seen(&view) {
             let p = &w.process;
             row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",
-            process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL,
+            process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL, schema_version = SCHEMA_VERSION,
             queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds), fires_schedules = w.fires_schedules,
             lease_us = or_null(w.lease.map(|lease| lease.us())) }
         }

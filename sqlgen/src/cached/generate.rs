@@ -128,8 +128,18 @@ fn the_cached_functions_execute_the_current_statements() {
 /// SQL functions such as `counts` and the view `live_jobs` embed these statements.
 #[test]
 fn the_embedded_statements_are_current() {
-    for file in ["ReadCounts", "LocateJob", "leaf/is_suspended", "leaf/open_carried"] {
-        let text = expand(file, &[("schema", &"{schema}"), ("in_slot", &"")]);
+    for file in [
+        "ReadCounts",
+        "LocateJob",
+        "leaf/is_suspended",
+        "leaf/open_carried",
+        "leaf/own_functions",
+        "leaf/lost_restrictions",
+    ] {
+        let text = expand(
+            file,
+            &[("schema", &"{schema}"), ("schema_name", &"{schema_name}"), ("in_slot", &"")],
+        );
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
         let head = format!(
             "-- Generated from sqlgen/sql/{file}.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"

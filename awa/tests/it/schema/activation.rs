@@ -161,3 +161,35 @@ async fn producers_can_activate_and_only_workers_can_deactivate() {
         }
     }
 }
+
+#[tokio::test]
+async fn releases_are_told_apart_and_an_excluded_worker_is_reported() {
+    let bench = Bench::new().await;
+    bench.execute(&older_workers(2, "31 s")).await;
+    bench.execute("update S.workers set protocol = 1 where worker_id = 2").await;
+    let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
+    let worker = worker.fallback(async |_| Ok::<_, Failure>(())).start().await.unwrap();
+    for is_activated in [true, false] {
+        if is_activated {
+            activate(&bench).await.unwrap();
+        } else {
+            assert_eq!(bench.client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
+        }
+        let workers = bench.client.workers().await.unwrap();
+        let mut listed = Vec::from_iter(workers.iter().map(|w| (w.schema_version, w.is_excluded)));
+        listed.sort_unstable();
+        assert_eq!(listed, [(44, is_activated), (53, false), (common::LATEST, false)]);
+
+        let found = bench.client.diagnose().await.unwrap().into_iter();
+        let found = Vec::from_iter(found.filter(|f| f.problem == awa::Problem::WorkerExcluded));
+        assert_eq!(found.len(), usize::from(is_activated));
+        assert!(found.iter().all(|f| f.to_string().contains("schema v044")), "{found:?}");
+
+        let beat = bench.spelled("update S.workers set beat_at = now() where worker_id = $1");
+        bench.sql.execute(&beat, &[&2_i64]).await.unwrap();
+        let rejected = bench.sql.execute(&beat, &[&1_i64]).await.err();
+        let expected = is_activated.then_some(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE);
+        assert_eq!(rejected.as_ref().and_then(|error| error.code()), expected);
+    }
+    worker.shutdown(Duration::from_secs(30)).await.unwrap();
+}

@@ -277,7 +277,7 @@ async fn functions_keep_the_properties_that_statements_bind() {
     assert_eq!(
         db.number(&others).await,
         0,
-        "add new functions to the signatures at the end of functions.sql"
+        "add new functions to sqlgen/sql/leaf/own_functions.sql"
     );
 }
 

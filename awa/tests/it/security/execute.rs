@@ -7,7 +7,7 @@ use awa::{Access, Client, Failure, Job, SchemaName, Worker};
 use crate::common::faults::soon;
 use crate::common::{self, Bench, SCHEMA, WAIT_MAX, as_role, exclusive, job, of_database};
 
-const ROLES: [(&str, Access); 4] = [
+pub(super) const ROLES: [(&str, Access); 4] = [
     ("execute_reader", Access::Reader),
     ("execute_producer", Access::Producer),
     ("execute_worker", Access::Worker),
@@ -20,7 +20,7 @@ const RELEASED: &str = "can_be_read cancel claim_error concat counts digest_text
     key_holders notify_workers read_token request_outcome retake_keys retry take_keys take_turn tell_rotation";
 
 /// An installation under such default privileges, with a role for each access level.
-async fn hardened() -> Bench {
+pub(super) async fn hardened() -> Bench {
     let install = awa::migration_script(&SchemaName::new(SCHEMA).unwrap());
     let script =
         format!("alter default privileges revoke execute on functions from public; {install}");
@@ -34,7 +34,7 @@ async fn hardened() -> Bench {
 }
 
 /// The functions that a role may not execute. Triggers need no privilege when they fire.
-async fn denied(bench: &Bench, role: &str) -> BTreeSet<String> {
+pub(super) async fn denied(bench: &Bench, role: &str) -> BTreeSet<String> {
     let query = "select proname::text from pg_proc
                   where pronamespace = $1::text::regnamespace and prorettype <> 'trigger'::regtype
                     and not has_function_privilege($2, oid, 'execute')";
@@ -90,7 +90,7 @@ async fn every_role_works_also_after_an_upgrade_without_new_grants() {
     awa::migrate(&bench.url, &bench.schema).await.unwrap();
     for ((role, _), granted) in ROLES.into_iter().zip(granted) {
         let lost: Vec<_> = denied(&bench, role).await.difference(&granted).cloned().collect();
-        assert!(lost.is_empty(), "grant {lost:?} to {role} at the end of functions.sql");
+        assert!(lost.is_empty(), "{role} needs {lost:?}: see own_functions.sql");
     }
 
     let mut failed = 0;

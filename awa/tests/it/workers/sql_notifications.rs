@@ -32,20 +32,30 @@ impl Observed {
     async fn notified_by(&mut self, script: &str) -> Vec<i64> {
         self.bench.execute("select setval('S.notify_seq', 1)").await;
         self.bench.execute(script).await;
-        // An unthrottled notification marks the end.
-        self.bench.execute("select S.notify_workers('q')").await;
+        self.received().await.into_iter().map(|(lane, _)| lane).collect()
+    }
+
+    /// The lanes that were announced since the last call, and whether each stood for all lanes.
+    async fn received(&mut self) -> Vec<(i64, bool)> {
+        // A notification without lanes marks the end.
+        self.bench.execute(&format!("notify {}", channel(&self.bench))).await;
         let mut lanes = Vec::new();
         loop {
             let received = soon("a notification", self.listener.receive()).await.unwrap();
             match received.notified {
-                Notified::Lanes(named) if received.is_throttled => {
-                    lanes.extend(named.iter().map(|lane| lane.0))
+                Notified::Lanes(named) if named.is_empty() => return lanes,
+                Notified::Lanes(named) => {
+                    lanes.extend(named.iter().map(|lane| (lane.0, received.covers_all_lanes)));
                 }
-                Notified::Lanes(_) => return lanes,
                 Notified::Cancel(worker) => panic!("{worker:?}"),
             }
         }
     }
+}
+
+fn channel(bench: &Bench) -> String {
+    let listen = Sql::new(SchemaName::new(&bench.schema).unwrap()).listen();
+    listen.split([' ', ';']).nth(1).unwrap().to_owned()
 }
 
 #[tokio::test]
@@ -59,14 +69,11 @@ async fn a_committed_job_notifies_unless_that_could_harm_the_producer() {
         ("select S.enqueue('q', 'k', run_at => now() + '1 h')".to_owned(), false),
         (format!("begin; {ENQUEUE}; rollback"), false),
         (format!("set local lock_timeout = '1s'; {ENQUEUE}"), false),
+        (format!("{ENQUEUE}; set local lock_timeout = '1s'"), false),
+        (format!("begin; {ENQUEUE}; set transaction read only; commit"), false),
         (format!("set local awa.notify = off; {ENQUEUE}"), false),
         (format!("set local awa.notify = on; {ENQUEUE}"), true),
-        (
-            format!(
-                "begin; savepoint s; {ENQUEUE}; rollback to s; select pg_sleep(0.06); {ENQUEUE}; commit"
-            ),
-            true,
-        ),
+        (format!("begin; savepoint s; {ENQUEUE}; rollback to s; {ENQUEUE}; commit"), true),
     ] {
         assert_eq!(
             observed.notified_by(&script).await,
@@ -129,12 +136,92 @@ async fn a_busy_queue_is_throttled_and_a_quiet_one_is_not() {
 async fn a_long_transaction_leaves_the_throttle_to_others() {
     let mut observed = Observed::of(Bench::new().await).await;
     let long = common::connect_to(&observed.bench).await;
-    let enqueue = observed.bench.spelled(ENQUEUE);
-    long.batch_execute(&format!("begin; {enqueue}")).await.unwrap();
-    observed.bench.execute("select setval('S.notify_seq', 1)").await;
-    long.batch_execute(&enqueue).await.unwrap();
-    assert_eq!(observed.bench.number("select last_value from S.notify_seq").await, 1);
-    assert_eq!(observed.notified_by(ENQUEUE).await.len(), 1);
+    long.batch_execute(&observed.bench.spelled(&format!("begin; {ENQUEUE}"))).await.unwrap();
+    observed.bench.execute(ENQUEUE).await;
+    assert_eq!(observed.received().await.len(), 1);
+}
+
+/// No standby ever connects, so each commit stays where a distant standby would keep it for a moment.
+#[tokio::test]
+async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_them() {
+    let server =
+        private(&[("synchronous_standby_names", "absent"), ("synchronous_commit", "local")]);
+    let mut observed = Observed::of(Bench::on(&server).await).await;
+    let bench = &observed.bench;
+    bench.execute("select S.declare_queue('q' || n) from generate_series(1, 6) as n").await;
+    let replicating = "from pg_stat_activity where wait_event = 'SyncRep'";
+    let mut commits = tokio::task::JoinSet::new();
+    for (n, call) in
+        (1..=6).zip(["enqueue('q#', 'k')", r#"track('{"queue": "q#", "kind": "k"}')"#].repeat(3))
+    {
+        let script =
+            format!("set synchronous_commit = on; select S.{call}").replace('#', &n.to_string());
+        let (session, script) = (common::connect_to(bench).await, bench.spelled(&script));
+        commits.spawn(async move { session.batch_execute(&script).await.unwrap() });
+        bench.until(&format!("select count(*) {replicating}"), |waiting| waiting == n).await;
+    }
+    bench.execute(&format!("select pg_cancel_backend(pid) {replicating}")).await;
+    commits.join_all().await;
+    assert!(matches!(observed.received().await[..], [(_, false)]));
+
+    // The trigger fires while the setting is on, and the commit doesn't wait.
+    let script = format!(
+        "set local synchronous_commit = on; {ENQUEUE}; set constraints all immediate; set local synchronous_commit = local"
+    );
+    observed.bench.execute(&script).await;
+    assert!(matches!(observed.received().await[..], [(_, true)]));
+}
+
+#[tokio::test]
+async fn lanes_beyond_the_throttle_are_covered_and_the_sequence_stays_small() {
+    let mut observed = Observed::of(Bench::new().await).await;
+    let many = "select S.declare_queue('q' || n), S.enqueue('q' || n, 'k') from generate_series(1, 64) as n";
+    observed.bench.execute(many).await;
+    let received = observed.received().await;
+    assert!(
+        received.len() < 64 && received.iter().any(|(_, covers_all)| *covers_all),
+        "{received:?}"
+    );
+    let alarming = "select count(*) from pg_sequences where last_value > max_value / 1000";
+    assert_eq!(observed.bench.number(alarming).await, 0);
+}
+
+#[tokio::test]
+async fn every_function_respects_the_stored_switch() {
+    let mut observed = Observed::of(Bench::new().await).await;
+    let tracked = observed.bench.client.track(common::job(1)).await.unwrap();
+    observed.bench.client.flush_notifications().await;
+    observed.received().await;
+    let signal = format!(
+        "insert into S.promises (job_id, name, kind, secret) values ({}, random(), 'signal', gen_random_uuid());
+         select S.signal('signal_' || job_id || '_' || replace(secret::text, '-', '')) from S.promises where kind = 'signal'",
+        tracked.id()
+    );
+    let worker = awa::connect(&observed.bench.granted_url).await.unwrap();
+    for is_enabled in [false, true] {
+        let switch = observed.bench.spelled("select S.set_notifications($1)");
+        worker.execute(&switch, &[&is_enabled]).await.unwrap();
+        assert_eq!(observed.bench.number("S.notifications_enabled()::int").await == 1, is_enabled);
+        for call in [
+            ENQUEUE,
+            "select S.enqueue_keyed('q', 'k', random()::text)",
+            "select S.enqueue_once(random()::text, 'q', 'k')",
+            r#"select S.track('{"queue": "q", "kind": "k"}')"#,
+            "select S.batch('[]')",
+            r#"select S.set_schedule('s', '@daily', '{"queue": "q", "kind": "k"}')"#,
+            &signal,
+            "select S.notify_workers('q')",
+        ] {
+            let silenced =
+                observed.notified_by(&format!("set local awa.notify = off; {call}")).await;
+            assert_eq!(
+                !silenced.is_empty(),
+                is_enabled && call.contains("notify_workers"),
+                "{call}"
+            );
+            assert_eq!(!observed.notified_by(call).await.is_empty(), is_enabled, "{call}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -147,9 +234,9 @@ async fn a_producer_needs_no_privilege_to_notify() {
     assert_eq!(observed.notified_by(&script).await.len(), 1);
     observed
         .bench
-        .execute("revoke execute on function S.announce_job from public, notifying_producer")
+        .execute("revoke execute on all functions in schema tested_schema from public")
         .await;
-    assert_eq!(observed.notified_by(&script).await.len(), 0);
+    assert_eq!(observed.notified_by(&script).await.len(), 1);
     assert_eq!(observed.bench.client.counts("q").await.unwrap().available, 2);
 }
 

@@ -1,0 +1,9 @@
+-- Whether the functions have lost their privileges, as in a restore with --no-acl: PUBLIC may execute an internal function that no
+-- owner would open on purpose. One row, one boolean.
+select exists (
+  select from (values ('settle_ended_job()', false),
+                      ('hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
+                       pg_catalog.has_column_privilege('public', pg_catalog.format('%I.ready_entries', {schema_name}), 'args', 'insert'))
+              ) as s (signature, is_needed)
+   where not s.is_needed and pg_catalog.has_function_privilege(
+           'public', pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)), 'execute'))
