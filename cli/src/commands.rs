@@ -22,6 +22,7 @@ mod schedules;
 pub(crate) mod script;
 mod serve;
 mod show;
+mod version;
 mod work;
 mod workers;
 mod workflows;
@@ -124,6 +125,7 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Grants { access, to } => grants(&place, access.into(), &to),
         Command::DeclareQueue { queue, shards } => declare_queue(&place, &queue, shards).await,
         Command::Completions { shell } => completions::print(&place, shell),
+        Command::Version => version::print(&place),
         Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
         Command::Enqueue { input, token } => {
             enqueue::enqueue(&place, &input, token.as_deref()).await

@@ -87,6 +87,8 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ROLE")]
         to: String,
     },
+    /// Print this program's version, and the schema version that identifies its release.
+    Version,
     /// Print a completion script for a shell.
     ///
     /// For bash, add `source <(awa completions bash)` to `~/.bashrc`.

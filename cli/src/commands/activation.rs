@@ -16,7 +16,7 @@ pub(super) async fn deactivate(place: &Place) -> Done {
         let listed: Vec<_> = blockers.iter().map(|(name, n)| format!("{name} ({n})")).collect();
         format!("Not deactivated, because features are in use: {}.", listed.join(", "))
     } else if is_done {
-        "Deactivated: workers of release 618e84e can run again.".to_owned()
+        "Deactivated: workers of schema v044 can run again.".to_owned()
     } else {
         "Nothing to do: this installation is not activated.".to_owned()
     };

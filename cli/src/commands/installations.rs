@@ -64,7 +64,10 @@ impl Place {
 /// Whether the command deals with a list itself, or uses no database.
 pub(super) fn takes_list(command: &Command) -> bool {
     matches!(command, Command::Work(_) | Command::Serve(_))
-        || matches!(command, Command::Grants { .. } | Command::Completions { .. })
+        || matches!(
+            command,
+            Command::Grants { .. } | Command::Completions { .. } | Command::Version
+        )
         || matches!(command, Command::Migrate(options) if options.sql)
 }
 

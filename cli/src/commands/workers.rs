@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::queues::brief;
 use super::{Done, Place, shown};
 
-const HEADINGS: [&str; 7] = ["host", "process", "state", "heartbeat", "version", "queues", "kinds"];
+const HEADINGS: [&str; 8] =
+    ["host", "process", "state", "heartbeat", "version", "schema", "queues", "kinds"];
 
 pub(super) async fn list(place: &Place) -> Done {
     let workers = place.client().await?.workers().await?;
@@ -27,9 +28,10 @@ fn table(workers: &[WorkerStatus]) -> String {
         [
             shown(&worker.host),
             worker.process.to_string(),
-            state(worker).to_owned(),
+            if worker.is_excluded { "excluded" } else { state(worker) }.to_owned(),
             format!("{} ago", brief(worker.silent_for)),
             shown(&worker.version),
+            format!("v{:03}", worker.schema_version),
             list(&worker.queues),
             list(&worker.kinds),
         ]
@@ -55,6 +57,8 @@ fn fields(worker: &WorkerStatus) -> Value {
         "state": state(worker),
         "heartbeat_age_s": worker.silent_for.as_secs_f64(),
         "version": worker.version,
+        "schema_version": worker.schema_version,
+        "excluded": worker.is_excluded,
         "queues": worker.queues,
         "kinds": worker.kinds,
     })

@@ -7,7 +7,7 @@ use crate::draw::{COLUMNS, wrapped};
 
 /// Commands that are not named here come last, under "Other".
 const TOPICS: [(&str, &str); 7] = [
-    ("Set up", "demo migrate grants declare-queue remove-queue completions"),
+    ("Set up", "demo migrate grants declare-queue remove-queue completions version"),
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers list show"),
     ("Change jobs", "retry cancel discard reschedule run-now move dead-letter"),

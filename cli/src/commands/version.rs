@@ -1,0 +1,17 @@
+//! `awa version`: identifies this program's release.
+
+use std::process::ExitCode;
+
+use awa::engine::limits::SCHEMA_VERSION;
+use serde_json::json;
+
+use super::{Done, Place};
+
+pub(super) fn print(place: &Place) -> Done {
+    let version = env!("CARGO_PKG_VERSION");
+    place.say(
+        &format!("awa {version}, schema v{SCHEMA_VERSION:03}"),
+        &json!({ "version": version, "schema_version": SCHEMA_VERSION }),
+    )?;
+    Ok(ExitCode::SUCCESS)
+}
