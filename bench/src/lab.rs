@@ -1,5 +1,7 @@
 //! The private server that everything is measured on, and a fresh database for each measurement.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail, ensure};
 use awa::tokio_postgres::{self, Client, Config, NoTls, config::Host};
 use awa_devpg::{Options, Server};
@@ -101,6 +103,29 @@ impl Lab {
         self.routes.open(&self.server, &place.name, route).await
     }
 
+    /// Starts a standby at this round-trip time. Every commit waits for it until [`Lab::release_standby`].
+    pub(crate) async fn synchronous_standby(&self, round_trip: Duration) -> Result<Server> {
+        let standby = self.server.standby(&Options::default())?;
+        let link = self.routes.open(&self.server, "postgres", Route::Delayed(round_trip)).await?;
+        configure(&standby, "primary_conninfo", &format!("{} application_name=distant", link.url))
+            .await?;
+        configure(&self.server, "synchronous_standby_names", "distant").await?;
+        let sql = connect(self.server.url()).await?;
+        let is_synchronous =
+            "select exists (select from pg_stat_replication where sync_state = 'sync')";
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+        while !sql.query_one(is_synchronous, &[]).await?.get::<_, bool>(0) {
+            ensure!(tokio::time::Instant::now() < deadline, "the standby is not synchronous");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        Ok(standby)
+    }
+
+    pub(crate) async fn release_standby(&self, standby: Server) -> Result<()> {
+        configure(&self.server, "synchronous_standby_names", "").await?;
+        Ok(standby.stop()?)
+    }
+
     /// Drops what [`Lab::place`] gave; no connection to it may be in use.
     pub(crate) async fn clear(&self, place: Place) -> Result<()> {
         drop(place.sql);
@@ -145,6 +170,13 @@ impl Place {
         reader.batch_execute(script).await?;
         Ok(reader)
     }
+}
+
+/// Changes a setting of a running server.
+async fn configure(server: &Server, name: &str, value: &str) -> Result<()> {
+    let sql = connect(server.url()).await?;
+    sql.batch_execute(&format!("alter system set {name} = '{value}'")).await?;
+    Ok(sql.batch_execute("select pg_reload_conf()").await?)
 }
 
 /// Points a connection string for the database `postgres` at another database.

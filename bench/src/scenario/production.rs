@@ -1,6 +1,7 @@
 //! Production conditions: a pooler, network latency, unique keys, callers' transactions and SQL
 //! producers. Each case has its references in the same run, and its targets.
 
+mod commits;
 mod drains;
 mod enqueues;
 mod handlers;
@@ -27,6 +28,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     pickups::pooled(bench).await?;
     enqueues::keyed(bench).await?;
     pickups::from_sql(bench).await?;
+    commits::run(bench).await?;
     enqueues::unprepared(bench).await?;
     enqueues::scheduled(bench).await?;
     handlers::run(bench).await?;

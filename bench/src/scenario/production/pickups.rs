@@ -1,12 +1,14 @@
 //! Pickup latency: behind a pooler, and of jobs that an idle worker gets from SQL.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use awa::tokio_postgres::{self, Statement};
 use awa::{Client, RunningWorker, Worker};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use super::{POOLED, SCENARIO, beside_river, skips};
@@ -23,13 +25,20 @@ use crate::target::{Metric, Target};
 
 const SQL_ENQUEUE: &str =
     "select awa.enqueue(($1::text[])[1], ($2::text[])[1], ($3::text[])[1]::jsonb)";
-/// The queue whose pickups are timed, and the busy queue beside it.
+/// The queue whose pickups are timed, and the first busy queue beside it.
 const IDLE: usize = 0;
 const BUSY: usize = 1;
 const IDLE_ARGS: &str = r#"{"timed": true}"#;
-/// The time between two jobs of the busy queue.
+/// The time between two jobs of a busy producer.
 const BUSY_TICK: Duration = Duration::from_millis(5);
 const PICKUP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The load beside the idle queue. Only the first of its queues has a worker.
+#[derive(Clone, Copy)]
+pub(super) struct Neighbours {
+    pub(super) queues: usize,
+    pub(super) producers: usize,
+}
 
 fn median(reference: &str) -> Target {
     Target::on(Metric::MedianLatency).relative_to(reference)
@@ -67,9 +76,9 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
 
 pub(super) async fn from_sql(bench: &mut Bench) -> Result<()> {
     let targets = [Target::on(Metric::MedianLatency).at_most(50.0), median(Plain::NAME)];
-    for (case, busy) in
-        [("pickup from SQL, idle", false), ("pickup from SQL, busy neighbour", true)]
+    for (case, producers) in [("pickup from SQL, idle", 0), ("pickup from SQL, busy neighbour", 1)]
     {
+        let busy = Neighbours { queues: 1, producers };
         for _ in 0..bench.runs_of_long_cases() {
             if !skips(bench, case, Ours::NAME, Route::Direct) {
                 let sample = idle::<Ours>(bench, case, busy, false).await?;
@@ -85,16 +94,25 @@ pub(super) async fn from_sql(bench: &mut Bench) -> Result<()> {
 }
 
 /// Times the pickup of jobs that are far enough apart for their worker to become idle.
-async fn idle<C: Contender>(bench: &Bench, case: &str, busy: bool, plain: bool) -> Result<Sample> {
+pub(super) async fn idle<C: Contender>(
+    bench: &Bench,
+    case: &str,
+    busy: Neighbours,
+    plain: bool,
+) -> Result<Sample> {
     let place = bench.lab.place().await?;
-    C::install(&place, 2).await?;
+    C::install(&place, BUSY + busy.queues).await?;
     let (jobs, times) = ((bench.jobs / 5_000).max(5), Times::new());
-    let mut neighbours = 0;
+    let enqueued = Arc::new(AtomicU64::new(0));
     let mut cost = measured(&bench.lab, &place, jobs, || async {
         let (started, mut starts) = mpsc::unbounded_channel();
-        let workers = Workers::start(&place.url, busy, plain, started).await?;
+        let workers = Workers::start(&place.url, busy.producers > 0, plain, started).await?;
         let producer = SqlProducer::connect(&place.url, plain).await?;
-        let neighbour = SqlProducer::connect(&place.url, plain).await?;
+        let mut neighbours = JoinSet::new();
+        for _ in 0..busy.producers {
+            let neighbour = SqlProducer::connect(&place.url, plain).await?;
+            neighbours.spawn(neighbour.keep_busy(busy.queues, Arc::clone(&enqueued)));
+        }
         let timing = async {
             for n in 0..jobs {
                 // From 1 to 2 s, in steps that spread the jobs evenly over any poll interval.
@@ -109,13 +127,14 @@ async fn idle<C: Contender>(bench: &Bench, case: &str, busy: bool, plain: bool) 
         };
         tokio::select! {
             timed = timing => timed?,
-            failed = neighbour.keep_busy(&mut neighbours), if busy => failed?,
+            Some(failed) = neighbours.join_next() => failed??,
         }
+        neighbours.shutdown().await;
         workers.stop().await
     })
     .await?;
     bench.lab.clear(place).await?;
-    cost.jobs += neighbours;
+    cost.jobs += enqueued.load(Ordering::Relaxed);
     Ok(Sample::new(SCENARIO, case, C::NAME, cost).with_latency(times.latency()))
 }
 
@@ -138,13 +157,13 @@ impl SqlProducer {
         Ok(())
     }
 
-    /// Enqueues to the busy queue until an error occurs.
-    async fn keep_busy(&self, enqueued: &mut u64) -> Result<()> {
+    /// Enqueues to the busy queues in turn, until an error occurs.
+    async fn keep_busy(self, queues: usize, enqueued: Arc<AtomicU64>) -> Result<()> {
         let mut ticks = interval(BUSY_TICK);
         loop {
             ticks.tick().await;
-            self.enqueue(BUSY, "{}").await?;
-            *enqueued += 1;
+            let number = usize::try_from(enqueued.fetch_add(1, Ordering::Relaxed))?;
+            self.enqueue(BUSY + number % queues, "{}").await?;
         }
     }
 }
