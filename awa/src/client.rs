@@ -19,6 +19,7 @@ mod later;
 mod limits;
 mod moves;
 mod operate;
+mod overflow;
 mod pause;
 mod queues;
 mod removal;
@@ -109,6 +110,7 @@ pub struct Client {
     /// How long an operation waits for a connection that is in use, before it makes another one.
     patience: Duration,
     traces: traces::Traces,
+    caller: overflow::Caller,
 }
 
 struct Shared {
@@ -124,7 +126,8 @@ struct Shared {
     polls: Polls,
     failures: Repeats,
     large_counts: queues::LargeCounts,
-    /// Whether the last request to a borrowed pool failed.
+    overflow: overflow::Overflow,
+    /// Whether the last request to a borrowed pool got no connection, not even outside it.
     is_exhausted: AtomicBool,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
@@ -161,6 +164,7 @@ impl Client {
             polls: Polls::default(),
             failures: Repeats::default(),
             large_counts: queues::LargeCounts::default(),
+            overflow: overflow::Overflow::default(),
             is_exhausted: AtomicBool::new(false),
             schedule_offset: Mutex::default(),
             schedule_changes: tokio::sync::watch::Sender::new(()),
@@ -173,6 +177,7 @@ impl Client {
             heartbeats: HeartbeatTimes::DEFAULT,
             patience: Duration::ZERO,
             traces: traces::Traces::default(),
+            caller: overflow::Caller::Application,
         }
     }
 
@@ -267,6 +272,7 @@ impl Client {
         session: &mut Checkout<'_>,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
+        let _counted = self.count_call();
         let done = match self.leader {
             Some(leader) => session.run_leading(leader, operation).await,
             None if self.only_reads => session.run_read_only(operation).await,

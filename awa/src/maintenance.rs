@@ -134,7 +134,7 @@ impl MaintenanceService {
         let _publisher = (!is_published).then(publish);
         let (stop, stopped) = watch::channel(false);
         let stats = Arc::new(watch::channel(MaintenanceStats::default()).0);
-        let (client, seed) = (client.patient(), client.seed());
+        let (client, seed) = (client.patient().for_maintenance(), client.seed());
         let clock = HostClock::start();
         #[cfg(feature = "metrics")]
         let _reporter =

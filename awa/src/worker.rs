@@ -209,6 +209,7 @@ impl Worker {
     /// environment variable ([`UserError::Variable`]).
     pub async fn start(mut self) -> Result<RunningWorker, Error> {
         self.check()?;
+        self.client = self.client.for_worker();
         let batching = variables::batching(|name| std::env::var_os(name))?;
         let (drain, draining) = watch::channel(None);
         let stats = Arc::new(watch::channel(WorkerStats::default()).0);

@@ -20,8 +20,8 @@ pub trait Driver: Any + Send + Sync {
     fn acquire(&self, need: Need) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>>;
 
     /// Opens a connection outside the pool, so that handlers cannot starve heartbeats or the leader
-    /// election. Heartbeats call this on a runtime of their own. `answer_within` matters only to
-    /// [watched](Connection::is_watched) connections.
+    /// election, or other calls while the pool is exhausted. Heartbeats call this on a runtime of
+    /// their own. `answer_within` matters only to [watched](Connection::is_watched) connections.
     fn connect(&self, answer_within: Duration)
     -> BoxFuture<'_, Result<Box<dyn Connection>, Error>>;
 

@@ -154,6 +154,13 @@ impl Sessions {
         &self.sql
     }
 
+    /// The maximum number of connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn size(&self) -> usize {
+        self.options.connections
+    }
+
     /// Makes the connections.
     #[must_use]
     pub fn connector(&self) -> &Connector {

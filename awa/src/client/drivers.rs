@@ -49,7 +49,9 @@ impl Client {
     /// Like [`Client::connect`], on the connections of a driver such as `awa_sqlx::driver(pool)`.
     ///
     /// The client uses only the driver's pool. A [`Worker`](crate::Worker) also asks the driver for
-    /// three connections outside it, for notifications, leadership and heartbeats.
+    /// three connections outside it, for notifications, leadership and heartbeats. While the pool is
+    /// exhausted, it opens up to three more, so that handlers can call their attempts and clones of
+    /// this client while they hold pooled connections.
     ///
     /// # Errors
     /// Same as [`Client::connect`].
@@ -140,7 +142,7 @@ impl Client {
     async fn acquire(&self, is_for_claims: bool) -> Result<Checkout<'_>, Error> {
         let mut need = Need::default();
         (need.patience, need.is_for_claims) = (self.patience, is_for_claims);
-        let mut acquired = self.driver().acquire(need);
+        let mut acquired = self.pooled_or_overflow(need);
         let connection = if self.sessions().is_some() || !self.driver().is_postgres() {
             acquired.await
         } else {

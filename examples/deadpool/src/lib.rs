@@ -69,6 +69,11 @@ impl Driver for Deadpool {
     /// Uses the pool's manager, which does not run the pool's `post_create` hooks.
     fn connect(&self, _: Duration) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
         Box::pin(async {
+            // Otherwise a worker would take a closed pool for an exhausted pool, and bypass it.
+            if self.pool.is_closed() {
+                let closed = ClientError::of_client(true, PoolError::Closed);
+                return Err(Error::postgres("connect", closed));
+            }
             let client = connected(self.pool.manager().create()).await?;
             let owner = Owner::Dedicated(client);
             Ok(Box::new(Held { owner, prepared: Prepared::default() }) as _)

@@ -8,7 +8,7 @@ use awa::engine::ops::{AskLease, Ended};
 use awa::engine::runtime::leader::Lease;
 use awa::engine::{Checkout, Need, Notified, Operation, Refusal, Span, Transaction};
 use awa::tokio_postgres::Client;
-use awa::{Error, JobState, Mismatch, QueueName, UserError};
+use awa::{Attempt, Error, Failure, JobState, Mismatch, QueueName, UserError};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -131,8 +131,13 @@ impl Operation for Hog {
     }
 }
 
+/// A worker continues while the application's calls occupy the pool, as they do when they wait for
+/// a handler's locks.
 pub(super) async fn exhausted_pool(f: &Fixture<'_>) -> Outcome {
-    let worker = start_hasty(|| succeeding(f.hasty_worker())).await?;
+    let with_step = |attempt: Attempt| async move {
+        Ok(attempt.step("step", || async { Ok::<_, Failure>(()) }).await?)
+    };
+    let worker = start_hasty(|| f.hasty_worker().fallback(with_step)).await?;
     let mut hogs = JoinSet::new();
     for _ in 0..2 * POOL_MAX {
         let client = f.client.clone();
@@ -147,6 +152,10 @@ pub(super) async fn exhausted_pool(f: &Fixture<'_>) -> Outcome {
         Ok(beats >= 3)
     };
     until("heartbeats are confirmed; Driver::connect must bypass the pool", has_beaten).await?;
+    // The job must be promoted, claimed and completed.
+    let other = Fixture { client: f.connect.client(f.url).await?, ..*f };
+    let later = other.client.enqueue(f.job().run_in(Duration::from_millis(500))).await?;
+    other.reaches(later, JobState::Completed).await?;
     hogs.shutdown().await;
     f.reaches(f.client.enqueue(f.job()).await?, JobState::Completed).await?;
     worker.shutdown(GRACE).await?;
