@@ -18,7 +18,8 @@ const SCRIPT: &str = include_str!("pgbouncer.sh");
 const SHELL: &str = "/bin/sh";
 /// Searches the same directories as the script.
 const VERSION: &str = "PATH=$PATH:/usr/sbin:/usr/local/sbin:/sbin; pgbouncer --version";
-/// Lists state left on a server connection, as one text of lines. Leaves out what PgBouncer itself manages.
+/// Lists state left on a server connection, as one text of lines. Leaves out what PgBouncer itself manages,
+/// and the isolation level, which every transaction resets.
 const LEFTOVERS: &str = "
     select string_agg(l.what, chr(10)) from (
         select 'statement ' || name || ': ' || statement from pg_prepared_statements
@@ -26,7 +27,7 @@ const LEFTOVERS: &str = "
         union all
         select 'setting ' || name || ' = ' || setting from pg_settings
          where source = 'session' and lower(name) not in ('client_encoding', 'datestyle', 'intervalstyle',
-               'timezone', 'standard_conforming_strings', 'application_name')
+               'timezone', 'standard_conforming_strings', 'application_name', 'transaction_isolation')
         union all
         select 'lock ' || classid || ' ' || objid from pg_locks
          where locktype = 'advisory' and pid = pg_backend_pid()

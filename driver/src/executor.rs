@@ -45,6 +45,12 @@ pub trait Executor: Send {
         true
     }
 
+    /// Whether `statement` needs an explicit transaction even by itself, because it takes several
+    /// round trips that a transaction pooler could send to different backends.
+    fn needs_transaction(&self, _statement: &Statement) -> bool {
+        false
+    }
+
     /// The connection of a transaction in a model of the database, which runs steps instead of SQL.
     fn as_model(&mut self) -> Option<&mut dyn Connection> {
         None
@@ -63,6 +69,10 @@ impl<E: Executor> Executor for &mut E {
 
     fn prepares(&self) -> bool {
         (**self).prepares()
+    }
+
+    fn needs_transaction(&self, statement: &Statement) -> bool {
+        (**self).needs_transaction(statement)
     }
 
     fn as_model(&mut self) -> Option<&mut dyn Connection> {

@@ -87,14 +87,12 @@ pub(crate) async fn flush<E: Executor>(
     let mut statements = Vec::with_capacity(steps.len() + 2);
     statements.extend(steps.iter().map(|step| render(sql, step, within)));
     let fits_any = steps.iter().all(Step::fits_any_snapshot);
+    let stands_alone =
+        matches!(&statements[..], [s] if s.is_bound() && !executor.needs_transaction(s));
     let (opening, closing) = match within {
         // A lone statement is a transaction by itself, at the default isolation level. If any level
         // will do, BEGIN and COMMIT are omitted: one message instead of three for a single enqueue.
-        Within::Own { begin: true, commit: true }
-            if fits_any && matches!(&statements[..], [alone] if alone.is_bound()) =>
-        {
-            (None, None)
-        }
+        Within::Own { begin: true, commit: true } if fits_any && stands_alone => (None, None),
         Within::Own { begin, commit } => {
             (begin.then(|| Sql::begin_for(steps)), commit.then_some("commit"))
         }

@@ -26,6 +26,7 @@ macro_rules! adapter {
             };
 
             use crate::begin::$module::{on_connection, on_pool};
+            use crate::probe::$module::{caches, keeps_backend};
             use crate::{Sqlx, SqlxRow, SqlxTransaction};
 
             type Cause = Box<dyn StdError + Send + Sync>;
@@ -66,15 +67,55 @@ macro_rules! adapter {
                 }
             }
 
-            /// Each statement costs a round trip, and a new text one more.
+            /// Each statement costs a round trip, and one more unless it is cached.
             impl Executor for Sqlx<&mut PgConnection> {
+                type Row = SqlxRow<PgRow>;
+
+                async fn execute(&mut self, statements: Vec<Statement>) -> Answers<Self::Row> {
+                    Sender { connection: self.0, may_autocommit: true }.execute(statements).await
+                }
+
+                fn prepares(&self) -> bool {
+                    caches(self.0)
+                }
+
+                fn needs_transaction(&self, statement: &Statement) -> bool {
+                    is_unnamed(self.0, statement)
+                }
+            }
+
+            pub(crate) struct Sender<'a> {
+                pub(crate) connection: &'a mut PgConnection,
+                /// Whether a statement that needs a transaction may arrive outside one.
+                pub(crate) may_autocommit: bool,
+            }
+
+            impl Sender<'_> {
+                async fn send(
+                    &mut self,
+                    statement: Statement,
+                ) -> Result<Answer<SqlxRow<PgRow>>, Error> {
+                    let is_at_risk = self.may_autocommit && self.needs_transaction(&statement);
+                    if !is_at_risk || keeps_backend(self.connection).await? {
+                        return send(self.connection, statement).await;
+                    }
+                    let mut transaction = on_connection(self.connection).await?;
+                    let answer = send(&mut transaction, statement).await;
+                    // After an error this rolls back. A drop would only queue the rollback, and
+                    // keep the pooler's backend until the connection is next used.
+                    let ended = transaction.commit().await;
+                    answer.and_then(|answer| ended.map(|()| answer))
+                }
+            }
+
+            impl Executor for Sender<'_> {
                 type Row = SqlxRow<PgRow>;
 
                 async fn execute(&mut self, statements: Vec<Statement>) -> Answers<Self::Row> {
                     let count = statements.len();
                     let mut given = Vec::with_capacity(count);
                     for (at, statement) in statements.into_iter().enumerate() {
-                        match send(self.0, statement).await {
+                        match self.send(statement).await {
                             Ok(answer) => given.push(answer),
                             Err(error) => {
                                 let mut error = client_error(error);
@@ -86,6 +127,18 @@ macro_rules! adapter {
                         }
                     }
                     Answers { given, failed: None }
+                }
+
+                fn needs_transaction(&self, statement: &Statement) -> bool {
+                    is_unnamed(self.connection, statement)
+                }
+            }
+
+            fn is_unnamed(connection: &PgConnection, statement: &Statement) -> bool {
+                match statement.mode {
+                    Mode::Bind(_) => !caches(connection),
+                    Mode::PlanAndBind(_) => true,
+                    Mode::Script | Mode::CopyIn(_) => false,
                 }
             }
 
@@ -140,9 +193,9 @@ macro_rules! adapter {
                 statement: Statement,
             ) -> Result<Answer<SqlxRow<PgRow>>, Error> {
                 let $sql = &*statement.sql;
-                let (values, is_planned_once) = match &statement.mode {
-                    Mode::Bind(values) => (values, true),
-                    Mode::PlanAndBind(values) => (values, false),
+                let is_named = !is_unnamed(connection, &statement);
+                let values = match &statement.mode {
+                    Mode::Bind(values) | Mode::PlanAndBind(values) => values,
                     Mode::Script => return script(connection, $sql).await.map(|_| Answer::Done),
                     Mode::CopyIn(data) => {
                         let mut copy = connection.copy_in_raw($sql).await?;
@@ -155,9 +208,9 @@ macro_rules! adapter {
                     arguments.add(Encoded(Oid(ty.oid()), value)).map_err(Error::Encode)?;
                 }
                 // `sqlx` looks up even a non-persistent query in its cache, so the text must differ.
-                let uncached = (!is_planned_once).then(|| format!("{} ", $sql));
+                let uncached = (!is_named).then(|| format!("{} ", $sql));
                 let $sql = uncached.as_deref().unwrap_or($sql);
-                let query = query_with::<Postgres, _>($text, arguments).persistent(is_planned_once);
+                let query = query_with::<Postgres, _>($text, arguments).persistent(is_named);
                 let rows = connection.fetch_all(query).await?;
                 Ok(Answer::Rows(rows.into_iter().map(SqlxRow).collect()))
             }

@@ -40,7 +40,10 @@
 //! # }
 //! ```
 //!
-//! `sqlx` 0.8 is supported by default, and 0.9 with the `sqlx-0-9` feature.
+//! `sqlx` 0.8 is supported by default, from 0.8.6, and 0.9 with the `sqlx-0-9` feature.
+//!
+//! Transaction poolers and `statement-cache-capacity=0` need no setup: there Awa's statements are
+//! unnamed, unless your own queries have already cached statements on the connection.
 //!
 //! `sqlx` does not pipeline, so each statement takes a round trip. For the highest throughput, give
 //! workers a client from `awa::Client::connect`, which has its own pool. [`Sqlx`] works with either.
@@ -48,12 +51,16 @@
 mod adapter;
 mod begin;
 mod pool;
+mod probe;
+
+use std::sync::Arc;
 
 /// Returns a driver for `awa::Client::with_driver` that borrows connections from `pool`, a `PgPool`.
 ///
 /// A producer opens no other connection. A worker opens three outside the pool, with the pool's
 /// connect options and `after_connect` hook: for heartbeats, the leader election and `LISTEN`.
-/// Behind a transaction pooler, call [`SqlxDriver::without_listen`].
+/// Behind a transaction pooler it polls instead of listening. While the pool is exhausted, it opens
+/// up to three more, so that handlers that hold the pool's connections can still call Awa.
 ///
 /// A connection returns to the pool only between transactions; if a call is dropped, its connection
 /// is closed. A pool timeout, unlike a closed pool, is a connection error (`awa::Error::is_connection`).
@@ -63,7 +70,7 @@ pub fn driver<P>(pool: P) -> SqlxDriver<P>
 where
     SqlxDriver<P>: awa_driver::Driver,
 {
-    SqlxDriver { pool, listens: true }
+    SqlxDriver { pool, listens: true, findings: Arc::default() }
 }
 
 /// A driver on a `sqlx` pool, from [`driver()`].
@@ -71,11 +78,12 @@ where
 pub struct SqlxDriver<P> {
     pool: P,
     listens: bool,
+    findings: Arc<probe::Findings>,
 }
 
 impl<P> SqlxDriver<P> {
-    /// Makes workers poll instead of using `LISTEN`, which does not work behind a transaction
-    /// pooler. The driver cannot detect a pooler, because `sqlx` hides the necessary details.
+    /// Makes workers poll instead of using `LISTEN`, which saves a connection. The driver does this
+    /// by itself when it detects a transaction pooler.
     #[must_use]
     pub fn without_listen(self) -> Self {
         Self { listens: false, ..self }

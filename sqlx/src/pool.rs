@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use awa_driver::tokio_postgres::error::SqlState;
+
 /// The time limit for opening a connection outside the pool, unless the pool's own is shorter.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// How long connecting may take before the driver looks for the cause.
@@ -13,12 +15,18 @@ const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 /// How often an idle listener tests its connection, and the time limit for a response.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
+/// Errors after the `cached_*` functions or their privileges were removed, as by a restore.
+const UNAVAILABLE: [SqlState; 2] = [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
+
+const ACQUIRING: &str = "acquire a connection from the sqlx pool";
+const PROBING: &str = "check whether the connection can cache statements";
 const CONNECTING: &str = "open a connection with the sqlx pool's options";
 const LISTENING: &str = "listen for new jobs";
 
 macro_rules! pool {
     ($module:ident, $core:ident, $postgres:ident) => {
         mod $module {
+            use std::sync::Arc;
             use std::time::Duration;
 
             use awa_driver::listen::Notification;
@@ -34,9 +42,13 @@ macro_rules! pool {
             use $core::Error as SqlxError;
             use $postgres::{PgConnection, PgListener, PgPool, PgRow, Postgres};
 
-            use super::{CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING};
-            use crate::adapter::$module::{client_error, script};
-            use crate::{Sqlx, SqlxDriver};
+            use super::{
+                ACQUIRING, CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING,
+                PROBING, UNAVAILABLE,
+            };
+            use crate::adapter::$module::{Sender, client_error, script};
+            use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
+            use crate::{SqlxDriver, probe::Findings};
 
             impl Driver for SqlxDriver<PgPool> {
                 fn acquire(
@@ -44,10 +56,8 @@ macro_rules! pool {
                     _: Need,
                 ) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
                     Box::pin(async {
-                        let doing = "acquire a connection from the sqlx pool";
-                        let acquired = self.pool.acquire().await;
-                        let pooled = acquired.map_err(|e| pool_error(doing, &self.pool, e))?;
-                        Ok(Box::new(Held::Pooled(pooled)) as _)
+                        let source = Source::Pooled(borrow(&self.pool).await?);
+                        Ok(Box::new(Held { source, findings: Arc::clone(&self.findings) }) as _)
                     })
                 }
 
@@ -57,7 +67,8 @@ macro_rules! pool {
                 ) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
                     Box::pin(async {
                         let own = open(&self.pool, |own| own.acquire()).await?.detach();
-                        Ok(Box::new(Held::Dedicated(own, self.pool.clone())) as _)
+                        let source = Source::Dedicated(own, self.pool.clone());
+                        Ok(Box::new(Held { source, findings: Arc::clone(&self.findings) }) as _)
                     })
                 }
 
@@ -73,12 +84,28 @@ macro_rules! pool {
                         let mut inner = open(&self.pool, connect).await?;
                         // The worker must learn of a lost connection, to poll for what it missed.
                         inner.eager_reconnect(false);
+                        if !can_listen(answered(inner.acquire()).await?, &self.pool).await? {
+                            return Ok(None);
+                        }
                         let check_at = Instant::now() + CHECK_EVERY;
                         let mut listener = Listener { inner, listen: sql.listen(), check_at };
                         listener.set_listening(true).await?;
                         Ok(Some(Box::new(listener) as _))
                     })
                 }
+            }
+
+            async fn borrow(pool: &PgPool) -> Result<PoolConnection<Postgres>, Error> {
+                pool.acquire().await.map_err(|error| pool_error(ACQUIRING, pool, error))
+            }
+
+            /// Behind a transaction pooler, LISTEN would stay on a backend that other clients use.
+            async fn can_listen(own: &mut PgConnection, pool: &PgPool) -> Result<bool, Error> {
+                if answered(is_direct(own)).await? {
+                    return Ok(true);
+                }
+                let mut other = borrow(pool).await?;
+                answered(has_session(own, &mut other)).await.inspect_err(|_| other.close_on_drop())
             }
 
             /// Connects through a temporary copy of `pool`, the only way to run its hooks.
@@ -129,13 +156,18 @@ macro_rules! pool {
                 }
             }
 
-            enum Held {
+            struct Held {
+                source: Source,
+                findings: Arc<Findings>,
+            }
+
+            enum Source {
                 Pooled(PoolConnection<Postgres>),
                 /// With the service's pool: once that is closed, a worker must not look alive.
                 Dedicated(PgConnection, PgPool),
             }
 
-            impl Held {
+            impl Source {
                 fn raw(&mut self) -> &mut PgConnection {
                     match self {
                         Self::Pooled(connection) => connection,
@@ -144,12 +176,34 @@ macro_rules! pool {
                 }
             }
 
+            impl Held {
+                async fn send(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {
+                    let (connection, sql) = (self.source.raw(), flush.sql());
+                    if flush.begins() {
+                        let chosen = choose_plans(connection, sql, &self.findings).await;
+                        chosen.map_err(|error| Error::postgres(PROBING, client_error(error)))?;
+                    }
+                    let calls_functions = !caches(connection)
+                        && self.findings.functions().get(sql.schema()) == Some(&true);
+                    let sender = Sender { connection, may_autocommit: false };
+                    if !calls_functions {
+                        return flush.send(sender).await;
+                    }
+                    let sent = flush.rendered_by(&sql.through_functions()).send(sender).await;
+                    sent.inspect_err(|error| {
+                        if error.sqlstate().is_some_and(|state| UNAVAILABLE.contains(state)) {
+                            self.findings.functions().remove(sql.schema());
+                        }
+                    })
+                }
+            }
+
             impl Connection for Held {
                 fn flush<'a>(
                     &'a mut self,
                     flush: Flush<'a>,
                 ) -> BoxFuture<'a, Result<Flushed, Error>> {
-                    Box::pin(flush.send(Sqlx(self.raw())))
+                    Box::pin(self.send(flush))
                 }
 
                 fn query<'a>(
@@ -160,20 +214,20 @@ macro_rules! pool {
                         (0..row.len()).map(|column| row.try_get_unchecked(column)).collect()
                     };
                     Box::pin(async move {
-                        let rows = script(self.raw(), text).await;
+                        let rows = script(self.source.raw(), text).await;
                         let rows = rows.and_then(|rows| rows.iter().map(text_row).collect());
                         rows.map_err(client_error)
                     })
                 }
 
                 fn discard(&mut self) {
-                    if let Self::Pooled(connection) = self {
+                    if let Source::Pooled(connection) = &mut self.source {
                         connection.close_on_drop();
                     }
                 }
 
                 fn is_reusable(&self) -> bool {
-                    !matches!(self, Self::Dedicated(_, pool) if pool.is_closed())
+                    !matches!(&self.source, Source::Dedicated(_, pool) if pool.is_closed())
                 }
             }
 

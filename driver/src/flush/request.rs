@@ -92,6 +92,20 @@ impl<'a> Flush<'a> {
         Ok(Flushed::new(sent.replies, sent.aborted || !self.commits()))
     }
 
+    /// The installation's statements. Intended for `awa-sqlx`.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn sql(&self) -> &'a Sql {
+        self.sql
+    }
+
+    /// The same flush, rendered by `sql`. Intended for `awa-sqlx`.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rendered_by(self, sql: &'a Sql) -> Self {
+        Self { sql, ..self }
+    }
+
     /// The steps. Each must get a snapshot of its own, in this order.
     #[must_use]
     pub const fn steps(&self) -> &'a [Step] {

@@ -6,3 +6,5 @@ mod drops;
 mod enqueue;
 mod migrator;
 mod pool;
+mod shared_pool;
+mod statements;

@@ -6,12 +6,12 @@ use awa::engine::ask::{DeclareQueue, FindLanes, ReadHistory};
 use awa::engine::ops::Claim;
 use awa::engine::{Checkout, Driver, SchemaName, Sql, Window};
 use awa::{Client, Job, QueueName};
+use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
-use awa_devpg::{Options, Server};
 use sqlx_core_0_8::executor::Executor as _;
 use sqlx_postgres_0_8::{PgConnectOptions, PgPool, PgPoolOptions};
 
-use crate::common::url;
+use crate::common::{installed, url};
 
 const WITHIN: Duration = Duration::from_secs(12);
 
@@ -25,15 +25,6 @@ fn one_connection() -> PgPoolOptions {
 
 async fn shared(options: PgPoolOptions) -> PgPool {
     options.connect(&url(Server::shared().unwrap().url())).await.unwrap()
-}
-
-/// Returns a private server with the queue `default`.
-async fn installed() -> Server {
-    let options = Options { ignore_database_url: true, ..Options::default() };
-    let server = Server::acquire(&options).unwrap();
-    awa::migrate(server.url(), "awa").await.unwrap();
-    Client::connect(server.url(), "awa").await.unwrap().declare_queue("default", 1).await.unwrap();
-    server
 }
 
 #[tokio::test]

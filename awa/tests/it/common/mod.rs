@@ -1,6 +1,7 @@
 //! Gives each test its own server and installation, and helpers to drive them.
 
 pub mod asserts;
+pub mod drivers;
 pub mod faults;
 pub mod log;
 mod staged;
@@ -99,15 +100,16 @@ pub fn of_database(url: &str, name: &str) -> String {
 }
 
 /// The PgBouncer that `$AWA_TEST_PGBOUNCER` puts in front of `server`, and the library's connection string through
-/// it: `told` declares the pooler, `noticed` leaves the library to detect it. The role is the superuser, since
-/// PgBouncer accepts no `options`.
+/// it: `told` declares the pooler, `noticed` leaves the library to detect it, and `session` does so in session mode.
+/// The role is the superuser, since PgBouncer accepts no `options`.
 fn pooled(server: &Server, database: &str) -> Option<(PgBouncer, String)> {
-    let told = match std::env::var("AWA_TEST_PGBOUNCER").ok()?.as_str() {
-        "told" => " pgbouncer=true",
-        "noticed" => "",
-        other => panic!("AWA_TEST_PGBOUNCER={other}: told or noticed"),
+    let (pooler, told) = match std::env::var("AWA_TEST_PGBOUNCER").ok()?.as_str() {
+        "told" => (PgBouncer::start(server, 4), " pgbouncer=true"),
+        "noticed" => (PgBouncer::start(server, 4), ""),
+        "session" => (PgBouncer::start_in_session_mode(server, 80), ""),
+        other => panic!("AWA_TEST_PGBOUNCER={other}: told, noticed or session"),
     };
-    let pooler = PgBouncer::start(server, 4).unwrap_or_else(|e| panic!("{e}"));
+    let pooler = pooler.unwrap_or_else(|e| panic!("{e}"));
     let url = of_database(&pooler.url(), database) + told;
     Some((pooler, url))
 }
@@ -159,8 +161,12 @@ pub fn with_settings(url: &str, settings: &[&str]) -> String {
         let quoted = options.replace('\\', "\\\\").replace('\'', "\\'");
         return format!("{url} options='{quoted}'");
     }
-    let encoded: String = options.bytes().map(|b| format!("%{b:02X}")).collect();
+    let encoded = percent_encoded(&options);
     format!("{url}{}options={encoded}", if url.contains('?') { '&' } else { '?' })
+}
+
+fn percent_encoded(text: &str) -> String {
+    text.bytes().map(|b| format!("%{b:02X}")).collect()
 }
 
 /// A plain connection to the shared server of [`url`].
@@ -229,7 +235,7 @@ impl Bench {
     }
 
     async fn open(url: &str, schema: &str, granted_url: String) -> Self {
-        let client = Client::connect(&granted_url, schema).await.unwrap();
+        let client = drivers::client(&granted_url, schema).await;
         client.declare_queue("q", 1).await.unwrap();
         let (sql, schema, url) = (plain(url).await, schema.to_owned(), url.to_owned());
         Self { client, schema, sql, url, granted_url, _pooler: None }
@@ -425,7 +431,7 @@ impl Bench {
 
     /// Another client of this bench's installation.
     pub async fn another_client(&self) -> Client {
-        Client::connect(&self.granted_url, &self.schema).await.unwrap()
+        drivers::client(&self.granted_url, &self.schema).await
     }
 
     /// Replaces the client and waits until at most `remaining` other sessions are left: what the old

@@ -93,7 +93,8 @@ impl Drop for Process {
 #[ignore = "other tests run it"]
 async fn works_in_a_process_of_its_own() {
     let set = |name: &str| std::env::var(name).unwrap();
-    let client = Client::connect(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await.unwrap();
+    let client =
+        crate::common::drivers::client(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await;
     let (go, going) = watch::channel(false);
     let worker = Worker::new(client).queue("q", 1000).deadline(Some(HOUR));
     let leads = set("AWA_TEST_LEADS") == "true";

@@ -1,5 +1,9 @@
-//! The address of a test server, as `sqlx` reads it.
+//! Test servers, and their addresses as `sqlx` reads them.
 
+use std::time::Duration;
+
+use awa::Client;
+use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::{Config, config::Host};
 
 /// Converts a connection string as for `psql` into a URL.
@@ -13,4 +17,26 @@ pub(crate) fn url(server: &str) -> String {
     let user = config.get_user().unwrap();
     let database = config.get_dbname().unwrap_or(user);
     format!("postgres:///{database}?host={host}&port={port}&user={user}")
+}
+
+/// The time limit of one wait.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// Returns a private server with the queue `default`.
+pub(crate) async fn installed() -> Server {
+    let options = Options { ignore_database_url: true, ..Options::default() };
+    let server = Server::acquire(&options).unwrap();
+    awa::migrate(server.url(), "awa").await.unwrap();
+    Client::connect(server.url(), "awa").await.unwrap().declare_queue("default", 1).await.unwrap();
+    server
+}
+
+/// Polls until `holds` returns true.
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let polled = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    assert!(tokio::time::timeout(WAIT_MAX, polled).await.is_ok(), "timed out waiting until {what}");
 }

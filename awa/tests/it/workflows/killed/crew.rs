@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, PipeWriter, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use awa::{Client, Maintenance, MaintenanceService, Worker};
+use awa::{Maintenance, MaintenanceService, Worker};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -54,7 +54,8 @@ pub fn texts(lines: &[Line], event: &str) -> BTreeMap<usize, String> {
 #[ignore = "other tests run it"]
 async fn works() {
     let set = |name: &str| std::env::var(name).unwrap();
-    let client = Client::connect(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await.unwrap();
+    let client =
+        crate::common::drivers::client(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await;
     let (url, concurrency) = (set("AWA_TEST_OWNER_URL"), set("AWA_TEST_CONCURRENCY"));
     let worker = Worker::new(client.with_heartbeats_every(HEARTBEAT)).maintenance(None);
     let worker = worker.queue("q", concurrency.parse().unwrap());

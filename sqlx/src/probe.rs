@@ -1,0 +1,126 @@
+//! Finds out what a connection supports. `sqlx` exposes neither its cache's capacity nor the process
+//! id from the handshake, which would reveal a pooler.
+//!
+//! A named statement fails behind most transaction poolers, and `sqlx` 0.8 never closes it if the
+//! cache is disabled. An unnamed statement is parsed and bound in separate round trips, so outside a
+//! transaction a pooler may bind its parameters to another client's statement.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use awa_driver::core::SchemaName;
+
+const BACKEND: &str = include_str!("sql/Backend.sql");
+const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
+const KEEPS_BACKEND: &str =
+    concat!(include_str!("sql/IsInTransaction.sql"), "or (", include_str!("sql/IsDirect.sql"), ")");
+/// How often two connections compare their backends, to tell a session pooler from a transaction pooler.
+const COMPARISONS: usize = 4;
+
+/// What a driver has learned about its pool.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    /// A connection led to a pooler or had no cache. The opposite is checked for each connection,
+    /// because the pool's address may be pointed at a pooler later.
+    cannot_cache: AtomicBool,
+    functions: Mutex<BTreeMap<SchemaName, bool>>,
+}
+
+impl Findings {
+    /// Whether the role may call each installation's `cached_*` functions.
+    pub(crate) fn functions(&self) -> MutexGuard<'_, BTreeMap<SchemaName, bool>> {
+        self.functions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+macro_rules! probe {
+    ($module:ident, $core:ident, $postgres:ident) => {
+        pub(crate) mod $module {
+            use std::sync::atomic::Ordering;
+
+            use awa_driver::Sql;
+            use $core::connection::Connection as _;
+            use $core::executor::Executor as _;
+            use $core::row::Row as _;
+            use $core::{Error, query::query};
+            use $postgres::{PgConnection, Postgres};
+
+            use super::{BACKEND, COMPARISONS, Findings, IS_DIRECT, KEEPS_BACKEND};
+            use crate::adapter::$module::script;
+
+            /// Whether the connection already relies on named statements, so that Awa can add its own.
+            pub(crate) fn caches(connection: &PgConnection) -> bool {
+                connection.cached_statements_size() > 0
+            }
+
+            pub(crate) async fn is_direct(connection: &mut PgConnection) -> Result<bool, Error> {
+                is_true(connection, IS_DIRECT).await
+            }
+
+            /// Whether the next two round trips are certain to reach the same backend.
+            pub(crate) async fn keeps_backend(
+                connection: &mut PgConnection,
+            ) -> Result<bool, Error> {
+                // `sqlx` knows only of the transactions that it began itself.
+                Ok(connection.is_in_transaction() || is_true(connection, KEEPS_BACKEND).await?)
+            }
+
+            /// Whether `own` has a backend to itself. A transaction pooler either rotates its backends
+            /// or gives the last used backend to the next client.
+            pub(crate) async fn has_session(
+                own: &mut PgConnection,
+                other: &mut PgConnection,
+            ) -> Result<bool, Error> {
+                let backend = value(own, BACKEND).await?;
+                for _ in 0..COMPARISONS {
+                    if value(own, BACKEND).await? != backend
+                        || value(other, BACKEND).await? == backend
+                    {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            }
+
+            /// Starts the cache of a direct connection, or else looks for the functions that replace it.
+            pub(crate) async fn choose_plans(
+                connection: &mut PgConnection,
+                sql: &Sql,
+                findings: &Findings,
+            ) -> Result<(), Error> {
+                let is_untried =
+                    !caches(connection) && !findings.cannot_cache.load(Ordering::Relaxed);
+                if is_untried && is_direct(connection).await? {
+                    connection.execute(query::<Postgres>(BACKEND)).await?;
+                }
+                if caches(connection) {
+                    return Ok(());
+                }
+                findings.cannot_cache.store(true, Ordering::Relaxed);
+                if !findings.functions().contains_key(sql.schema()) {
+                    let may_call = is_true(connection, &sql.has_cached_functions()).await?;
+                    findings.functions().insert(sql.schema().clone(), may_call);
+                }
+                Ok(())
+            }
+
+            async fn is_true(connection: &mut PgConnection, text: &str) -> Result<bool, Error> {
+                Ok(value(connection, text).await?.is_some_and(|value| value == "t"))
+            }
+
+            async fn value(
+                connection: &mut PgConnection,
+                text: &str,
+            ) -> Result<Option<String>, Error> {
+                let rows = script(connection, text).await?;
+                rows.first().ok_or(Error::RowNotFound)?.try_get_unchecked(0)
+            }
+        }
+    };
+}
+
+#[cfg(feature = "sqlx-0-8")]
+probe!(v0_8, sqlx_core_0_8, sqlx_postgres_0_8);
+#[cfg(feature = "sqlx-0-9")]
+probe!(v0_9, sqlx_core_0_9, sqlx_postgres_0_9);
