@@ -1,15 +1,14 @@
-"""Checks that activation excludes the release's workers, and that deactivation admits them again."""
+"""Checks that activation excludes the workers of 618e84e until deactivation, and no later workers."""
 
 import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
-from dataclasses import replace
 from pathlib import Path
 
 import psycopg
 
-from .build import Tree, attempt, run
+from .build import Tree, attempt
 from .server import LOG, Database, background, wait_until
 
 LEADS = "select exists (select from awa.leadership where expires_at > clock_timestamp())"
@@ -41,12 +40,34 @@ def worker(binary: Path, database: Database) -> AbstractContextManager[subproces
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     owner = server.create()
-    owner.sql("alter default privileges revoke execute on functions from public")
+    owner.revoke_new_functions()
     owner.awa(old.binary(), "migrate")
-    producer, maintainer = (replace(owner, user=f"{owner.name}_{access}") for access in ("producer", "maintainer"))
-    for access, role in [("producer", producer), ("maintainer", maintainer)]:
-        owner.sql(f"create role {role.user} login")
-        owner.sql(run(old.binary(), "grants", access, "--to", role.user))
+    roles = owner.create_roles(old.binary())
+    scenario = check_admission if old.is_since("8e84b8cb") else check_exclusion
+    yield from scenario(old, new, owner, roles["producer"], roles["maintainer"])
+
+
+def check_admission(old: Tree, new: Tree, owner: Database, producer: Database, maintainer: Database) -> Iterator[str]:
+    def runs_and_leads(binary: Path, command: str) -> None:
+        jobs = count(owner, "completed") + 1
+        producer.awa(binary, command, stdin='{"kind": "k"}')
+        wait_until(f"{jobs} jobs are completed", lambda: count(owner, "completed") == jobs and owner.value(LEADS))
+
+    # One process lives through the migration and the activation, and another starts after them.
+    with worker(old.binary(), maintainer):
+        runs_and_leads(old.binary(), "enqueue")
+        owner.awa(new.binary(), "migrate")
+        runs_and_leads(old.binary(), "enqueue")
+        if error := activation_error(producer):
+            yield f"activation beside the release's worker gave: {error!r}"
+        runs_and_leads(new.binary(), "track")
+    wait_until("the worker has resigned", lambda: not owner.value(LEADS))
+    maintainer.awa(new.binary(), "limit", "set", "default", "--running", "1")
+    with worker(old.binary(), maintainer):
+        runs_and_leads(old.binary(), "track")
+
+
+def check_exclusion(old: Tree, new: Tree, owner: Database, producer: Database, maintainer: Database) -> Iterator[str]:
     # The release's grants omit some of its own functions.
     owner.sql(f"grant execute on all functions in schema awa to {producer.user}, {maintainer.user}")
 

@@ -1,5 +1,6 @@
-"""Builds the release and the working tree, sharing their compiled dependencies."""
+"""Builds the releases and the working tree, sharing their compiled dependencies."""
 
+import copy
 import json
 import os
 import re
@@ -10,7 +11,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-RELEASE = "618e84e"
+# The releases whose binaries and roles must work on today's schema, oldest first.
+RELEASES = ["618e84e", "8e84b8cb"]
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -49,11 +51,23 @@ def run(*command: str | Path, **options: Any) -> str:
 class Tree:
     """A checkout of the workspace, built on first use."""
 
-    def __init__(self, root: Path, out: Path, cargo_env: Mapping[str, str]) -> None:
+    def __init__(self, name: str, root: Path, cargo_env: Mapping[str, str]) -> None:
+        self.name = name
         self.root = root
-        self.out = out
+        self.out = WORK / name
         self._cargo_env = cargo_env
-        out.mkdir(parents=True, exist_ok=True)
+        self.out.mkdir(parents=True, exist_ok=True)
+
+    def is_since(self, release: str) -> bool:
+        """Whether this release is the given one or a later one."""
+        return RELEASES.index(self.name) >= RELEASES.index(release)
+
+    def with_directory(self, name: str) -> "Tree":
+        """Return this tree with a separate directory for the programs that it compiles."""
+        tree = copy.copy(self)
+        tree.out = self.out / name
+        tree.out.mkdir(exist_ok=True)
+        return tree
 
     def _cargo(self, *arguments: str) -> str:
         return run("cargo", *arguments, cwd=self.root, env=self._cargo_env, timeout_s=None)
@@ -92,6 +106,25 @@ class Tree:
         """The published packages, as `cargo metadata` describes them."""
         members = self._metadata["workspace_members"]
         return [package for package in self._metadata["packages"] if package["id"] in members and package["publish"] != []]
+
+    def features_manifest(self) -> str:
+        """Return the manifest of a package that selects the same features of dependencies as this workspace."""
+        members = [package for package in self._metadata["packages"] if package["id"] in self._metadata["workspace_members"]]
+        features: dict[str, set[str]] = {}
+        versions = {}
+        defaults = set()
+        for package in (member for member in members if member["targets"][0]["kind"] != ["proc-macro"]):
+            for dependency in (each for each in package["dependencies"] if each["source"] and each["kind"] != "build"):
+                name = dependency["name"]
+                versions[name] = dependency["req"]
+                features.setdefault(name, set()).update(dependency["features"])
+                if dependency["uses_default_features"]:
+                    defaults.add(name)
+        return '[package]\nname = "features"\nedition = "2024"\npublish = false\n' + "".join(
+            f'[dev-dependencies.{name}]\nversion = "{version}"\nfeatures = {json.dumps(sorted(features[name]))}\n'
+            f"default-features = {json.dumps(name in defaults)}\n"
+            for name, version in versions.items()
+        )
 
     def rustdoc(self, package: Any) -> Any:
         """Return the rustdoc JSON of a library with all its features.
@@ -132,29 +165,40 @@ class Tree:
 
 
 def current() -> Tree:
-    return Tree(ROOT, WORK / "current", {})
+    return Tree("current", ROOT, {})
 
 
-def release() -> Tree:
-    """Check the release out, with today's lock file and profiles, so that Cargo reuses today's dependencies."""
-    root = WORK / RELEASE / "source"
+def release(commit: str, today: Tree) -> Tree:
+    """Check a release out, with today's lock file, profiles and features, so that Cargo reuses today's dependencies."""
+    root = WORK / commit / "source"
     if not root.exists():
         partial = root.with_name("partial")
         partial.mkdir(parents=True, exist_ok=True)
-        run("git", "archive", f"--output={partial}.tar", RELEASE)
+        run("git", "archive", f"--output={partial}.tar", commit)
         run("tar", "-xf", f"{partial}.tar", "-C", partial)
+        # No check uses these targets. Their packages stay in the workspace, because they select features of dependencies.
+        for pattern in ("examples/*/src/lib.rs", "*/examples/*.rs", "devpg/src/bin/*.rs"):
+            for unused in partial.glob(pattern):
+                unused.write_text("#![allow(warnings)]\nfn main() {}\n")
         partial.rename(root)
     shutil.copy(ROOT / "Cargo.lock", root)
     profile = re.compile(r"^\[profile\..*\n(?:(?!\[).*\n)*", re.MULTILINE)
     # Optimising Awa's own crates would only slow this build.
     profiles = [table for table in profile.findall((ROOT / "Cargo.toml").read_text()) if ".package.awa" not in table]
-    (root / "Cargo.toml").write_text(profile.sub("", run("git", "show", f"{RELEASE}:Cargo.toml")) + "".join(profiles))
+    manifest = run("git", "show", f"{commit}:Cargo.toml").replace("\nmembers = [", '\nmembers = ["features", ')
+    (root / "Cargo.toml").write_text(profile.sub("", manifest) + "".join(profiles))
+    (root / "features/src").mkdir(parents=True, exist_ok=True)
+    (root / "features/src/lib.rs").touch()
+    (root / "features/Cargo.toml").write_text(today.features_manifest())
+    wrapper = root.with_name("env")
+    if not wrapper.exists():
+        wrapper.symlink_to("/usr/bin/env")
     cargo_env = {
         # Intermediate files go to the shared directory, and finished binaries to the release's own.
         "CARGO_BUILD_BUILD_DIR": str(TARGET),
         "CARGO_TARGET_DIR": str(root.parent),
-        # Two checkouts would get the same file names. Cargo hashes this wrapper into the names of workspace members.
-        "RUSTC_WORKSPACE_WRAPPER": "/usr/bin/env",
+        # Two checkouts would get the same file names. Cargo hashes this path into the names of workspace members.
+        "RUSTC_WORKSPACE_WRAPPER": str(wrapper),
         "CARGO_INCREMENTAL": "0",
     }
-    return Tree(root, root.parent, cargo_env)
+    return Tree(commit, root, cargo_env)

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 WORD = re.compile(r"[a-z_]+")
+INTERNAL_TIME = re.compile(r"(9999|\+?0?10000)-\d\d-\d\dT")
 
 
 def json_type(value: Any) -> str:
@@ -35,6 +36,13 @@ def json_changes(old: Any, new: Any, path: str = "$", *, exact: bool = False) ->
             yield from min(candidates, key=len, default=[f"{path}[{index}] is missing"])
     elif old != new and (exact or isinstance(old, bool) or (isinstance(old, str) and WORD.fullmatch(old))):
         yield f"{path} was {old!r}, and is {new!r}"
+
+
+def without_internal_times(value: Any) -> Any:
+    """Drop the fields with times in the years 9999 and 10000, which only encode that a job is blocked."""
+    if isinstance(value, dict):
+        return {key: without_internal_times(of) for key, of in value.items() if not INTERNAL_TIME.match(str(of))}
+    return [without_internal_times(element) for element in value] if isinstance(value, list) else value
 
 
 class Parameter(NamedTuple):

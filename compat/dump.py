@@ -1,20 +1,30 @@
-"""Writes a fixture with a release's binary: `.ci/compat --dump COMMIT BINARY`. Needs `pg_dump`."""
+"""Stores a release's databases: `.ci/compat --dump --release COMMIT`. Needs `pg_dump`."""
 
 import gzip
 import json
 import re
-from pathlib import Path
+from typing import Any
 
-from .build import run
+from . import upgrades, workflows
+from .build import Tree, run
 from .server import Database
-from .upgrades import FIXTURES, populate, snapshot
+from .upgrades import FIXTURES
 
 
-def write(commit: str, binary: Path, database: Database) -> None:
-    populate(binary, database)
+def write(release: Tree, server: Database) -> None:
+    database = server.create()
+    upgrades.populate(release.binary(), database)
+    store(release.name, database, upgrades.snapshot(release.binary(), database))
+    if release.is_since(workflows.SINCE):
+        database = server.create()
+        workflows.populate(release, database)
+        store(f"{release.name}-workflows", database, workflows.snapshot(release.binary(), database))
+
+
+def store(name: str, database: Database, snapshot: Any) -> None:
     dump = run("pg_dump", "--no-owner", "--inserts", "--rows-per-insert=100", database.url)
     # Drop psql's commands and a setting that older servers lack, so that any client can load the file.
     dump = re.sub(r"^(\\(un)?restrict|SET transaction_timeout) .*\n", "", dump, flags=re.MULTILINE)
     FIXTURES.mkdir(exist_ok=True)
-    (FIXTURES / f"{commit}.sql.gz").write_bytes(gzip.compress(dump.encode(), mtime=0))
-    (FIXTURES / f"{commit}.json").write_text(json.dumps(snapshot(binary, database), indent=1) + "\n")
+    (FIXTURES / f"{name}.sql.gz").write_bytes(gzip.compress(dump.encode(), mtime=0))
+    (FIXTURES / f"{name}.json").write_text(json.dumps(snapshot, indent=1) + "\n")

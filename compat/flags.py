@@ -7,7 +7,7 @@ from pathlib import Path
 from .build import Failed, Tree, attempt, run
 
 # Each flag is tried with the first of these values that the release accepts.
-SAMPLES = ["1", "failed", "running", "2030-01-01T00:00:00Z", "127.0.0.1:1"]
+SAMPLES = ["1", "failed", "running", "2030-01-01T00:00:00Z", "127.0.0.1:1", "1m", "1/s"]
 
 
 def commands(binary: Path, command: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], str]]:
@@ -30,7 +30,7 @@ def usages(binary: Path, command: tuple[str, ...], text: str) -> Iterator[str]:
     entries = re.findall(r"^ +(?:(-\w), )?(--[\w-]+|[<\[][A-Z_]+[>\]])( <\w+>)?(.*(?:\n {10,}\S.*)*)", text, re.MULTILINE)
     for short, name, takes_value, description in entries:
         prefix = f"{name}=" if takes_value else ""
-        if listed := re.search(r"\[possible values: ([^]]+)]", description):
+        if listed := re.search(r"\[possible\s+values:\s+([^]]+)]", description):
             yield from (prefix + value for value in re.split(r",\s+", listed[1]))
         elif takes_value:
             sample = next((value for value in SAMPLES if accepts(binary, *command, prefix + value)), None)

@@ -11,7 +11,13 @@ from .server import Database, background
 
 CRATES = ["anyhow", "awa", "awa_sqlx", "serde", "sqlx", "tokio", "tracing_subscriber"]
 README_URL = '"postgresql://app@localhost/app"'
-README_OUTPUT = "to ada@example.org: Hello\n^C\n"
+ENVIRONMENT_URL = 'std::env::var("DATABASE_URL")?'
+README_OUTPUT = {"618e84e": "to ada@example.org: Hello\n^C\n", "8e84b8cb": "sending to ada@example.org\n^C\n"}
+# A leader reports the gauges of limits and groups only for such a queue.
+LIMITED_QUEUE = """
+select awa.set_limits('default', running => 1, rate => 1, per => '1 s', group_by => 'tenant');
+select awa.enqueue('default', 'k', '{"tenant": "acme"}') from generate_series(1, 100)
+"""
 
 
 def blocks(page: Path, language: str) -> list[str]:
@@ -36,10 +42,10 @@ def prints(program: Path, expected: str, database: Database) -> Iterator[str]:
 
 def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     main, *snippets = blocks(old.root / "README.md", "rust")
-    if README_URL not in main:
+    if README_URL not in main and ENVIRONMENT_URL not in main:
         raise Failed("the README's program has another connection string: update README_URL")
-    readme = new.compile("readme", main.replace(README_URL, '&std::env::var("DATABASE_URL")?'), CRATES)
-    yield from prints(readme, README_OUTPUT, server.create())
+    readme = new.compile("readme", main.replace(README_URL, f"&{ENVIRONMENT_URL}"), CRATES)
+    yield from prints(readme, README_OUTPUT[old.name], server.create())
     for snippet in snippets:
         source = re.sub(r"^# ", "", snippet, flags=re.MULTILINE)
         new.compile("readme_snippet", source, CRATES, "--crate-type=lib", "--emit=metadata")
@@ -58,12 +64,15 @@ def probe(tree: Tree) -> Path:
 
 
 def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    sources = "".join(path.read_text() for path in old.root.glob("awa/src/**/measure.rs"))
+    paths = [*old.root.glob("awa/src/**/measure.rs"), *old.root.glob("awa/src/**/measure/*.rs")]
+    sources = "".join(path.read_text() for path in paths)
     names = set(re.findall(r'"(awa_\w+)"', sources))
 
     def reported(tree: Tree) -> set[str]:
         database = server.create()
         database.awa(tree.binary(), "migrate")
+        if old.is_since("8e84b8cb"):
+            database.sql(LIMITED_QUEUE)
         return set(run(probe(tree), *names, env=database.env).splitlines())
 
     before = reported(old)

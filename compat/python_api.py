@@ -1,4 +1,4 @@
-"""Compares the Python package's names and signatures, and runs the release's Python programs against today's package."""
+"""Compares the Python package's names and signatures, and runs the release's Python programs with both packages."""
 
 import dataclasses
 import importlib
@@ -15,6 +15,11 @@ from .build import Tree, run
 from .compare import Parameter, signature_changes
 from .programs import blocks
 from .server import Database
+
+README_OUTPUT = {
+    "618e84e": r"job \d+ is new\n3 jobs wait\n",
+    "8e84b8cb": r"job \d+ is new\n3 jobs available\npending\ndigest pending None\n",
+}
 
 
 def describe(name: str, value: Any) -> Iterator[tuple[str, list[Parameter]]]:
@@ -48,16 +53,20 @@ def signatures(tree: Tree) -> dict[str, list[Parameter]]:
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     yield from signature_changes(signatures(old), signatures(new))
+    for package in (new, old):
+        yield from (f"with the {package.name} package: {problem}" for problem in run_programs(old, new, server, package))
 
+
+def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Iterator[str]:
     def installation() -> tuple[Database, dict[str, str]]:
         database = server.create()
         database.awa(new.binary(), "migrate")
         database.awa(new.binary(), "declare-queue", "mail")
-        return database, {**database.env, **importing(new)}
+        return database, {**database.env, **importing(package)}
 
     _, env = installation()
     printed = [run(sys.executable, "-c", source, env=env) for source in blocks(old.root / "python/README.md", "python")]
-    if not re.fullmatch(r"job \d+ is new\n3 jobs wait\n", "".join(printed)):
+    if not re.fullmatch(README_OUTPUT[old.name], "".join(printed)):
         yield f"the README's programs printed {printed}"
 
     examples = old.root / "examples/python"

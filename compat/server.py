@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import psycopg
@@ -20,6 +20,7 @@ from psycopg.rows import dict_row
 from .build import TIMEOUT_S, WORK, Failed, run
 
 LOG = WORK / "background.log"
+T = TypeVar("T")
 _numbers = itertools.count(1)
 
 
@@ -49,6 +50,18 @@ class Database:
         name = f"compat{next(_numbers)}"
         self.sql(f"create database {name} template {self.name}")
         return replace(self, name=name)
+
+    def revoke_new_functions(self) -> None:
+        """Keep `PUBLIC` from executing the functions that are created from now on."""
+        self.sql("alter default privileges revoke execute on functions from public")
+
+    def create_roles(self, binary: Path) -> dict[str, "Database"]:
+        """Create a role for each access level, with the grants that the binary prints."""
+        roles = {access: replace(self, user=f"{self.name}_{access}") for access in ("producer", "worker", "maintainer", "reader")}
+        for access, role in roles.items():
+            self.sql(f"create role {role.user} login")
+            self.sql(run(binary, "grants", access, "--to", role.user))
+        return roles
 
     def sql(self, text: str) -> list[dict[str, Any]]:
         with psycopg.connect(self.url, autocommit=True, row_factory=dict_row) as connection:
@@ -91,9 +104,10 @@ def background(*command: str | Path, env: Mapping[str, str]) -> Iterator[subproc
             timeout.cancel()
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
+def wait_until(what: str, condition: Callable[[], T]) -> T:
     deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
+    while not (result := condition()):
         if time.monotonic() > deadline:
             raise Failed(f"timed out waiting until {what}")
-        time.sleep(0.25)
+        time.sleep(0.1)
+    return result

@@ -7,8 +7,9 @@ from pathlib import Path
 
 from . import rust_api
 from .build import RUSTDOC_JSON, run
-from .compare import Parameter, json_changes, parameter_changes
+from .compare import Parameter, json_changes, parameter_changes, without_internal_times
 from .python_api import describe
+from .transcript import series
 
 
 def crates(**sources: str) -> rust_api.Crates:
@@ -116,6 +117,15 @@ class Json(unittest.TestCase):
         old, new = {"id": 1, "text": "It is late.", "list": ["a"]}, {"id": 2, "text": "Late.", "list": ["b", "a"], "new": 0}
         self.assertEqual(list(json_changes(old, new)), [])
         self.assertEqual(len(list(json_changes(old, new, exact=True))), 3)
+
+    def test_only_internal_times_are_ignored(self) -> None:
+        jobs = [{"job": 9999, "run_at": f"{year}-12-31T00:00:00Z"} for year in ("2999", "9999", "10000", "+010000")]
+        self.assertEqual(without_internal_times({"jobs": jobs}), {"jobs": [jobs[0], *[{"job": 9999}] * 3]})
+
+    def test_a_scrape_keeps_its_types_and_labels_but_not_its_values(self) -> None:
+        old = '# TYPE jobs gauge\njobs{queue="a",state="failed"} 1\n'
+        for part, replacement, count in [(" 1", " 2", 0), ("}", ',new="b"}', 0), ("gauge", "counter", 1), ("state", "is", 1)]:
+            self.assertEqual(len(list(json_changes(series(old), series(old.replace(part, replacement))))), count)
 
 
 class Signatures(unittest.TestCase):

@@ -1,6 +1,7 @@
-"""Replays transcript.txt with the release and with today's binary, and compares the responses."""
+"""Replays the transcripts with a release and with today's binary, and compares the responses."""
 
 import json
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -8,19 +9,38 @@ from functools import cache
 from http.client import HTTPConnection
 from string import Template
 from typing import Any
+from urllib.parse import urljoin
 
 import psycopg
 
-from .build import HERE, RELEASE, TIMEOUT_S, Failed, Tree, attempt
-from .compare import json_changes
+from . import workflows
+from .build import HERE, RELEASES, TIMEOUT_S, Failed, Tree, attempt
+from .compare import json_changes, without_internal_times
 from .flags import commands
 from .programs import probe
 from .server import Database, background, wait_until
 
-STEPS = [line for line in (HERE / "transcript.txt").read_text().splitlines() if line and not line.startswith("#")]
 SHELL = 'awa() { "$AWA" --json --quiet "$@"; }; '
 # `serve` answers the HTTP steps, and `demo` checks its own results.
 NOT_REPLAYED = {"demo", "serve"}
+LISTENERS = {
+    "dashboard": "serve --write --listen",
+    "installations": 'serve --installations "$LIST" --listen',
+    "health": "work default --exec true --health",
+}
+
+
+def steps(transcript: str) -> list[str]:
+    lines = (HERE / f"transcripts/{transcript}.txt").read_text().splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def series(scrape: str) -> dict[str, bool]:
+    """Return a key for the type of each Prometheus metric, and for the name of each of its labels."""
+    types = re.findall(r"^# TYPE (.*)", scrape, re.MULTILINE)
+    samples = re.findall(r"^(\w+)\{(.*)}", scrape, re.MULTILINE)
+    labels = [f"{name} by {label}" for name, text in samples for label in re.findall(r'(\w+)="', text)]
+    return dict.fromkeys(types + labels, True)
 
 
 def is_listening(address: str) -> bool:
@@ -32,15 +52,48 @@ def is_listening(address: str) -> bool:
 class Session:
     """Runs steps with one binary on one database. Each step returns its status and its response."""
 
-    def __init__(self, tree: Tree, installer: Tree, database: Database, cleanup: ExitStack) -> None:
-        self.tree = tree
+    def __init__(self, release: Tree, tree: Tree, installer: Tree, database: Database, cleanup: ExitStack) -> None:
+        self.release = release
+        self.installer = installer
         self.database = database
         self.cleanup = cleanup
-        self.variables = {"AWA": str(tree.binary()), "INSTALLER": str(installer.binary()), "PROBE": str(probe(tree))}
+        self.started = cleanup.enter_context(ExitStack())
+        paths = {"AWA": tree.binary(), "INSTALLER": installer.binary(), "PROBE": probe(tree), "LIST": tree.out / "installations"}
+        if release.is_since(workflows.SINCE):
+            paths["WORKFLOWS"] = workflows.program(tree)
+        self.variables = {name: str(path) for name, path in paths.items()}
         self.addresses: dict[str, str] = {}
+        self.roles: dict[str, Database] = {}
+
+    @property
+    def env(self) -> dict[str, str]:
+        return {**self.variables, **self.database.env}
+
+    def run(self, action: str) -> tuple[str, Any]:
+        match action.split(maxsplit=1):
+            case ["upgrade"]:
+                self.database.revoke_new_functions()
+                self.database.awa(self.release.binary(), "migrate")
+                self.roles = self.database.create_roles(self.release.binary())
+                self.database.awa(self.installer.binary(), "migrate")
+            case ["as", access]:
+                self.database = self.roles[access]
+            case ["start", command]:
+                self.started.enter_context(background("bash", "-c", f"exec {command}", env=self.env))
+            case ["stop"]:
+                self.started.close()
+            case ["until", query]:
+                wait_until(query, lambda: self.database.value(Template(query).substitute(self.variables)))
+            case ["sql", query]:
+                return self.sql(query)
+            case [listener, request] if listener in LISTENERS:
+                return self.http(listener, request)
+            case _:
+                return self.shell(action)
+        return "ok", None
 
     def shell(self, command: str) -> tuple[str, Any]:
-        result = attempt("bash", "-c", SHELL + command, env={**self.variables, **self.database.env})
+        result = attempt("bash", "-c", SHELL + command, env=self.env)
         try:
             return str(result.returncode), json.loads(result.stdout)
         except ValueError:
@@ -60,58 +113,59 @@ class Session:
         connection = HTTPConnection(self.addresses[listener], timeout=TIMEOUT_S)
         connection.request(method, path, "".join(form), headers)
         with connection.getresponse() as response:
-            response.read()
-            return str(response.status), {"Content-Type": response.getheader("Content-Type")}
+            body = response.read().decode()
+            self.variables["LOCATION"] = urljoin(path, response.getheader("Location"))
+            # A worker's metrics appear over time, so the `metrics` check compares those.
+            metrics = series(body) if path == "/metrics" and listener != "health" else {}
+            return str(response.status), {"Content-Type": response.getheader("Content-Type"), **metrics}
 
     def _listen(self, listener: str) -> str:
         with socket.create_server(("127.0.0.1", 0)) as free:
             address = f"127.0.0.1:{free.getsockname()[1]}"
-        command = {"dashboard": "serve --write --listen", "health": "work default --exec true --health"}[listener]
-        arguments = ["--quiet", *command.split(), address]
-        process = self.cleanup.enter_context(background(self.tree.binary(), *arguments, env=self.database.env))
+        command = f"{LISTENERS[listener]} {address}"
+        process = self.cleanup.enter_context(background("bash", "-c", f'exec "$AWA" --quiet {command}', env=self.env))
         wait_until(f"the {listener} listens", lambda: process.poll() is not None or is_listening(address))
         if process.poll() is not None:
             raise Failed(f"awa {command} exited with {process.returncode}")
         return address
 
 
-def replay(tree: Tree, installer: Tree, database: Database) -> Iterator[tuple[str, str | None, Any]]:
+def replay(transcript: str, release: Tree, tree: Tree, installer: Tree, server: Database) -> Iterator[tuple[str, str | None, Any]]:
     """Yield each step, its status if that is not the expected one, and its response."""
     with ExitStack() as cleanup:
-        session = Session(tree, installer, database, cleanup)
-        for step in STEPS:
-            expected, tool, rest = step.split(maxsplit=2)
-            if tool == "sql":
-                status, response = session.sql(rest)
-            elif tool in ("dashboard", "health"):
-                status, response = session.http(tool, rest)
-            else:
-                status, response = session.shell(f"{tool} {rest}")
+        session = Session(release, tree, installer, server.create(), cleanup)
+        for step in steps(transcript):
+            expected, action = step.split(maxsplit=1)
+            status, response = session.run(action)
             if expected.startswith("$"):
                 if not response:
-                    raise Failed(f"{step}: {status}, with no row")
-                (session.variables[expected[1:]],) = map(str, response[0].values())
-                expected, response = "ok", None
+                    raise Failed(f"{step}: {status}, with no value")
+                (value,) = response[0].values() if isinstance(response, list) else [response]
+                session.variables[expected[1:]] = str(value)
+                expected, response = status, None
             yield step, None if status == expected else status, response
 
 
 @cache
-def baseline(old: Tree, server: Database) -> list[Any]:
+def baseline(transcript: str, old: Tree, server: Database) -> list[Any]:
     """The release's responses on its own schema."""
-    for command, _ in commands(old.binary()):
-        if not NOT_REPLAYED & set(command) and not any(" ".join([" awa", *command]) in step for step in STEPS):
-            raise Failed(f"transcript.txt never runs awa {' '.join(command)}")
-    replayed = list(replay(old, old, server.create()))
+    replayed = list(replay(transcript, old, old, old, server))
     if wrong := [f"{step}: {status}" for step, status, _ in replayed if status]:
-        raise Failed("\n".join([f"{RELEASE} itself disagrees with transcript.txt:", *wrong]))
-    return [response for _, _, response in replayed]
+        raise Failed("\n".join([f"{old.name} itself disagrees with {transcript}.txt:", *wrong]))
+    return [without_internal_times(response) for _, _, response in replayed]
 
 
 def check(old: Tree, new: Tree, server: Database, *, client: Tree) -> Iterator[str]:
     """Compare the responses of `client` on today's schema with the baseline."""
-    for before, (step, status, after) in zip(baseline(old, server), replay(client, new, server.create()), strict=True):
-        is_shell = step.split()[1] not in ("sql", "dashboard", "health")
-        if status:
-            yield f"{step}: the status is {status}"
-        elif before is not None:
-            yield from (f"{step}: {change}" for change in json_changes(before, after, exact=not is_shell))
+    transcripts = [name for name in RELEASES if old.is_since(name)]
+    text = "\n".join(step for name in transcripts for step in steps(name))
+    for command, _ in commands(old.binary()):
+        if not NOT_REPLAYED & set(command) and " ".join([" awa", *command]) not in text:
+            raise Failed(f"no transcript runs awa {' '.join(command)}")
+    for name in transcripts:
+        for before, (step, status, after) in zip(baseline(name, old, server), replay(name, old, client, new, server), strict=True):
+            if status:
+                yield f"{step}: the status is {status}"
+            elif before is not None:
+                exact = step.split()[1] in ("sql", *LISTENERS)
+                yield from (f"{step}: {change}" for change in json_changes(before, after, exact=exact))

@@ -1,21 +1,21 @@
-"""Migrates databases of earlier releases, and runs the release's binary on today's schema."""
+"""Migrates databases of earlier releases, and uses their roles on today's schema."""
 
 import gzip
 import json
-from collections.abc import Iterator
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import transcript
-from .build import HERE, RELEASE, Failed, Tree, attempt, run
+from .build import HERE, RELEASES, Failed, Tree, attempt, run
 from .compare import json_changes
 from .programs import probe
 from .server import Database, background, wait_until
 
 FIXTURES = HERE / "databases"
+# These releases are not built. Their databases are checked with the oldest release that is.
+STORED_ONLY = ["3714838"]
 CATALOG = HERE.parent / "awa/tests/it/schema/catalog.sql"
-# No release has a call that makes a job `waiting_external`.
+# The states that every release can produce. workflows.py covers `waiting_external`.
 STATES = {"available", "scheduled", "running", "retryable", "completed", "failed", "cancelled"}
 QUEUES = ["mail", "crash"]
 
@@ -68,12 +68,12 @@ def listed(binary: Path, database: Database, state: str) -> list[Any]:
     return list(database.awa(binary, "list", "--state", state))
 
 
-def snapshot(binary: Path, database: Database) -> Any:
+def snapshot(binary: Path, database: Database, queues: Sequence[str] = QUEUES) -> Any:
     """Return every job as `awa show` reports it, and the queues' counts."""
-    ids = sorted(str(job["job"]) for state in STATES for job in listed(binary, database, state))
+    ids = sorted(str(job["job"]) for state in [*STATES, "waiting_external"] for job in listed(binary, database, state))
     return {
         "jobs": {id: database.awa(binary, "show", id) for id in ids},
-        "counts": {queue: database.awa(binary, "counts", queue) for queue in QUEUES},
+        "counts": {queue: database.awa(binary, "counts", queue) for queue in queues},
     }
 
 
@@ -131,36 +131,44 @@ def upgrade_by_script(binary: Path, original: Database) -> Iterator[str]:
     migrated, scripted = original.copy(), original.copy()
     migrated.awa(binary, "migrate")
     scripted.sql(run(binary, "migrate", "--sql", "--from", str(version)))
-    expected, found = ({row["line"] for row in each.sql(CATALOG.read_text())} for each in (migrated, scripted))
+    # A function with these privileges is the same as one with the default, and is restored that way.
+    default = f" {{=X/{original.user},{original.user}=X/{original.user}}}"
+    catalogs = (each.sql(CATALOG.read_text()) for each in (migrated, scripted))
+    expected, found = ({row["line"].replace(default, "") for row in rows} for rows in catalogs)
     yield from (f"the script from v{version:03} differs from `migrate` in: {line}" for line in sorted(expected ^ found))
 
 
+def restore(fixture: str, database: Database) -> Any:
+    """Load a stored database, and return its snapshot."""
+    database.sql(gzip.decompress((FIXTURES / f"{fixture}.sql.gz").read_bytes()).decode())
+    return json.loads((FIXTURES / f"{fixture}.json").read_text())
+
+
 def check_data(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    for fixture in sorted(FIXTURES.glob("*.json")):
+    for fixture in [*STORED_ONLY, old.name] if old.name == RELEASES[0] else [old.name]:
         database = server.create()
-        database.sql(gzip.decompress(fixture.with_suffix(".sql.gz").read_bytes()).decode())
+        before = restore(fixture, database)
         yield from upgrade_by_script(new.binary(), database)
-        before = json.loads(fixture.read_text())
-        yield from (f"{fixture.stem}: {change}" for change in upgrade(new.binary(), database, before))
+        yield from (f"stored database {fixture}: {change}" for change in upgrade(new.binary(), database, before))
     database = server.create()
     populate(old.binary(), database)
     yield from upgrade_by_script(new.binary(), database)
-    yield from (f"{RELEASE}: {change}" for change in upgrade(new.binary(), database, snapshot(old.binary(), database)))
-    yield from (f"{RELEASE}: {change}" for change in upgrade_features(old, new, server.create()))
+    yield from (f"live database: {change}" for change in upgrade(new.binary(), database, snapshot(old.binary(), database)))
+    yield from (f"live database: {change}" for change in upgrade_features(old, new, server.create()))
 
 
-def check_old_binary(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    yield from transcript.check(old, new, server, client=old)
-    yield from check_old_roles(old.binary(), new.binary(), server.create())
+def check_roles(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    owner = server.create()
+    # The grants of 618e84e rely on the privileges of `PUBLIC`.
+    if old.is_since("8e84b8cb"):
+        owner.revoke_new_functions()
+    yield from check_old_roles(old.binary(), new.binary(), owner)
 
 
 def check_old_roles(old: Path, new: Path, owner: Database) -> Iterator[str]:
     """Use roles that the release granted before the migration, with both binaries and no new grants."""
     owner.awa(old, "migrate")
-    roles = {access: replace(owner, user=f"{owner.name}_{access}") for access in ("producer", "worker", "maintainer", "reader")}
-    for access, role in roles.items():
-        owner.sql(f"create role {role.user} login")
-        owner.sql(run(old, "grants", access, "--to", role.user))
+    roles = owner.create_roles(old)
     owner.awa(new, "migrate")
     producer, worker, maintainer, reader = roles.values()
 
