@@ -98,6 +98,9 @@ def check_exclusion(old: Tree, new: Tree, owner: Database, producer: Database, m
         finally:
             process.send_signal(signal.SIGCONT)
         wait_until("the thawed worker may neither claim nor lead", lambda: rejections("claim") and rejections("leadership"))
+        wait_until("its heartbeats are rejected", lambda: rejections("heartbeat"))
+        if "worker_excluded" not in attempt(new.binary(), "doctor", "--json", env=owner.env).stdout:
+            yield "the doctor does not report the excluded worker"
         yield from check_excluded(old.binary(), maintainer)
 
         if not maintainer.awa(new.binary(), "deactivate")["deactivated"]:

@@ -1351,19 +1351,30 @@ begin
   end if;
   -- A new queue needs no read, whose predicate lock would conflict with the declaration of any other queue.
   if current_setting('transaction_isolation') = 'serializable' then
-    with declared as (
-      insert into {schema}.queues (queue, shards) values (declare_queue.queue, declare_queue.shards) on conflict do nothing returning queue
-    )
-    insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
-    select d.queue, p.priority, s.shard
-      from declared d
-     cross join generate_series(1, {PRIORITY_MAX}) as p (priority)
-     cross join unnest(array(select generate_series(0, declare_queue.shards - 1))) as s (shard)
-     order by p.priority, s.shard
-        on conflict (queue, priority, enqueue_shard) do nothing;
-    if found then
-      return declare_queue.shards;
-    end if;
+    declare
+      waits  constant text := current_setting('lock_timeout');
+      is_new boolean;
+    begin
+      perform set_config('lock_timeout', '10ms', true);
+      with declared as (
+        insert into {schema}.queues (queue, shards) values (declare_queue.queue, declare_queue.shards) on conflict do nothing returning queue
+      )
+      insert into {schema}.queue_lanes (queue, priority, enqueue_shard)
+      select d.queue, p.priority, s.shard
+        from declared d
+       cross join generate_series(1, {PRIORITY_MAX}) as p (priority)
+       cross join unnest(array(select generate_series(0, declare_queue.shards - 1))) as s (shard)
+       order by p.priority, s.shard
+          on conflict (queue, priority, enqueue_shard) do nothing;
+      is_new := found;
+      perform set_config('lock_timeout', waits, true);
+      if is_new then
+        return declare_queue.shards;
+      end if;
+    exception when serialization_failure or lock_not_available then
+      -- Another transaction has changed this queue, which matters only if the statements below change it too.
+      null;
+    end;
   end if;
   -- Rows that exist are neither written nor locked.
   insert into {schema}.queues as q (queue, shards)

@@ -48,6 +48,7 @@ end
 -- PostgreSQL holds that lock, one for the whole server, until the commit is replicated. So a transaction notifies only if it gets an
 -- advisory lock without waiting, and each 50 ms interval announces three lanes at most, each once. The word `all` makes workers
 -- poll for the rest. It is sent with an interval's third lane, and after a transaction has found the advisory lock taken.
+-- Each second has its own advisory lock, because SET CONSTRAINTS can fire the trigger long before the commit.
 --
 -- The state is in a sequence, which is not transactional. From the lowest bit: three lanes of 12 bits, whether the lock was found
 -- taken, and 16 bits of the interval's number.
@@ -71,7 +72,7 @@ begin
   end if;
   if announce_job.lane = {SCHEDULES_LANE} then
     -- Workers rarely poll for schedules, so these don't compete with jobs.
-    if not pg_try_advisory_xact_lock(hashtextextended('awa announce schedules ' || {schema_name}, 0)) then
+    if not pg_try_advisory_xact_lock(hashtextextended('awa announce schedules ' || {schema_name}, tick / 20)) then
       return;
     end if;
     payload := announce_job.lane;
@@ -81,7 +82,7 @@ begin
     if code in (lanes & 4095, lanes >> 12) or lanes >> 24 <> 0 then
       return;
     end if;
-    if not pg_try_advisory_xact_lock(hashtextextended('awa announce jobs ' || {schema_name}, 0)) then
+    if not pg_try_advisory_xact_lock(hashtextextended('awa announce jobs ' || {schema_name}, tick / 20)) then
       if state & skipped = 0 then
         perform setval({notify_seq}, state | skipped);
       end if;

@@ -5,8 +5,8 @@
 -- page. Unrelated transactions would then abort one another. ON CONFLICT searches without a predicate lock, and a read by address
 -- locks only its row.
 --
--- Returns the address of a job's registration or, given its secret, of a signal. Nothing stays written or locked. NULL means that the
--- caller must search the index: at other isolation levels, or if the row is missing or being changed.
+-- Returns the address of a job's registration or, given its secret, of a signal. Nothing stays written or locked. A missing row gets an
+-- address beyond the table. NULL means that the caller must search the index: at other isolation levels, or if the row is being changed.
 create or replace function {schema}.probe_promise(job bigint, signal uuid) returns tid
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -26,7 +26,7 @@ begin
       insert into {schema}.promises as p (job_id, name, kind, secret) values (-1, signal::text, 'signal', signal)
           on conflict (secret) where kind = 'signal' do update set value = null where set_config('awa.probed', p.ctid::text, true) is null;
     end if;
-    address := nullif(current_setting('awa.probed'), '');
+    address := coalesce(nullif(current_setting('awa.probed'), ''), '(4294967294,1)');
     raise exception using errcode = 'AWA01', message = 'undoes the probe';
   exception when sqlstate 'AWA01' or serialization_failure or lock_not_available then
     return address;

@@ -163,8 +163,9 @@ impl Client {
     }
 }
 
-/// Refused connection attempts take at most one part in this many of a [`Dedicated`] connection's time.
-const RETRY_RATIO: u32 = 6;
+/// At a limit, a [`Dedicated`] connection pauses this many times as long as the refusal took, but well within a lease.
+const RETRY_RATIO: u32 = 2;
+const RETRY_WITHIN: Duration = Duration::from_secs(10);
 
 /// A connection outside the pool, which is replaced when it is lost.
 pub(crate) struct Dedicated {
@@ -205,8 +206,12 @@ impl Dedicated {
                 }
                 Err(error) if self.driver.is_postgres() && error.is_connection_refused() => {
                     // A pooler may refuse by making the client wait, which must not delay every heartbeat.
-                    let is_first =
-                        self.retry_at.replace(begun + begun.elapsed() * RETRY_RATIO).is_none();
+                    let pause = if error.may_be_connection_limit() {
+                        (begun.elapsed() * RETRY_RATIO).min(RETRY_WITHIN)
+                    } else {
+                        Duration::ZERO
+                    };
+                    let is_first = self.retry_at.replace(Instant::now() + pause).is_none();
                     // An outage is logged elsewhere.
                     if is_first && !error.is_connection() {
                         let error = format!("{error:#}");

@@ -65,10 +65,16 @@ pub(crate) async fn listen(
         }
         None => at.driver.listen(client.sql()).await,
     };
-    let mut has_warned = false;
+    let (mut has_warned, mut has_listened) = (false, false);
     loop {
+        let subscribed = subscribe().await;
+        has_listened |= matches!(subscribed, Ok(Some(_)));
         // `None`: the connection was given up for a required one.
-        let error = match subscribe().await {
+        let error = match subscribed {
+            // The proxy has passed its test before, and a switchover can make it fail once.
+            Ok(None) if has_listened && at.direct.is_some() => {
+                Some(Error::overdue("test LISTEN", client.options().answer_within))
+            }
             Ok(None) => break,
             Ok(Some(listener)) => tokio::select! {
                 biased;

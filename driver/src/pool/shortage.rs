@@ -118,6 +118,9 @@ impl Sessions {
         if refusal.may_be_connection_limit() {
             self.starvation.set(true);
             self.connector.request_room();
+        } else {
+            // An outage. Waiting callers learn its cause, and the pool has its full size afterwards.
+            self.shortage.state().withheld.clear();
         }
         Err(refusal)
     }

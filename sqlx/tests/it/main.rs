@@ -8,3 +8,4 @@ mod migrator;
 mod pool;
 mod shared_pool;
 mod statements;
+mod views;

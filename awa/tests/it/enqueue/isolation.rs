@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 34] = [
+const CALLS: [&str; 35] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -13,6 +13,7 @@ const CALLS: [&str; 34] = [
     "track(JOB, array[S.track(JOB)])",
     "batch(jsonb_build_array(JOB::jsonb), JOB)",
     "signal(TOKEN)",
+    "signal('signal_#_' || md5('#'))",
     "result(TRACKED)",
     "cancel(#)",
     "retry(#)",
@@ -41,9 +42,9 @@ const CALLS: [&str; 34] = [
     "delete_finished(#)",
     "remove_queue('plain#')",
 ];
-const OF_JOBS: usize = 14;
+const OF_JOBS: usize = 15;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 26;
+const OF_ANY_LEVEL: usize = 27;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 
@@ -218,6 +219,12 @@ async fn a_parent_may_finish_during_a_serializable_transaction() {
     session.batch_execute(&format!("{depend}; commit")).await.unwrap();
     awa::testing::drain(worker()).await.unwrap();
     assert_eq!(pairs.bench.client.counts("q").await.unwrap().completed, 2);
+}
+
+#[tokio::test]
+async fn redeclaring_a_queue_ignores_shards_that_are_being_added() {
+    let calls = ["declare_queue('q', 3)", "declare_queue('q')"];
+    Pairs::new().await.overlap("serializable", &calls).await.unwrap();
 }
 
 mod slow {

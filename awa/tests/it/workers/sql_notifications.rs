@@ -139,6 +139,12 @@ async fn a_long_transaction_leaves_the_throttle_to_others() {
     long.batch_execute(&observed.bench.spelled(&format!("begin; {ENQUEUE}"))).await.unwrap();
     observed.bench.execute(ENQUEUE).await;
     assert_eq!(observed.received().await.len(), 1);
+
+    // Firing the trigger early takes the notifications of that second only.
+    let early =
+        "select pg_sleep(0.06); set constraints S.announce_row immediate; select pg_sleep(1)";
+    long.batch_execute(&observed.bench.spelled(early)).await.unwrap();
+    assert_eq!(observed.notified_by(ENQUEUE).await.len(), 1);
 }
 
 /// No standby ever connects, so each commit stays where a distant standby would keep it for a moment.
@@ -149,7 +155,9 @@ async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_
     let mut observed = Observed::of(Bench::on(&server).await).await;
     let bench = &observed.bench;
     bench.execute("select S.declare_queue('q' || n) from generate_series(1, 6) as n").await;
-    let replicating = "from pg_stat_activity where wait_event = 'SyncRep'";
+    let committing = "from pg_stat_activity where wait_event in ('SyncRep', 'object')";
+    let second = "floor(extract(epoch from clock_timestamp()))";
+    let begun = bench.number(second).await;
     let mut commits = tokio::task::JoinSet::new();
     for (n, call) in
         (1..=6).zip(["enqueue('q#', 'k')", r#"track('{"queue": "q#", "kind": "k"}')"#].repeat(3))
@@ -158,18 +166,27 @@ async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_
             format!("set synchronous_commit = on; select S.{call}").replace('#', &n.to_string());
         let (session, script) = (common::connect_to(bench).await, bench.spelled(&script));
         commits.spawn(async move { session.batch_execute(&script).await.unwrap() });
-        bench.until(&format!("select count(*) {replicating}"), |waiting| waiting == n).await;
+        bench.until(&format!("select count(*) {committing}"), |waiting| waiting == n).await;
     }
-    bench.execute(&format!("select pg_cancel_backend(pid) {replicating}")).await;
-    commits.join_all().await;
-    assert!(matches!(observed.received().await[..], [(_, false)]));
+    // The first commit of each new second notifies too.
+    let queued =
+        bench.number(&format!("select count(*) {committing} and wait_event = 'object'")).await;
+    assert!(queued <= bench.number(second).await - begun, "{queued}");
+    let release =
+        "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
+    tokio::select! {
+        _ = commits.join_all() => {}
+        _ = bench.until(release, |_| false) => {}
+    }
 
     // The trigger fires while the setting is on, and the commit doesn't wait.
     let script = format!(
         "set local synchronous_commit = on; {ENQUEUE}; set constraints all immediate; set local synchronous_commit = local"
     );
     observed.bench.execute(&script).await;
-    assert!(matches!(observed.received().await[..], [(_, true)]));
+    let received = observed.received().await;
+    assert_eq!(received.len() as i64, queued + 2);
+    assert_eq!(received.iter().any(|(_, covers_all)| *covers_all), queued < 5, "{received:?}");
 }
 
 #[tokio::test]
