@@ -133,7 +133,8 @@ macro_rules! pool {
                     }
                     // The pool's own attempt may hold the last free connection, and still succeed.
                     refusal = Some(error);
-                    None
+                    sleep(DIAGNOSE_AFTER / 2).await;
+                    refusal.take()
                 };
                 let opened = tokio::select! {
                     biased;
