@@ -6,10 +6,10 @@
 -- With a token, also stores the ids that the call returns: $10 bytea: the token. $11 bytea: a digest of the jobs. $12 bigint:
 -- microseconds for which it lasts. $13 bigint[]: ids of jobs that exist already, or NULL for a new one; $14 bigint[]: its place.
 --
--- Columns: job_id bigint; in the order of the jobs. xid xid8. With a token, there is one row without a job if none is new.
+-- Columns: job_id bigint; in the order of the jobs. xid bytea. With a token, there is one row without a job if none is new.
 -- [keyed]
 with {keyed_jobs}
-select p.job_id, pg_current_xact_id() as xid
+select p.job_id, xid8send(pg_current_xact_id()) as xid
   from placed p
  where (select h.keys is not null from held h)
  order by p.place
@@ -22,7 +22,7 @@ kept as materialized (
              left join placed p on p.place = t.place)) as is_kept
    where (select h.keys is not null from held h)
 )
-select p.job_id, pg_current_xact_id() as xid
+select p.job_id, xid8send(pg_current_xact_id()) as xid
   from kept k
   left join placed p on k.is_kept
  order by p.place

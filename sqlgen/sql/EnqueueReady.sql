@@ -2,7 +2,7 @@
 -- $1 bigint[]: lanes. $2 text[]: kinds. $3 jsonb[]: args. $4 smallint[]: attempts given.
 -- $5 jsonb[]: payloads or NULL.
 --
--- Columns: job_id bigint; ascending is the order of the jobs. xid xid8.
+-- Columns: job_id bigint; ascending is the order of the jobs. xid bytea.
 insert into {schema}.ready_entries
        (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
 -- The slot is NULL if a lane was deleted, and no partition accepts that: an error, not a lost job.
@@ -12,4 +12,4 @@ select case when {has_lanes} then (select current_slot from {schema}.queue_ring_
   from unnest($1::bigint[], $2::text[], $3::jsonb[], $4::smallint[], $5::jsonb[]) with ordinality
        as j (lane_id, kind, args, max_attempts, payload, place)
  order by j.place
-returning job_id, pg_catalog.pg_current_xact_id() as xid
+returning job_id, pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) as xid

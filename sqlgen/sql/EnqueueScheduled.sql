@@ -2,7 +2,7 @@
 -- $1 bigint[]: lanes. $2 text[]: kinds. $3 jsonb[]: args. $4 smallint[]: attempts given.
 -- $5 jsonb[]: payloads or NULL. $6 timestamptz[]: fixed run times or NULL. $7 bigint[]: delays in microseconds.
 --
--- Columns: job_id bigint; ascending is the order of the jobs. xid xid8.
+-- Columns: job_id bigint; ascending is the order of the jobs. xid bytea.
 insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload)
 -- A deleted lane becomes NULL, which the table refuses: an error, not a lost job.
 select case when {has_lanes} then j.lane_id end,
@@ -15,4 +15,4 @@ select case when {has_lanes} then j.lane_id end,
                                             d.delay_us operator(pg_catalog.>) 0::bigint))
           from rows from (pg_catalog.unnest((select $6::timestamptz[])), pg_catalog.unnest((select $7::bigint[]))) as d (run_at, delay_us))
  order by j.place
-returning job_id, pg_catalog.pg_current_xact_id() as xid
+returning job_id, pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) as xid

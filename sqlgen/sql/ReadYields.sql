@@ -1,7 +1,7 @@
 -- Reads the clock, the snapshot's xmin, the size of all rings, and the stored state of yielding.
 --
--- Columns: now timestamptz, xmin xid8, bytes bigint; and those of prune_yields, or NULL.
-select statement_timestamp() as now, pg_snapshot_xmin(pg_current_snapshot()) as xmin, size.bytes,
+-- Columns: now timestamptz, xmin bytea, bytes bigint; and those of prune_yields, or NULL.
+select statement_timestamp() as now, xid8send(pg_snapshot_xmin(pg_current_snapshot())) as xmin, size.bytes,
        y.dump_since, y.dump_seen_at, y.dump_bytes, y.standby_since, y.standby_seen_at, y.standby_bytes,
        y.mark_xmin, y.marked_at
   from (select coalesce(sum(pg_total_relation_size(c.oid)), 0)::bigint as bytes

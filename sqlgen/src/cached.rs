@@ -84,7 +84,10 @@ pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Optio
         arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));
     }
     let (schema, name) = (quoted(schema.as_str()), function.name);
-    Some(format!("select * from {schema}.{name}({})", arguments.join(", ")))
+    // See `Xid8`.
+    let columns =
+        if file == "EnqueueReadyOne" { "job_id, pg_catalog.xid8send(xid) as xid" } else { "*" };
+    Some(format!("select {columns} from {schema}.{name}({})", arguments.join(", ")))
 }
 
 /// The functions' signatures, as a list of SQL literals.

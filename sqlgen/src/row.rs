@@ -84,14 +84,15 @@ impl<'a> FromSql<'a> for Timestamptz {
     accepts!(TIMESTAMPTZ);
 }
 
-/// A transaction's id.
+/// A transaction's id. Statements return it through `xid8send`, because sqlx 0.8 looks up the type
+/// `xid8` with a named statement, which fails behind a transaction pooler.
 pub(crate) struct Xid8(pub(crate) Xid);
 
 impl<'a> FromSql<'a> for Xid8 {
     fn from_sql(_: &Type, raw: &'a [u8]) -> Result<Self, Cause> {
         Ok(Self(Xid(u64::from_be_bytes(raw.try_into()?))))
     }
-    accepts!(XID8);
+    accepts!(XID8, BYTEA);
 }
 
 /// The text of a `jsonb`.

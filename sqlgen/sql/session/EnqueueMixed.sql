@@ -2,7 +2,7 @@
 -- $1 bigint[]: lanes. $2 text[]: kinds. $3 jsonb[]: args. $4 smallint[]: attempts given.
 -- $5 jsonb[]: payloads or NULL. $6 timestamptz[]: when they are due, NULL for now.
 --
--- Columns: job_id bigint, xid xid8; the ready jobs first.
+-- Columns: job_id bigint, xid bytea; the ready jobs first.
 with jobs as (
   select j.*, {has_lanes} as has_lanes
     from unnest($1::bigint[], $2::text[], $3::jsonb[], $4::smallint[], $5::jsonb[], $6::timestamptz[])
@@ -27,6 +27,6 @@ deferred as (
    order by j.place
   returning true as is_deferred, job_id
 )
-select e.job_id, pg_catalog.pg_current_xact_id() as xid
+select e.job_id, pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) as xid
   from (table ready union all table deferred) as e
  order by e.is_deferred

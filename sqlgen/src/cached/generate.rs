@@ -80,7 +80,9 @@ fn statement(function: &Function) -> String {
         WORDS.iter().map(|(word, text)| (*word, text.replace('%', "\0"))).collect();
     let words: Vec<(&str, &dyn Display)> =
         marked.iter().map(|(word, text)| (*word, text as _)).collect();
-    let text = expand(function.file, &words);
+    // `cached_enqueue` returns an `xid8`, which its caller converts.
+    let xid = "pg_catalog.pg_current_xact_id()";
+    let text = expand(function.file, &words).replace(&format!("pg_catalog.xid8send({xid})"), xid);
     text.trim_end().replace('%', "%%").replace('\0', "%")
 }
 
