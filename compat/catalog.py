@@ -9,7 +9,8 @@ from .server import Database
 FUNCTIONS = """
 select p.proname || ' returning ' || pg_get_function_result(p.oid) || coalesce(' (' || a.outputs || ')', '') as name, a.inputs
   from pg_proc p,
-       lateral (select json_agg(json_build_array(parameter_name, udt_name, parameter_default) order by ordinal_position)
+       lateral (select json_agg(json_build_array(coalesce(parameter_name, '$' || ordinal_position), udt_name, parameter_default)
+                                order by ordinal_position)
                          filter (where parameter_mode <> 'OUT') as inputs,
                        string_agg(parameter_name || ' ' || udt_name, ', ' order by ordinal_position)
                          filter (where parameter_mode <> 'IN') as outputs

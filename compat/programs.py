@@ -3,11 +3,11 @@
 import re
 import signal
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 from .build import HERE, Failed, Tree, run
-from .server import Database, background
+from .server import Database, background, wait_until
 
 CRATES = ["anyhow", "awa", "awa_sqlx", "serde", "sqlx", "tokio", "tracing_subscriber"]
 README_URL = '"postgresql://app@localhost/app"'
@@ -16,6 +16,7 @@ README_OUTPUT = {"618e84e": "to ada@example.org: Hello\n^C\n", "8e84b8cb": "send
 # A leader reports the gauges of limits and groups only for such a queue.
 LIMITED_QUEUE = """
 select awa.set_limits('default', running => 1, rate => 1, per => '1 s', group_by => 'tenant');
+select awa.pause_group('default', 'acme');
 select awa.enqueue('default', 'k', '{"tenant": "acme"}') from generate_series(1, 100)
 """
 
@@ -73,9 +74,12 @@ def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
         database.awa(tree.binary(), "migrate")
         if old.is_since("8e84b8cb"):
             database.sql(LIMITED_QUEUE)
+            with background(tree.binary(), "work", "default", "--exec", "true", env=database.env):
+                groups = partial(database.awa, tree.binary(), "limit", "groups", "default")
+                wait_until("the jobs are assigned to their group", lambda: [group["waiting"] for group in groups()] == [100])
         return set(run(probe(tree), *names, env=database.env).splitlines())
 
     before = reported(old)
-    if not names or names != {line.split()[1] for line in before}:
-        raise Failed(f"probe.rs does not make the release report exactly these metrics: {sorted(names)}")
+    if (differing := names ^ {line.split()[1] for line in before}) or not names:
+        raise Failed(f"the release's sources and the output of probe.rs differ in these metrics: {sorted(differing)}")
     yield from (f"no longer reported: {line}" for line in sorted(before - reported(new)))

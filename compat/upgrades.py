@@ -148,6 +148,8 @@ def check_data(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     for fixture in [*STORED_ONLY, old.name] if old.name == RELEASES[0] else [old.name]:
         database = server.create()
         before = restore(fixture, database)
+        if fixture == old.name:
+            database.awa(old.binary(), "accept-copy")
         yield from upgrade_by_script(new.binary(), database)
         yield from (f"stored database {fixture}: {change}" for change in upgrade(new.binary(), database, before))
     database = server.create()
