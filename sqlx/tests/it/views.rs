@@ -1,7 +1,7 @@
 //! sqlx can read Awa's views. `python/tests/test_views.py` covers every state and several time zones.
 
 use awa::engine::limits::RUN_AT_MAX;
-use awa::{Client, Job, Limits, SchemaName, Worker, testing};
+use awa::{Client, Job, SchemaName, Worker, testing};
 use awa_devpg::Server;
 use sqlx_core_0_8::column::Column as _;
 use sqlx_core_0_8::connection::Connection as _;
@@ -20,9 +20,11 @@ async fn blocked_and_cancelled_jobs_have_readable_times() {
     let script = awa::migration_script(&SchemaName::new("awa").unwrap());
     let database = format!("{} dbname={}", server.url(), server.create_database(&script).unwrap());
     let client = Client::connect(&database, "awa").await.unwrap();
-    client.set_limits("default", Limits::new().group_by("tenant")).await.unwrap();
     let mut connection = PgConnection::connect(&url(&database)).await.unwrap();
-    query("select awa.pause_group('default', '')").execute(&mut connection).await.unwrap();
+    query("select awa.set_limits('default', group_by => 'tenant'), awa.pause_group('default', '')")
+        .execute(&mut connection)
+        .await
+        .unwrap();
     for is_cancelled in [false, true] {
         let job = || Job::new("k", &());
         let parked = client.track(job()).await.unwrap();
@@ -31,7 +33,8 @@ async fn blocked_and_cancelled_jobs_have_readable_times() {
         let worker = Worker::new(client.clone()).queue("default", 1).fallback(|_| async { Ok(()) });
         assert!(testing::drain(worker).await.unwrap().is_empty());
         for job in [dependant.id(), parked.id(), last].into_iter().filter(|_| is_cancelled) {
-            client.cancel_waiting(job).await.unwrap();
+            let outcome = client.cancel_waiting(job).await.unwrap();
+            assert_eq!(outcome, awa::CancelOutcome::Cancelled);
         }
     }
     for view in ["live_jobs", "terminal_jobs"] {
