@@ -235,18 +235,14 @@ impl Worker {
         let progress = Arc::new(ProgressStore::new(self.client.clone(), lease.worker()));
         let of_ends = (Arc::clone(&stats), Arc::clone(&progress));
         let (ends, flusher) = completions::start(&self.client, batching, lease.clone(), of_ends);
+        let (deadline, beats) = (self.deadlines.of_claims(), (&heartbeats, &lease));
+        let runner = self.runner(Arc::clone(&progress), ends, events, &stats, beats);
         let plan = claims::Plan {
             client: self.client.clone(),
             scheduler,
             copies: copies.clone(),
-            deadline: self.deadlines.of_claims(),
-            runner: Arc::new(self.runner(
-                Arc::clone(&progress),
-                ends,
-                events,
-                &stats,
-                (&heartbeats, &lease),
-            )),
+            deadline,
+            runner: Arc::new(runner),
             queues: self.queues,
             places: self.places,
             lease,

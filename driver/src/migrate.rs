@@ -199,12 +199,8 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
         if found.is_installed {
             done.renewed.push("functions and views".to_owned());
         }
-    } else {
-        let lost = transaction.query_typed_one(&migrations::lost_restrictions(name), &[]).await;
-        if lost.map_err(doing)?.get(0) {
-            run(&migrations::restrict_functions(name)).await?;
-            done.renewed.push("the privileges of functions".to_owned());
-        }
+    } else if restrict_functions(transaction, name).await.map_err(doing)? {
+        done.renewed.push("the privileges of functions".to_owned());
     }
     let missing = transaction.query_typed(&migrations::missing_rows(name), &[]).await;
     let missing = missing.map_err(doing)?;
@@ -216,6 +212,19 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
     run(&migrations::default_queue(name)).await?;
     observe(transaction.client(), schema).await?.check(schema)?;
     Ok(done)
+}
+
+/// Restricts the functions if a restore has lost their privileges, and returns whether it had.
+async fn restrict_functions(
+    transaction: &Transaction<'_>,
+    schema: &str,
+) -> Result<bool, tokio_postgres::Error> {
+    let row = transaction.query_typed_one(&migrations::lost_restrictions(schema), &[]).await?;
+    let are_lost: bool = row.get(0);
+    if are_lost {
+        transaction.batch_execute(&migrations::restrict_functions(schema)).await?;
+    }
+    Ok(are_lost)
 }
 
 /// Rebuilds the empty list of migrations from their traces in the schema, and returns the newest.

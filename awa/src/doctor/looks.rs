@@ -227,7 +227,7 @@ impl Examination<'_> {
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if self.is_pooled {
-            let sentence = "This connection goes through a pooler or a proxy. Workers behind it poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. Give workers a direct URL (`--direct-url`), which may lead through a proxy in session mode.";
+            let sentence = "This connection goes through a pooler or a proxy. Without a direct URL, workers behind it poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. A direct URL (`--direct-url`) may lead through a proxy in session mode.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);

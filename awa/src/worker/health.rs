@@ -95,7 +95,7 @@ impl fmt::Display for Health {
             (true, true, _) => "shutting down",
             (true, false, true) => "ready",
             (true, false, false) if self.pool.is_starved() => {
-                "waiting for a connection: the database or its proxy refuses one, as at a connection limit"
+                "waiting for the database; it refuses connections, perhaps at a connection limit"
             }
             (true, false, false) => "waiting for the database",
         };

@@ -47,7 +47,7 @@ pub fn migrations_after(version: u32) -> Vec<u32> {
 pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 32;
              alter table S.ready_entries drop constraint strays_are_counted;
              drop trigger tell_rotation on S.queue_ring_state;
-             drop function S.tell_rotation, S.announce_job;
+             drop function S.tell_rotation, S.announce_job, S.announce_row cascade;
              drop sequence S.open_segment_seq, S.strays_seq;
              drop aggregate S.concat(anycompatiblearray);
              drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,

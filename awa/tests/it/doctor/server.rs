@@ -233,8 +233,8 @@ async fn a_pooler_is_a_note() {
     reads(
         found,
         Severity::Note,
-        "This connection goes through a transaction pooler. ",
-        " if you can.",
+        "This connection goes through a pooler or a proxy. ",
+        " in session mode.",
     );
 }
 

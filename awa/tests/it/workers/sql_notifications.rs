@@ -156,7 +156,7 @@ async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_
     let bench = &observed.bench;
     bench.execute("select S.declare_queue('q' || n) from generate_series(1, 6) as n").await;
     let committing = "from pg_stat_activity where wait_event in ('SyncRep', 'object')";
-    let second = "floor(extract(epoch from clock_timestamp()))";
+    let second = "(floor(extract(epoch from clock_timestamp()) * 20)::bigint & 65535) / 20";
     let begun = bench.number(second).await;
     let mut commits = tokio::task::JoinSet::new();
     for (n, call) in
@@ -171,7 +171,7 @@ async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_
     // The first commit of each new second notifies too.
     let queued =
         bench.number(&format!("select count(*) {committing} and wait_event = 'object'")).await;
-    assert!(queued <= bench.number(second).await - begun, "{queued}");
+    assert!(queued <= (bench.number(second).await - begun).rem_euclid(65_535 / 20 + 1), "{queued}");
     let release =
         "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
     tokio::select! {
