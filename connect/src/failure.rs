@@ -83,7 +83,7 @@ impl fmt::Display for Reason {
             Self::Name(_) => f.write_str("its address can't be found"),
             Self::Silent(limit) => write!(f, "it did not answer within {limit:?}"),
             Self::Queued(limit) => {
-                write!(f, "it accepted the login, but did not answer within {limit:?}")
+                write!(f, "after the login, it did not answer within {limit:?}")
             }
             Self::Unsuitable(why) => f.write_str(why),
             Self::Password(_) => f.write_str("the password callback gave none"),
