@@ -74,7 +74,7 @@ fn a_worker_says_once_that_it_polls() {
         let work = ["work", "q", "--drain", "--deadline-s", &limit_s, "--exec", &exec];
         let mut worker = bench.command(&work).env("AWA_LOG", "info").spawn().unwrap();
         let mut log = BufReader::new(worker.stderr.take().unwrap()).lines().map(Result::unwrap);
-        let polls = |line: &String| line.contains("LISTEN delivers nothing");
+        let polls = |line: &String| line.contains("new jobs are found by polling");
         assert!(log.any(|line| polls(&line)), "{flags:?}");
         bench.enqueue("{\"kind\":\"k\"}");
         fs::write(&mark, "").unwrap();
