@@ -105,10 +105,10 @@ impl Lab {
 
     /// Starts a standby at this round-trip time. Every commit waits for it until [`Lab::release_standby`].
     pub(crate) async fn synchronous_standby(&self, round_trip: Duration) -> Result<Server> {
-        let standby = self.server.standby(&Options::default())?;
         let link = self.routes.open(&self.server, "postgres", Route::Delayed(round_trip)).await?;
-        configure(&standby, "primary_conninfo", &format!("{} application_name=distant", link.url))
-            .await?;
+        let primary = format!("{} application_name=distant", link.url);
+        let settings = vec![("primary_conninfo".to_owned(), primary)];
+        let standby = self.server.standby(&Options { settings, ..Options::default() })?;
         configure(&self.server, "synchronous_standby_names", "distant").await?;
         let sql = connect(self.server.url()).await?;
         let is_synchronous =
