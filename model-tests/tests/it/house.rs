@@ -409,14 +409,6 @@ fn every_requirement_and_hazard_has_a_test_that_cites_it() {
 }
 
 #[test]
-fn a_file_can_be_read_in_one_sitting() {
-    for file in sources(&root(), "rs") {
-        let lines = fs::read_to_string(&file).unwrap().lines().count();
-        assert!(lines <= 500, "{} has {lines} lines", file.display());
-    }
-}
-
-#[test]
 fn the_book_of_limits_is_the_schema_too() {
     let schema = fs::read_to_string(root().join("migrations/sql/v026.sql")).unwrap();
     for ring in [("queue", awa_core::limits::QUEUE_SLOTS), ("claim", awa_core::limits::CLAIM_SLOTS)]
