@@ -1,6 +1,6 @@
 //! All steps that the engine can ask of its storage.
 //!
-//! The table in `step/rows/` is the only place in this crate that lists steps. [`Step`], its texts and the
+//! The table below is the only place in this crate that lists steps. [`Step`], its texts and the
 //! questions of [`ask`] follow from it. A step is also defined by a `.sql` file in `awa-sqlgen` and
 //! by `World::apply`; a test compares the sets. Every step runs in its own READ COMMITTED
 //! statement: it sees what had committed when it began.
@@ -35,22 +35,6 @@ use crate::yielding::YieldState;
 
 mod gate;
 mod properties;
-mod rows {
-    pub(super) mod activation;
-    pub(super) mod activity;
-    pub(super) mod attempts;
-    pub(super) mod carry;
-    pub(super) mod content;
-    pub(super) mod dead_letters;
-    pub(super) mod leases;
-    pub(super) mod limits;
-    pub(super) mod promises;
-    pub(super) mod recovery;
-    pub(super) mod releases;
-    pub(super) mod schedules;
-    pub(super) mod storage;
-    pub(super) mod workers;
-}
 mod table;
 mod text;
 
@@ -59,9 +43,666 @@ pub use crate::compat::plan_text;
 
 pub use gate::Gate;
 use properties::{PLAIN, Properties};
-use table::{steps, table};
+use table::steps;
 pub(crate) use text::If;
 use text::{Floored, Listed, Paused, listed};
 
-// Released variants keep their order, so new steps go after `recovery`.
-table! { [storage attempts recovery activation leases dead_letters promises schedules carry workers limits activity content releases] }
+// Released variants keep their order, so new steps go at the end.
+steps! {
+    // --- Rings ---
+    /// Lock the ring's cursor for the rest of the transaction: rotation and prune exclude one
+    /// another through it (`R032-13`). Waits.
+    LockRing { ring: Ring } -> Locked [long_work, waits]: "lock the {ring} ring";
+    /// Read the ring and the clock.
+    ObserveRing { ring: Ring } -> RingObserved [reads]: "observe the {ring} ring";
+    /// Lock the slot's row for the rest of the transaction (`R032-14`). Waits.
+    LockSlot { ring: Ring, slot: Slot } -> Locked [waits]: "lock {slot} of the {ring} ring";
+    /// Keep writers out of the queue slot's ready rows, retryable history and hidden completions;
+    /// readers and claims go on.
+    ExcludeWriters { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
+        "keep writers out of {slot}, waiting {timeout_ms} ms at most";
+    /// Keep everyone out of all children of the slot, in lock order.
+    Exclude { ring: Ring, slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
+        "keep everyone out of {slot} of the {ring} ring, waiting {timeout_ms} ms at most";
+    /// Ask whether a gate is held.
+    Probe { gate: Gate } -> Probed [reads]: "probe for {gate}";
+    /// Count the claims in the claim ring's slot. Until a prune, claims and closures only grow:
+    /// while the number is the same, a slot that was proved to hold nothing open still holds
+    /// nothing open.
+    CountClaims { slot: Slot } -> ClaimsCounted [reads]: "count the claims in {slot}";
+    /// Count the unclaimed jobs in the queue slot, and find the oldest.
+    MeasureWaiting { slot: Slot } -> WaitingMeasured [reads]: "measure the waiting jobs of {slot}";
+    /// Count what prune would do to the queue slot's terminal rows: the first of the two readings
+    /// that must agree before COMMIT; and compare the slot's counters with them.
+    SurveyTerminal { slot: Slot, cutoff: Option<Cutoff> } -> Surveyed [reads]:
+        "survey the terminal rows of {slot}, {}", Floored(*cutoff);
+    /// Insert a wide copy of every failure inside the floor into the segment `to`, under its own
+    /// position, and append its delta there (`R032-03` to `R032-05`). Those of queues that keep dead letters go to the open
+    /// slot of these.
+    CarryForward { from: Slot, to: Segment, cutoff: Cutoff } -> Carried:
+        "carry failures of {from} to {to}, {cutoff}";
+    /// Move completed jobs of queues that keep them to the open slot of dead letters, with their bodies and deltas. Under
+    /// `ExcludeWriters`. About `limit` jobs: the rows that have them are moved whole.
+    MoveCompleted { from: Slot, limit: i64 } -> Carried: "move {limit} completed jobs of {from} to the dead letters";
+    /// Append the unclaimed jobs of the slot to the segment `to`, each under its own position; none
+    /// of them, if claims would pass one over (H73). Only between `Exclude` and `Truncate`:
+    /// otherwise a job could be claimed twice.
+    CarryWaiting { from: Slot, to: Segment } -> WaitingCarried:
+        "carry waiting jobs of {from} to {to}";
+    /// Add the rows that are truncated and not carried to the permanent counts, by scanning the
+    /// rows themselves (`R032-06`).
+    FoldRollup { slot: Slot, cutoff: Option<Cutoff> } -> Folded:
+        "fold the terminal rows of {slot} into the rollups, {}", Floored(*cutoff);
+    /// Truncate every child of the slot and forget its folded counters.
+    Truncate { ring: Ring, slot: Slot } -> Truncated: "truncate {slot} of the {ring} ring";
+    /// Write the state `pruned`: only after `Exclude` and `Truncate` in this transaction.
+    MarkPruned { ring: Ring, slot: Slot } -> Marked: "mark {slot} of the {ring} ring pruned";
+    /// Seal one segment, open the next and move the cursor.
+    Rotate { ring: Ring, seal: Segment, open: Segment } -> Marked:
+        "rotate the {ring} ring: seal {seal}, open {open}";
+    /// Measure the ring's slots for its policy; the cutoff decides which failures would be carried.
+    ObserveLoads { ring: Ring, cutoff: Option<Cutoff> } -> LoadsObserved [reads]:
+        "measure the slots of the {ring} ring, {}", Floored(*cutoff);
+
+    // --- Terminal counters ---
+    /// Find the slots that have pending deltas (`R026-24`); those of dead letters from
+    /// [`DEAD_LETTER_DELTAS_MIN`](crate::limits::DEAD_LETTER_DELTAS_MIN) on.
+    FindDeltas -> SlotsFound [reads]: "find slots with pending deltas";
+    /// Keep everyone out of the slot's pending deltas.
+    ExcludeDeltas { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
+        "keep everyone out of the deltas of {slot}, waiting {timeout_ms} ms at most";
+    /// Add the slot's pending deltas to its folded counters, in key order.
+    FoldDeltas { slot: Slot } -> DeltasFolded: "fold the deltas of {slot}";
+    /// Truncate the slot's pending deltas, once they are in the folded counters.
+    TruncateDeltas { slot: Slot } -> Truncated: "truncate the deltas of {slot}";
+    /// Keep writers out of retryable history and everyone out of all counters.
+    ExcludeCounters { timeout_ms: u32 } -> Locked [locks_tables]:
+        "keep everyone out of the counters, waiting {timeout_ms} ms at most";
+    /// Recompute the folded counters from retryable history (`R026-26`): pending deltas are in them, and
+    /// must be truncated in the same transaction.
+    RebuildCounters -> Rebuilt: "rebuild the counters";
+    /// Record whether folded counters and pending deltas can be trusted (`R026-26`).
+    SetTrust { trusted: bool } -> Marked:
+        "{} the counters", if *trusted { "trust" } else { "distrust" };
+    /// The exact counts of a queue, in this one statement (`R026-23`).
+    ReadCounts { queue: QueueName } -> Counted [reads]: "count queue {queue}";
+    /// How many failures of the queue left the ring past the floor, ever (`R032-08`).
+    ReadPrunedFailed { queue: QueueName } -> PrunedFailed [reads]:
+        "read pruned failures of queue {queue}";
+
+    // --- Queues and enqueue ---
+    /// Create the queue's missing lanes.
+    DeclareQueue { queue: QueueName, shards: i16 } -> LanesFound:
+        "declare queue {queue} with {shards} shards";
+    /// The queue's lanes; none if it was never declared.
+    FindLanes { queue: QueueName } -> LanesFound [any_snapshot, reads]:
+        "find the lanes of queue {queue}";
+    /// Append jobs to their lanes in the open segment, which may be stale: transaction id first,
+    /// positions second, rows third (docs/VISIBILITY.md, section 3). Ids in the order of `jobs`.
+    EnqueueReady { jobs: Vec<NewJob> } -> Enqueued [any_snapshot]:
+        "enqueue {} jobs", jobs.len();
+    /// The open segment of the queue ring, without a lock.
+    ReadCursor -> CursorRead [any_snapshot, reads]: "read the cursor";
+    /// Append jobs as `EnqueueReady` does, by a bulk copy into a segment read before.
+    CopyReady { to: Segment, jobs: Vec<NewJob> } -> Copied [any_snapshot]:
+        "copy {} jobs to {to}", jobs.len();
+    /// Store jobs until their `run_at`. Ids in the order of `jobs`.
+    EnqueueDeferred { jobs: Vec<(NewJob, Instant)> } -> Enqueued [any_snapshot]:
+        "defer {} jobs", jobs.len();
+    /// Move up to `limit` due jobs to new positions in their lanes, skipping rows that another promotion
+    /// holds. Lanes share the limit equally; within a lane, the oldest `run_at` comes first.
+    PromoteDue { limit: i64 } -> Promoted: "promote up to {limit} due jobs";
+    /// When the next deferred job is due, and whether requests of callers wait.
+    ReadNextDue -> NextDue [reads]: "read when the next job is due";
+    /// Notify sleeping workers that these lanes have jobs.
+    Wake { lanes: Vec<LaneId> } -> Woken [any_snapshot]: "wake {}", Listed(lanes);
+    /// Notify workers that the lanes of those transactions that have committed have jobs.
+    WakeCommitted { waiting: Vec<(Xid, Vec<LaneId>)> } -> StillOpen [any_snapshot]:
+        "wake workers for {} transactions that may have committed", waiting.len();
+
+    // --- Unique keys ---
+    /// Find the jobs that hold these keys, by the state of each job now: it may have moved or ended. Also
+    /// those that run and have given their key free. Others' tables are not locked for longer than the step takes.
+    FindHolders { keys: Vec<JobKey> } -> HoldersFound [reads]: "find the jobs that hold {} unique keys", keys.len();
+    /// Find the jobs that hold these keys, and lock the others for the rest of the transaction. Waits for
+    /// each other transaction that has locked one of them, and then looks again: only when that has ended is it
+    /// known who holds the key (H48). Keys that turn out to be held are not locked.
+    TakeKeys { keys: Vec<JobKey>, wait_ms: u32 } -> HoldersFound [waits]:
+        "take {} unique keys, waiting {wait_ms} ms at most for each", keys.len();
+    /// Enqueue jobs as `EnqueueReady` and `EnqueueDeferred` do, and give them their keys, which this
+    /// transaction has taken, and the call its token: one step, so that no job is ever without them.
+    EnqueueKeyed { jobs: Vec<KeyedNewJob>, token: Option<KeptToken> } -> KeyedEnqueued:
+        "enqueue {} jobs with unique keys{}", jobs.len(),
+        if token.is_some() { " and a token" } else { "" };
+    /// Read the jobs that a call with this token was given and has returned, if its time is not over.
+    ReadToken { token: JobKey } -> TokenRead: "read the jobs of a repeated enqueue";
+    /// Let this attempt run, of a job that runs in turn with others of its key: unless it has ended, another attempt that was let run is
+    /// still open, or the job is `replaced` by the newest job of the key. Locks the key, and then looks: so the
+    /// answer is right until this transaction ends (H80).
+    TakeTurn { key: JobKey, of: Receipt, replaced: bool, wait_ms: u32 } -> TurnTaken [waits]:
+        "let {} run in the turn of its key", of.job;
+    /// Let those of the keys that are held for a time be held only until their jobs have ended. Gives them, with their jobs.
+    FreeKeys { keys: Vec<JobKey> } -> HoldersFound [waits]: "free {} unique keys that are held for a time", keys.len();
+    /// Look at up to `limit` keys beyond `after`, and delete those whose job can never hold them again.
+    /// Leaves out those that others have locked.
+    ForgetKeys { after: Option<JobKey>, limit: i64 } -> KeysForgotten:
+        "delete unused ones of {limit} unique keys{}", If(" after ", after.as_ref());
+
+    // --- Claim ---
+    /// Lock the lane for the rest of the transaction: claim, cancel and move exclude one another
+    /// (law 10). A statement of its own, before the one that decides. Waits as `Fence` does.
+    LockLane { lane: LaneId } -> Locked [waits]: "lock {lane}";
+    /// Lock the lane in the same way if no other session has it or waits for it.
+    TryLane { lane: LaneId } -> Tried: "lock {lane} if it is free";
+    /// Read the last position drawn by anyone, 0 if none was, and the queue ring's state, as they
+    /// are now and not as the snapshot has them. Before this transaction has an id. Also read whether
+    /// the lane's queue is paused: the claim that follows does nothing then. And whether requests of callers wait.
+    ReadPosition { lane: LaneId } -> PositionRead: "read the last position, and if {lane} is paused";
+    /// Take unclaimed visible rows above the window's low bound in lane order, up to `limit` rows
+    /// or `bytes_max` bytes of args and payloads, and write their evidence and receipts (`R026-05`,
+    /// `R026-09`). Does nothing if this transaction has not locked the lane, or found it paused. An empty claim writes
+    /// nothing. If [`Window::only`] gives a segment, the claim searches only that one, and does
+    /// nothing if the ring's state has changed since. The receipts name `worker`.
+    ClaimReady {
+        lane: LaneId, window: Window, limit: u16, bytes_max: i64, deadline: Option<Span>, worker: Option<WorkerId>
+    } -> Claimed:
+        "claim up to {limit} jobs or {bytes_max} bytes of {lane} {window}{}{}",
+        If(", due in ", deadline.as_ref()), If(" for ", worker.as_ref());
+    /// Read the id of this transaction, if it has one.
+    ReadOwnXid -> OwnXid [any_snapshot]: "read the own transaction id";
+    /// Find the lanes that hold an unclaimed visible row above their window's low bound: one
+    /// statement for all lanes of a worker that waits (H43). Lanes of paused queues are named, and
+    /// not searched. Reads only.
+    PollLanes { lanes: Vec<(LaneId, Window)> } -> Polled [reads]: "poll {} lanes", lanes.len();
+    /// Fail those of the lane's next `limit` unclaimed jobs that no claim can take, because an
+    /// attempt or a lease can't be counted or a text is too long (H87). Their args aren't sent to
+    /// anybody. Under `LockLane`.
+    FailUnclaimable { lane: LaneId, limit: u16 } -> Moved:
+        "fail what can't be claimed of the next {limit} jobs of {lane}";
+
+    // --- Ways out of an attempt ---
+    /// Take the fences of these claims for the rest of the transaction, in ascending order
+    /// (`R026-08`, law 8). Waits for a second at most; later steps of the transaction wait for
+    /// less, because others need the fences meanwhile.
+    Fence { batches: Vec<BatchId> } -> Locked [waits]: "fence {}", Listed(batches);
+    /// Take the attempt's own lock and share its claim's fence, for the rest of a transaction that ends or changes this
+    /// attempt alone: others of the claim may do the same meanwhile. Waits as `Fence` does. Answers whether the claim is
+    /// there and is `worker`'s: the connection may lead to another database.
+    FenceAttempt { receipt: Receipt, worker: Option<WorkerId> } -> Tried [waits]:
+        "lock {} and share its claim's fence", receipt.id();
+    /// Let the next ends of this transaction leave this progress in their jobs' payloads, as JSON text; without one, what
+    /// `SaveProgress` has stored. Attempts that succeed leave none.
+    LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked:
+        "leave the progress of {} attempts", of.len();
+    /// Limit each lock wait of the transaction's later steps to a moment.
+    WaitBriefly -> Marked [reads]: "wait briefly for locks";
+    /// Close attempts as successes on the compact path; those whose proof fails, that are closed or
+    /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
+    CompleteCompact { receipts: Vec<Receipt> } -> Closed:
+        "complete {} attempts compactly", receipts.len();
+    /// Close attempts on the general path: retryable history with its delta, or deferral; stale ones
+    /// are left alone. Failures of queues that keep dead letters go to the ring of these. An attempt
+    /// with a request to cancel it is not followed by another.
+    CloseAttempts { exits: Vec<Exit> } -> Closed: "close {} attempts", exits.len();
+    /// Close attempts that their worker stopped, and append their jobs to their lanes again in the open
+    /// segment, the attempt not counted: due as before, with the same errors. Stale ones, those
+    /// whose body is missing and those to be cancelled are left alone.
+    HandBack { receipts: Vec<Receipt> } -> Closed: "hand back {} attempts", receipts.len();
+
+    /// Find open attempts whose deadline has passed, up to `limit`, the longest overdue first
+    /// (`R026-14`), except those of the claims in `except`. Takes the fences of their claims that
+    /// are free: workers that wait for one go first.
+    FindOverdue { limit: i64, except: Vec<BatchId> } -> Overdue:
+        "find up to {limit} overdue attempts{}", If(" but for ", listed(except));
+
+    // --- Worker processes ---
+    /// Record a heartbeat of a worker process, enter the process if it isn't known, and find the
+    /// requests to cancel its attempts. Doesn't wait for the disk.
+    Beat { process: WorkerProcess } -> Beaten [waits]: "record a heartbeat of {}", process.worker;
+    /// Store the progress of the worker's attempts, in case it dies, as JSON text; `None` deletes it. Answers whether the worker
+    /// is known: otherwise nothing is stored, because all of it goes when the worker is removed. Doesn't wait for the disk.
+    SaveProgress { worker: WorkerId, of: Vec<(Receipt, Option<String>)> } -> Tried [waits]:
+        "store the progress of {} attempts of {worker}", of.len();
+    /// Store the run and waiting times that the worker reports, once for each number, and delete reports that are older than an hour.
+    ReportTimes { worker: WorkerId, report: i64, of: Vec<KindTimes> } -> Marked [waits]:
+        "store report {report} of {worker}, with the times of {} kinds of jobs", of.len();
+    /// Sum the times that workers have reported within this span, by queue and kind.
+    ReadTimes { within: Span } -> TimesRead [reads]: "sum the times that were reported within {within}";
+    /// Find workers whose last heartbeat is longer ago than `after`, or seems to lie ahead because
+    /// the clock was set back.
+    FindSilent { after: Span } -> SilentFound [reads]: "find workers that were silent for {after}";
+    /// List all worker processes, with the time since the last heartbeat of each.
+    ListWorkers -> WorkersListed [reads]: "list all workers";
+    /// Find open attempts of a worker as `FindOverdue` does, whatever their deadline is. Reads all claims: they have no index by worker.
+    FindAbandoned { worker: WorkerId, limit: i64, except: Vec<BatchId> } -> Overdue:
+        "find up to {limit} open attempts of {worker}{}", If(" but for ", listed(except));
+    /// Lock the worker's row if its last heartbeat is still the one at `beat_at`: the next one waits for the end of the transaction.
+    LockSilent { worker: WorkerId, beat_at: Instant } -> Tried [waits]:
+        "lock {worker} if it is still silent";
+    /// Remove a worker process that has ended, with the progress of its attempts.
+    RemoveWorker { worker: WorkerId } -> Marked [waits]: "remove {worker}";
+
+    // --- Cancelling attempts ---
+    /// Find the open attempt of a job, and the request to cancel it.
+    FindAttempt { job: JobId } -> AttemptFound [reads]: "find the open attempt of job {job}";
+    /// Append requests to cancel attempts, and notify their workers; those that have ended are left
+    /// alone. Under `Fence`, so that each end of an attempt sees its request.
+    RequestCancel { receipts: Vec<Receipt>, grace: Span } -> CancelsFound:
+        "request that {} attempts are cancelled, with a grace of {grace}", receipts.len();
+    /// Find requests whose attempts are to be ended by force, up to `limit`, those that are due first.
+    FindDueCancels { limit: i64 } -> CancelsFound [reads]: "find up to {limit} requests to cancel that are due";
+    /// Remove the requests to cancel these attempts.
+    RemoveCancels { receipts: Vec<Receipt> } -> Marked: "remove {} requests to cancel", receipts.len();
+
+    /// Find the requests to cancel these attempts.
+    FindCancels { receipts: Vec<Receipt> } -> CancelsFound [reads]: "find the requests to cancel {} attempts", receipts.len();
+
+    // --- Requests of callers ---
+    /// Append requests for a worker to run after the COMMIT.
+    AppendRequests { asked: Vec<(JobId, Asked)> } -> RequestsAppended [any_snapshot]:
+        "request that {} jobs are cancelled or retried", asked.len();
+    /// Find requests that wait beyond `after`, of each job the first, and up to `limit`, oldest first. Or, if jobs are named, all
+    /// requests for these.
+    FindRequests { of: Vec<JobId>, after: RequestId, limit: i64 } -> RequestsFound [reads]: "find up to {limit} requests of callers";
+    /// Remove requests, and store their outcomes. Those that are gone already are not counted.
+    SettleRequests { outcomes: Vec<(RequestId, RequestOutcome)> } -> RequestsSettled [waits]:
+        "settle {} requests of callers", outcomes.len();
+    /// Delete outcomes that are older than `after`, from the `limit` oldest.
+    ForgetRequests { after: Span, limit: i64 } -> Marked: "forget requests of callers after {after}";
+
+    // --- Schedules ---
+    /// Read the clock and all schedules, by name.
+    ReadSchedules -> SchedulesRead [reads]: "read all schedules";
+    /// Store a schedule if it is as it was read: with this revision, or missing if that is 0. Waits for others that change it, and
+    /// locks it for the rest of the transaction (H82). Answers whether it was stored.
+    StoreSchedule { schedule: Schedule } -> Tried [waits]:
+        "store schedule {}, next due at {}", schedule.name, schedule.next_at;
+    /// Remove a schedule. Answers whether there was one.
+    RemoveSchedule { name: String } -> Tried [waits]: "remove schedule {name}";
+
+    // --- Operators ---
+    /// Pause a queue, or all queues. Replaces an earlier pause of the same unless that lasts as long.
+    PauseQueue { queue: Option<QueueName>, until: Option<Instant>, by: String, reason: String } -> Marked [waits]:
+        "pause {}{}: {by}, {reason}", Paused(queue.as_ref()), If(" until ", until.as_ref());
+    /// End the pause of a queue, or the one of all queues, and return it.
+    ResumeQueue { queue: Option<QueueName> } -> PausesRead [waits]: "resume {}", Paused(queue.as_ref());
+    /// Read all pauses that hold now.
+    ReadPauses -> PausesRead [reads]: "read which queues are paused";
+    /// List all queues with the number of workers that have sent a heartbeat within `silent_after`, and the job that waits longest.
+    ListQueues { silent_after: Span } -> QueuesListed [reads]: "list all queues";
+    /// Have a queue keep dead letters from now on, or not: the jobs that fail for good are written to slots of their own, with their
+    /// bodies. Those that have failed stay where they are. Or have it keep its `completed` jobs as long, too.
+    KeepDeadLetters { queue: QueueName, on: bool, completed: bool } -> Marked [waits]:
+        "{} {} of queue {queue}", if *on { "keep" } else { "don't keep" },
+        if *completed { "completed jobs" } else { "dead letters" };
+    /// Find the job's location.
+    LocateJob { job: JobId } -> Located [reads]: "locate job {job}";
+    /// Find those of the jobs that wait in lanes, by lane and position.
+    LocateReady { jobs: Vec<JobId> } -> ReadyLocated [reads]: "locate {} jobs in lanes", jobs.len();
+    /// Spend unclaimed positions and write their jobs' wide `cancelled` rows (`R026-18`). Leaves out rows that were
+    /// claimed meanwhile, and those beyond the first 16 MB. Under `LockLane`.
+    TombstoneReady { slot: Slot, lane: LaneId, positions: Vec<LaneSeq> } -> Moved:
+        "tombstone {lane}{}{} in {slot}", If(" ", positions.first()),
+        If(" and others, in all ", Some(positions.len()).filter(|n| *n > 1));
+    /// Take a deferred job away and write its wide `cancelled` row (`R026-18`).
+    CancelDeferred { job: JobId } -> Moved: "cancel deferred job {job}";
+    /// Move a deferred job to a new position in its lane, whenever it is due.
+    PromoteJob { job: JobId } -> Moved: "run deferred job {job} now";
+    /// Give a deferred job another time, or another lane.
+    ChangeDeferred { job: JobId, run_at: Option<Instant>, to: Option<LaneId> } -> Moved:
+        "change deferred job {job}{}{}", If(" to run at ", run_at.as_ref()), If(", to ", to.as_ref());
+    /// Move up to `limit` unclaimed jobs of a lane, at positions from `first` to `last`, to new positions in the lane `to`.
+    /// Under `LockLane` of the first lane.
+    MoveReady { from: LaneId, to: LaneId, first: LaneSeq, last: LaneSeq, limit: i64 } -> Moved:
+        "move up to {limit} jobs of {from} from {first} to {last} to {to}";
+    /// Find matching retryable history, oldest job first; rows beyond `after` only.
+    MatchTerminal { filter: TerminalFilter, after: Option<JobId>, limit: i64 } -> Matched [reads]:
+        "match up to {limit} terminal rows of {filter}{}", If(" after job ", after.as_ref());
+    /// Move these rows to new positions in their lanes with `attempt` 0 and append their negative
+    /// deltas; rows that are gone or whose body is missing stay out (`R026-19`, `R026-22`). `args`, as JSON text, replace
+    /// those of the jobs. `keyed`: only the jobs with unique keys, which `RetakeKeys` has locked and which they hold again; otherwise only the others.
+    RetryTerminal { rows: Vec<TerminalRef>, args: Option<String>, keyed: bool } -> Moved:
+        "retry {} terminal rows{}{}", rows.len(), if *keyed { " that have unique keys" } else { "" },
+        if args.is_some() { " with other args" } else { "" };
+    /// Lock the unique keys of these rows' jobs for the rest of the transaction, so that they get them again, and find the keys that
+    /// others hold by now. Waits a moment for other transactions.
+    RetakeKeys { rows: Vec<TerminalRef> } -> KeysRetaken [waits]: "take the unique keys of {} terminal rows again", rows.len();
+    /// Delete these rows from retryable history and append their negative deltas.
+    DiscardTerminal { rows: Vec<TerminalRef> } -> Moved: "discard {} terminal rows", rows.len();
+    /// Hide a compact success; its receipt stays closed (`R026-17`).
+    HideCompleted { slot: Slot, lane: LaneId, lane_seq: LaneSeq } -> Moved:
+        "hide the success {lane} {lane_seq} in {slot}";
+    /// Load a whole job. A lost body is a fault.
+    LoadJob { job: JobId } -> JobLoaded [reads]: "load job {job}";
+    /// Read a page of jobs; one that can't be read doesn't hide the others.
+    ListJobs { filter: ListFilter } -> JobsListed [reads]: "list {filter}";
+    /// Read a number above which no job has its id yet.
+    ReadLastId -> LastIdRead [reads]: "read the last id of a job";
+    /// Have each later step of the transaction fail once it has run for this long.
+    LimitTime { limit: Span } -> Marked [reads]: "give each step {limit}";
+
+    // --- Jobs that kill their worker ---
+    /// Store the worker's start marker, replacing any other: it runs this suspect. Answers whether the worker is known; otherwise
+    /// nothing is stored. Waits for the disk.
+    MarkStarted { worker: WorkerId, receipt: Receipt } -> Tried [waits]: "mark job {} as started by {worker}", receipt.job;
+    /// Remove the worker's start marker if it still names this attempt.
+    ClearStarted { worker: WorkerId, receipt: Receipt } -> Marked [waits]: "clear the start marker of job {} on {worker}", receipt.job;
+    /// Read the earlier deaths of these attempts' jobs, and their workers' start markers. Omits claims without a worker.
+    ReadDeaths { receipts: Vec<Receipt> } -> DeathsRead: "read the worker deaths of {} attempts", receipts.len();
+    /// Store deaths in the payloads of the jobs that this transaction has deferred by closing these attempts.
+    RecordDeaths { of: Vec<(Receipt, Deaths)> } -> Marked: "record the worker deaths of {} jobs", of.len();
+
+    // --- Receipts that may predate a failover ---
+    /// Take fences as `Fence` does. Later steps of the transaction treat receipts of these claims, each
+    /// named once, as stale unless the stored claim has the same time.
+    FenceClaims { batches: Vec<BatchId>, claims: Vec<ClaimId> } -> Locked [waits]:
+        "fence {} and expect the times of {} claims", Listed(batches), claims.len();
+    /// The same as `FenceAttempt`, and the claim must have the attempt's time.
+    FenceClaimedAttempt { attempt: AttemptId, worker: Option<WorkerId> } -> Tried [waits]:
+        "lock {} and share the fence of {}", attempt.receipt.id(), attempt.claim();
+    /// The same as `SaveProgress`, but store values only for claims that exist, and delete only the worker's own.
+    SaveClaimedProgress { worker: WorkerId, of: Vec<(AttemptId, Option<String>)> } -> Tried [waits]:
+        "store the progress of {} attempts of {worker} whose claims exist", of.len();
+    /// Find the claims that do not exist: a failover lost them, or they were pruned.
+    FindLostClaims { claims: Vec<ClaimId> } -> ClaimsFound [reads]: "find which of {} claims are lost", claims.len();
+    /// Find all open attempts of a worker, and take no fence. Reads all claims.
+    FindOpenAttempts { worker: WorkerId } -> AttemptsFound [reads]: "find the open attempts of {worker}";
+    /// Find the requests to cancel a worker's attempts.
+    FindWorkerCancels { worker: WorkerId } -> WorkerCancelsFound [reads]: "find the requests to cancel attempts of {worker}";
+
+    // --- Stored retention ---
+    /// Read the stored retention.
+    ReadRetention -> RetentionRead [reads]: "read the stored retention";
+    /// Exclude other changes to the stored retention for the rest of the transaction.
+    LockRetention { timeout_ms: u32 } -> Locked [locks_tables]:
+        "lock the stored retention, waiting {timeout_ms} ms at most";
+    /// Store the retention of failed jobs or of dead letters, under `LockRetention`. `None` removes it, unless the step `only_raises`.
+    StoreRetention { dead_letters: bool, span: Option<Span>, only_raises: bool } -> Marked:
+        "{} the retention of {}{}", if *only_raises { "raise" } else { "reset" },
+        if *dead_letters { "dead letters" } else { "failed jobs" }, If(" to ", span.as_ref());
+
+    // --- Unique keys, continued ---
+    /// Take the token and the distinct keys of these jobs as `TakeKeys` does, and enqueue the jobs whose keys are free. The
+    /// token's `told` names jobs by their index in `jobs`. With `shares`, held keys that coalesce jobs are share-locked for the
+    /// rest of the transaction, so that `AwaitProducers` waits for it.
+    EnqueueUnique { jobs: Vec<KeyedNewJob>, token: Option<KeptToken>, wait_ms: u32, shares: bool }
+        -> UniqueEnqueued [waits, self_contained]:
+        "enqueue {} jobs with unique keys{}, unless they exist", jobs.len(),
+        if token.is_some() { " and a token" } else { "" };
+    /// Wait until no other transaction has locked the key, and lock it; do nothing if a newer job has the key.
+    AwaitProducers { key: JobKey, job: JobId, wait_ms: u32 } -> Locked [waits]:
+        "wait {wait_ms} ms at most for the producers of job {job}";
+
+    // --- Scheduled jobs ---
+    /// Store jobs as `EnqueueDeferred` does, with run times on the database's clock. If any job is already due, store none.
+    EnqueueScheduled { jobs: Vec<(NewJob, DueTime)> } -> Enqueued [any_snapshot]:
+        "schedule {} jobs, unless one is due", jobs.len();
+
+    // --- Yielding to backups ---
+    /// Make the next `FindReaders` see sessions that began during this transaction.
+    RefreshActivity -> Marked: "refresh the list of sessions";
+    /// Find the holds, dumps and standbys that a truncation could harm.
+    FindReaders -> ReadersFound: "find holds, dumps and standbys";
+    /// Read the stored state of yielding, and what its bounds are compared with.
+    ReadYields -> YieldsRead: "read the state of yielding";
+    /// Replace the stored state of yielding.
+    StoreYields { state: YieldState } -> Marked [waits]: "store the state of yielding";
+    /// Count a truncation, so that a dump with an older snapshot can be recognised. The last step before COMMIT.
+    CountTruncation -> Marked: "count a truncation";
+
+    // --- Windows behind a pooler ---
+    /// Read the identity of the server's history. If the step `creates`, it stores a new marker where a crash or a failover
+    /// has removed it; otherwise it writes nothing.
+    ReadHistory { creates: bool } -> HistoryRead:
+        "{} the identity of the server's history", if *creates { "read or create" } else { "read" };
+
+    // --- Overviews ---
+    /// Read what `ReadCounts` does for each of these queues, from one snapshot. Omits queues that were never declared.
+    ReadManyCounts { queues: Vec<QueueName> } -> ManyCounted [reads]: "count {} queues", queues.len();
+
+    // --- Leadership ---
+    /// Limit the transaction's lock waits to a second, and let its commit return before it is durable.
+    PrepareLease -> Executed [reads]: "prepare to ask for the lease of leadership";
+    /// Take or renew the lease of leadership, unless another process holds it. A zero `lease` gives it up.
+    TakeLease { holder: i64, lease: Span } -> LeaseTaken [waits]: "ask for the lease of leadership for {lease}";
+    /// Read whether `holder` has the lease of leadership. Locks nothing.
+    CheckLease { holder: i64 } -> LeaseChecked [reads]: "ask whether this process leads";
+
+    // --- Copies of a database ---
+    /// Read whether the installation belongs to the database that it is in.
+    ReadHome -> HomeRead [reads]: "ask whether the database is a copy";
+    /// Record that the installation belongs to this database. Must not run inside a savepoint.
+    AcceptCopy -> Executed: "accept a copy";
+    /// Approve copies that are first used within a day, unless this database is an unaccepted copy.
+    ExpectCopies -> CopiesExpected: "accept copies in advance";
+
+    // --- Sequences that went back (H73) ---
+    /// Lift the role's time limits for the rest of the transaction, and limit its lock waits to 5 s.
+    PrepareRepair -> Executed [long_work, reads]: "prepare to read whole slots";
+    /// Find the sequences that are behind their rows. Locks nothing.
+    FindBehind -> BehindFound [reads]: "compare sequences with their rows";
+    /// Make the sequence that names the open segment agree with the queue ring's cursor. Under `LockRing`.
+    RestoreOpenSegment -> Executed: "restore the sequence of the open segment";
+    /// Advance the sequences that are behind their rows, which no rollback undoes. Under `LockRing`.
+    AdvanceSequences -> BehindFound: "move sequences forwards";
+    /// Assign this transaction an id: transactions with later ids see the sequences as they are now.
+    DrawWitness -> WitnessDrawn: "allocate a transaction id";
+    /// Read whether all transactions older than the witness have ended. Not in the witness's own transaction.
+    CheckWitness { witness: Witness } -> WitnessChecked [reads]: "ask for open transactions";
+    /// Count, by lane, the unclaimed jobs of the slot whose positions count as spent.
+    FindPassedOver { slot: Slot } -> PassedOverFound [reads]: "look for jobs in {slot} that were passed over";
+    /// Read whether the slot's row at `position` is unclaimed although another slot's evidence covers it.
+    CheckPassedOver { slot: Slot, position: LaneSeq } -> PassedOverChecked [reads]:
+        "ask whether {position} in {slot} was passed over";
+    /// Requeue the jobs that `FindPassedOver` counts, or none if they can't be identified. Under `LockRing` and `LockLane`.
+    RequeuePassedOver { slot: Slot, lane: LaneId } -> JobsRequeued: "requeue passed-over jobs of {lane} in {slot}";
+
+    // --- Activation ---
+    /// Activate the installation, and exclude `Deactivate` for the rest of the transaction. Writes nothing if it is activated
+    /// already. Otherwise fails with `UserError::OlderPrograms` while an older program works or leads.
+    Activate -> Executed [any_snapshot, waits]: "activate the installation";
+    /// Read whether the installation is activated.
+    ReadActivation -> ActivationRead [reads]: "read whether the installation is activated";
+    /// Wait briefly for transactions that ran `Activate`, then remove the activation unless a feature is in use.
+    Deactivate -> Deactivated [waits]: "deactivate the installation";
+
+    // --- Materialized leases ---
+    /// Give an open attempt a lease in the open lease slot, replacing its previous lease (`R026-08`). The deadline becomes at
+    /// least `span` from now, unless the claim has none. Without a `state`, the attempt keeps its own. Under the claim's fence.
+    MaterializeLease { receipt: Receipt, span: Span, state: Option<crate::LeaseState> } -> LeaseMaterialized [waits]:
+        "lease {} for {span}{}", receipt.id(), If(", as ", state.as_ref());
+    /// Leave the stored progress of overdue attempts, as `LeaveProgress` does, and make later steps of the transaction skip
+    /// claims in which one of them has been extended since the snapshot of `FindOverdue`. Under the claims' fences.
+    ConfirmOverdue { receipts: Vec<Receipt> } -> Marked:
+        "confirm that {} attempts are overdue, and leave their progress", receipts.len();
+
+    // --- Dead letters ---
+    /// Find failed jobs in the queue ring that match the filter and, if given, are among `jobs`; oldest job first, beyond `after`.
+    MatchFailed { jobs: Option<Vec<JobId>>, filter: crate::JobFilter, after: Option<JobId>, limit: i64 } -> Matched [reads]:
+        "match up to {limit} failures that are not dead letters{}", If(" after job ", after.as_ref());
+    /// Move these failures from the queue ring to the open slot of dead letters, as wide rows, and append both deltas (`R026-17`,
+    /// `R026-22`). Skips rows that are gone, already moved, or without a body.
+    MoveFailed { rows: Vec<TerminalRef> } -> Moved: "move {} failures to the dead letters", rows.len();
+
+    // --- Writing promises ---
+    /// Enqueue jobs with their registrations, hooks and needs, and activate the installation. Locks the registrations of
+    /// parents against the sweep, and an existing batch against being settled. Stores nothing if it reports an error.
+    TrackJobs { tracking: Box<Tracking> } -> JobsTracked [any_snapshot, waits]: "track {} jobs", tracking.jobs.len();
+    /// Settle a signal unless it is settled, and append a wake-up. Waits for another sender or a timeout.
+    SendSignal { token: Handle, value: String } -> SignalSent [any_snapshot, waits]: "signal job {}", token.id();
+    /// Take the locks of `FenceAttempt` in one of the worker's own transactions.
+    HoldAttempt { receipt: Receipt } -> Locked [waits]: "lock {} and share its claim's fence", receipt.id();
+    /// Store a promise of an open attempt unless it exists, and begin or settle its wait. Under the attempt's lock. Activates
+    /// the installation. Waits only a moment for an uncommitted signal.
+    WritePromise { attempt: AttemptId, entry: Entry } -> PromiseWritten [waits]:
+        "write the {} {:?} of job {}", entry.kind, entry.name, attempt.receipt.job;
+    /// Store the outcomes of distinct jobs or batches, enqueue the hooks that are due, and append a wake-up. A success is
+    /// final; another outcome yields to a higher run lease.
+    SettleJobs { settlements: Vec<Settlement> } -> Executed [waits]: "settle {} jobs", settlements.len();
+    /// Cancel a batch unless it has finished, and append a request to cancel each member that has not succeeded.
+    CancelBatch { batch: Handle, grace: Span } -> BatchCancelled [waits]: "cancel batch {} with a grace of {grace}", batch.id();
+
+    // --- Wake-ups ---
+    /// Store or replace the watches of distinct jobs or batches. They need an `AppendWakeUp` in the same transaction.
+    StoreWatches { watches: Vec<Watch> } -> Executed [waits]: "store {} watches", watches.len();
+    /// Append a wake-up for the watches on these jobs' promises.
+    AppendWakeUp { jobs: Vec<JobId> } -> Executed: "append a wake-up for {} jobs", jobs.len();
+    /// Delete up to `limit` wake-ups that no other session has taken, and return their jobs.
+    TakeWakeUps { limit: i64 } -> JobsFound: "take up to {limit} wake-ups";
+    /// Find up to `limit` watches on these jobs' settled promises, and try to lock them. For a batch, also try to lock its
+    /// registration against new members.
+    LockWatches { on: Vec<JobId>, limit: i64 } -> WatchesLocked: "lock up to {limit} due watches on {} jobs", on.len();
+    /// Find an unsettled need of each job or batch: the first after the given one, or else the first of all.
+    FindOpenNeeds { after: Vec<(JobId, JobId)> } -> NeedsFound [reads]: "find the open needs of {} jobs", after.len();
+    /// Promote the deferred jobs that still have these run leases.
+    ResumeJobs { jobs: Vec<(JobId, RunLease)> } -> Moved [waits]: "resume {} jobs", jobs.len();
+    /// Delete these jobs' watches, except where the job is still deferred with the watch's run lease. Returns the jobs
+    /// that those are watching.
+    DropWatches { jobs: Vec<JobId> } -> JobsFound: "drop the watches of {} jobs", jobs.len();
+
+    // --- Reading promises ---
+    /// Read the promises that these handles or tokens name.
+    ReadHandles { handles: Vec<Handle> } -> PromisesRead [reads]: "read the outcomes of {} jobs", handles.len();
+    /// Read the registrations of up to `limit` members of a batch, after the given id.
+    ReadMembers { batch: Handle, after: JobId, limit: i64 } -> PromisesRead [reads]:
+        "read up to {limit} members of batch {} after job {after}", batch.id();
+    /// Count a batch's members by outcome.
+    CountMembers { batch: Handle } -> MembersCounted [reads]: "count the members of batch {}", batch.id();
+    /// Read a job's promises, or the one with this name.
+    ReadJournal { job: JobId, name: Option<String> } -> PromisesRead [reads]: "read the promises of job {job}";
+    /// Read up to `limit` registrations that gate a job or batch, without their values.
+    ReadParents { job: JobId, limit: i64 } -> PromisesRead [reads]: "read up to {limit} parents of job {job}";
+    /// Read up to `limit` registrations that a job or batch gates, without their values. A member's batch is the first.
+    ReadDependants { job: JobId, limit: i64 } -> PromisesRead [reads]: "read up to {limit} dependants of job {job}";
+    /// Read the promise that a suspended job watches.
+    ReadAwaited { job: JobId } -> PromisesRead [reads]: "read what job {job} waits for";
+
+    // --- The sweep ---
+    /// Lock up to `limit` registrations that are due for review, skipping locked ones, and then locate their jobs.
+    LockDuePromises { limit: i64 } -> DuePromisesLocked: "lock up to {limit} promises that are due for review";
+    /// Delete the promises, needs, watches and hooks of these jobs, except registrations that others need. Under `LockDuePromises`.
+    ExpirePromises { jobs: Vec<JobId> } -> Executed [waits]: "expire the promises of {} jobs", jobs.len();
+    /// Set when registrations are next reviewed. Under `LockDuePromises`.
+    PostponeReviews { until: Vec<(JobId, Instant)> } -> Executed: "postpone the reviews of {} promises", until.len();
+
+    // --- Schedules ---
+    /// Read the clock and all schedules with their options, by name.
+    ReadScheduleStatuses -> ScheduleStatusesRead [reads]: "read all schedules with their options";
+    /// The same as `StoreSchedule`, with the options. Only this step may change the last job of a schedule that skips.
+    StoreScheduleStatus { status: crate::ScheduleStatus } -> Tried [waits]:
+        "store schedule {}, which is {}", status.schedule.name, status.state();
+    /// Record that a worker fires schedules. Writes nothing if that is known, or if the worker is not.
+    MarkFiring { worker: WorkerId } -> Executed [waits]: "record that {worker} fires schedules";
+
+    // --- Removed queues ---
+    /// The same as `FindLanes`, but find none if the queue is marked as removed.
+    FindOpenLanes { queue: QueueName } -> LanesFound [any_snapshot, reads]: "find the lanes of queue {queue}, unless it is removed";
+    /// Clear a declared queue's mark of removal if a job has arrived since. Returns whether the queue accepts jobs.
+    ReopenQueue { queue: QueueName } -> Tried: "reopen queue {queue} if a job has arrived";
+    /// Mark a queue as removed, with its number of finished and pruned jobs. `None` clears the mark.
+    MarkRemoved { queue: QueueName, finished: Option<i64> } -> Executed [waits]:
+        "mark queue {queue} as {}", if finished.is_some() { "removed" } else { "declared" };
+    /// Read the marks of removal, by queue.
+    ReadRemovals -> RemovalsRead [reads]: "read the removed queues";
+
+    // --- Carried receipts ---
+    /// Find the open receipts of the claim slot and take their fences, without waiting. Returns none unless all can be carried:
+    /// the installation is activated, they are few, no older worker claimed any of them, and every fence is free.
+    FenceOpenReceipts { slot: Slot } -> ReceiptsFound [waits]: "fence the open receipts of {slot}";
+    /// Copy the receipts that are still open to row-local claims in the open slot, and return them. Under their fences.
+    CarryReceipts { from: Slot, to: Slot, receipts: Vec<crate::ReceiptId> } -> ReceiptsFound:
+        "carry {} receipts of {from} to {to}", receipts.len();
+
+    // --- Heartbeat timeouts ---
+    /// Record how long a worker runs jobs after a confirmed heartbeat. Send it with every `Beat`, which may recreate the row,
+    /// and after `Activate`, because older leaders ignore it.
+    DeclareLease { worker: WorkerId, lease: Span } -> Executed [waits]: "record that the lease of {worker} lasts {lease}";
+    /// Read the leases that workers have declared, by worker.
+    ReadDeclaredLeases -> DeclaredLeasesRead [reads]: "read the leases that workers have declared";
+
+    // --- Settings ---
+    /// Replace a queue's limits and activate the installation, or with `None` remove them, with all overrides and pauses.
+    SetLimits { queue: QueueName, limits: Option<Limits> } -> LimitsChanged [waits]: "set the limits of queue {queue}";
+    /// Replace a group's override; a limit without parts deletes it.
+    SetGroupLimit { queue: QueueName, group: String, limit: Limit } -> LimitsChanged [waits]:
+        "limit group {group:?} of queue {queue} to {limit}";
+    /// Pause a group for this long, or with `None` until it is resumed. The longest pause holds.
+    PauseGroup { queue: QueueName, group: String, span: Option<Span> } -> LimitsChanged:
+        "pause group {group:?} of queue {queue}";
+    /// Delete a group's pauses.
+    ResumeGroup { queue: QueueName, group: String } -> LimitsChanged [waits]: "resume group {group:?} of queue {queue}";
+    /// Pause the groups of those of these attempts that count against limits.
+    PauseGroupsOf { attempts: Vec<(ReceiptId, Span)> } -> Executed: "pause the groups of {} attempts", attempts.len();
+
+    // --- A limited claim ---
+    /// Lock all lanes of a queue in ascending order, waiting as `LockLane` does. Together they are the queue's lock, which
+    /// every later step of a limited claim needs.
+    LockLanes { queue: QueueName } -> LanesFound [waits]: "lock the lanes of queue {queue}";
+    /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
+    ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow of queue {queue}";
+    /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys.
+    FindArrivals { queue: QueueName, window: Window } -> ArrivalsFound [reads]: "find the new jobs of queue {queue} {window}";
+    /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open.
+    CheckAttempts { queue: QueueName, receipts: Vec<ReceiptId>, from: Option<ReceiptId> } -> AttemptsChecked [reads]:
+        "check the attempts of queue {queue}";
+    /// Find the queue's open attempts, with their keys under these limits.
+    FindRunning { queue: QueueName, keys: Limits } -> AttemptsChecked [reads]: "find the open attempts of queue {queue}";
+    /// Find a page of the queue's parked jobs, by id, with their keys under these limits.
+    FindParked { queue: QueueName, keys: Limits, after: JobId } -> ParkedFound [reads]:
+        "find parked jobs of queue {queue} after job {after}";
+    /// List stored groups by name.
+    ListGroups { queue: QueueName, from: String, limit: i64 } -> GroupsListed [reads]:
+        "list up to {limit} groups of queue {queue}";
+    /// List the idle groups that expire in this closed range, earliest first.
+    ListIdleGroups { queue: QueueName, from: i64, to: i64, limit: i64 } -> GroupsListed [reads]:
+        "list up to {limit} idle groups of queue {queue}";
+    /// List the ordering keys that have a head.
+    ListOrders { queue: QueueName, from: OrderKey, limit: i64 } -> OrdersListed [reads]:
+        "list up to {limit} ordering keys of queue {queue}";
+    /// Read the named groups, and the first `listed` by due time and turn that are due in this closed range.
+    ReadGroups { queue: QueueName, names: Vec<String>, due: (i64, i64), listed: i64 } -> GroupsRead [reads]:
+        "read {} groups of queue {queue} and up to {listed} due ones", names.len();
+    /// Read those of these ordering keys that have a head. Where asked, also search for the head and its successor.
+    ReadOrders { queue: QueueName, keys: Vec<(OrderKey, bool)> } -> OrdersRead [reads]:
+        "read {} ordering keys of queue {queue}", keys.len();
+    /// Spend the positions of unclaimed jobs, and defer the jobs with these keys.
+    ParkJobs { queue: QueueName, jobs: Vec<Placement>, spent_to: LaneSeq } -> JobsParked: "park {} jobs of queue {queue}", jobs.len();
+    /// Give those of these jobs that are still parked new keys and numbers. Waits for one that is being cancelled.
+    ReparkJobs { jobs: Vec<Placement> } -> JobsParked [waits]: "park {} jobs again", jobs.len();
+    /// Append the first parked jobs of some lines to their lanes, already claimed. Waits for one that is being cancelled.
+    ServeJobs { queue: QueueName, takes: Vec<Take>, spent_to: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
+        -> JobsServed [waits]: "serve {} lines of queue {queue}", takes.len();
+    /// Store what a limited claim has changed.
+    StoreFlow { changes: Box<FlowChanges> } -> Executed: "store the flow of queue {}", changes.queue;
+    /// Delete a queue's groups, ordering keys and attempts. With `removed_at`, also delete its state, and its settings if
+    /// they still have that version.
+    ClearFlow { queue: QueueName, removed_at: Option<i64> } -> Executed [waits]: "clear the flow of queue {queue}";
+
+    // --- Operators ---
+    /// Append parked jobs to other lanes, by arrival. One that is in its new lane already stays parked, and counts as moved.
+    /// One that is behind a head of the same queue only changes its lane.
+    MoveParked { jobs: Vec<(JobId, LaneId)> } -> Moved [waits]: "move {} parked jobs", jobs.len();
+    /// Read the limits of all queues.
+    ReadLimits -> LimitsRead [reads]: "read the limits of all queues";
+    /// Count the parked jobs of a queue's groups. Paused groups come first, then the largest.
+    CountGroups { queue: QueueName, limit: i64 } -> GroupsCounted [reads]: "count up to {limit} groups of queue {queue}";
+    /// Read where a job is parked.
+    ReadParked { job: JobId } -> ParkedRead [reads]: "read where job {job} is parked";
+
+    // --- Activity ---
+    /// The same as `ReportTimes`, with the outcomes of the attempts. The report covers the last `span`.
+    ReportAttempts { worker: WorkerId, report: i64, span: Span, of: Vec<(KindTimes, crate::KindOutcomes)> } -> Marked [waits]:
+        "store report {report} of {worker}, with the attempts of {} kinds of jobs", of.len();
+    /// Add the new reports and each queue's backlog to the stored samples, and delete expired samples. The backlog was
+    /// empty for the last `idle`. Returns whether there was a report or a backlog; otherwise nothing is written.
+    SampleActivity { idle: Span } -> Tried [waits]: "sample the activity of all queues, after {idle} without any";
+
+    // --- Searching args and tags ---
+    /// As `ListJobs`, with conditions on args and tags, and with the beginning of each job's args.
+    SearchJobs { filter: ListFilter, content: crate::ContentFilter } -> JobsSearched [reads]:
+        "search for {filter}{content}";
+
+    // --- Releases ---
+    /// Read the schema version of each worker's release, by worker.
+    ReadWorkerSchemas -> WorkerSchemasRead [reads]: "read the schema versions of all workers";
+}

@@ -67,11 +67,3 @@ macro_rules! steps {
     };
 }
 pub(super) use steps;
-
-/// Collects the rows of the named modules of `rows`, in order, and defines their steps. Each module's `rows!` appends its
-/// rows to its input and calls this macro again.
-macro_rules! table {
-    ([$module:ident $($later:ident)*] $($rows:tt)*) => { rows::$module::rows! { [$($later)*] $($rows)* } };
-    ([] $($rows:tt)*) => { steps! { $($rows)* } };
-}
-pub(super) use table;

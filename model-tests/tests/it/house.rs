@@ -1,5 +1,5 @@
 //! Checks the repository's own rules: allowed dependencies, one name in five homes, every
-//! requirement with a test, files that can be read in one sitting.
+//! requirement with a test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
