@@ -30,7 +30,7 @@ mod workflows;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::ops::{PruneOutcome, RotateOutcome};
+use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, RotateOutcome};
 use awa::engine::{BelowZero, Miscount, Ring, Slot, WrongCounts};
 use awa::{Client, ClientOptions, JobId, ListFilter, QueueCounts, RescheduleOutcome};
 use serde::Serialize;
@@ -403,12 +403,23 @@ fn aim(options: &Prune) -> (Ring, Option<Slot>, Option<Duration>) {
 
 async fn explain_prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let plan = match aim(options) {
-        (ring, slot, Some(exact)) => client.explain_prune(ring, slot, exact).await?,
-        (ring, slot, None) => client.explain_prune_expired(ring, slot).await?,
-    };
-    place.say(&plan, &json!({ "plan": plan }))?;
+    let (ring, slot, retention) = aim(options);
+    let PrunePreview { plan, steps, .. } = client.preview_prune(ring, slot, retention).await?;
+    let text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
+    place.say(&text, &json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) }))?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn plan_json(plan: &PrunePlan) -> serde_json::Value {
+    let carry = |carry: CarrySet| json!({ "cutoff": crate::output::instant(carry.cutoff.0), "to": carry.to, "rows": carry.rows });
+    json!({
+        "ring": plan.ring(),
+        "segment": plan.segment(),
+        "carry": plan.carry().map(carry),
+        "rollup": { "completed": plan.rollup().completed, "failed": plan.rollup().failed },
+        "deltas": plan.deltas().map(|deltas| json!({ "to": deltas.to, "failed": deltas.failed })),
+        "locks": plan.locks().iter().map(ToString::to_string).collect::<Vec<_>>(),
+    })
 }
 
 async fn prune(place: &Place, options: &Prune) -> Done {

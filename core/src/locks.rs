@@ -6,38 +6,40 @@ use alloc::vec::Vec;
 use crate::limits::{DEAD_LETTER_SLOTS, QUEUE_SLOTS};
 use crate::ring::{Ring, Slot};
 use crate::step::Step;
+use crate::words::texts;
 
-/// A table that steps lock explicitly. The variants are in lock order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Relation {
-    /// Ready rows.
-    Ready,
-    /// Positions that were spent without an attempt.
-    Tombstones,
-    /// Evidence of spent positions.
-    Evidence,
-    /// Compact completions.
-    Completions,
-    /// Compact completions that an operator has hidden.
-    HiddenCompletions,
-    /// History, one row per job.
-    History,
-    /// Pending counter deltas.
-    Deltas,
-    /// Receipts, one row per claim.
-    ClaimBatches,
-    /// Receipts, one row per attempt.
-    Claims,
-    /// Closures, one row per batch.
-    ClosureBatches,
-    /// Closures, one row per attempt.
-    Closures,
-    /// Materialised leases.
-    Leases,
-    /// Folded counters. Not partitioned.
-    Counters,
-    /// Retention settings. Not partitioned.
-    RetentionSettings,
+texts! {
+    /// A table that steps lock explicitly. The variants are in lock order.
+    pub enum Relation {
+        /// Ready rows.
+        Ready = "ready",
+        /// Positions that were spent without an attempt.
+        Tombstones = "tombstones",
+        /// Evidence of spent positions.
+        Evidence = "evidence",
+        /// Compact completions.
+        Completions = "completions",
+        /// Compact completions that an operator has hidden.
+        HiddenCompletions = "hidden completions",
+        /// History, one row per job.
+        History = "history",
+        /// Pending counter deltas.
+        Deltas = "deltas",
+        /// Receipts, one row per claim.
+        ClaimBatches = "claim batches",
+        /// Receipts, one row per attempt.
+        Claims = "claims",
+        /// Closures, one row per batch.
+        ClosureBatches = "closure batches",
+        /// Closures, one row per attempt.
+        Closures = "closures",
+        /// Materialised leases.
+        Leases = "leases",
+        /// Folded counters. Not partitioned.
+        Counters = "counters",
+        /// Retention settings. Not partitioned.
+        RetentionSettings = "retention settings",
+    }
 }
 
 impl Relation {
@@ -63,15 +65,16 @@ impl Relation {
     }
 }
 
-/// The mode of a table lock, as PostgreSQL defines it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum LockMode {
-    /// Excludes writers.
-    Share,
-    /// Excludes writers and other holders of this mode.
-    ShareRowExclusive,
-    /// Excludes readers too.
-    AccessExclusive,
+texts! {
+    /// The mode of a table lock, as PostgreSQL defines it.
+    pub enum LockMode {
+        /// Excludes writers.
+        Share = "share",
+        /// Excludes writers and other holders of this mode.
+        ShareRowExclusive = "share row exclusive",
+        /// Excludes readers too.
+        AccessExclusive = "access exclusive",
+    }
 }
 
 /// A lock on one table or partition.

@@ -8,6 +8,7 @@ pub mod drive;
 pub mod explore;
 pub mod history;
 pub mod ledger;
+pub mod prune;
 #[cfg(feature = "random")]
 pub mod random_tests;
 pub mod samples;

@@ -23,6 +23,7 @@ mod template;
 
 use std::sync::Arc;
 
+use awa_core::ops::PrunePlan;
 use awa_core::{SchemaName, Step};
 pub use doctor::{Inspection, Look, Mend, Remedy, Survey};
 pub use encode::Values;
@@ -109,4 +110,15 @@ impl Sql {
     pub fn render(&self, step: &Step) -> Statement {
         render::render(&self.texts, step)
     }
+}
+
+/// Renders the [steps](PrunePlan::steps) of a plan for reading: each step as a comment that gives
+/// its arguments, followed by the statement that is sent for it.
+#[must_use]
+pub fn render_plan(plan: &PrunePlan, schema: &SchemaName) -> String {
+    let sql = Sql::new(schema.clone());
+    let render = |step: &Step| {
+        format!("-- {step}\n{};\n", sql.render(step).sql.trim().trim_end_matches(';'))
+    };
+    plan.steps().iter().map(render).collect::<Vec<_>>().join("\n")
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::ReadRetention;
-use awa_driver::core::ops::{ChangeRetention, ExplainPrune, Prune, PruneOutcome};
+use awa_driver::core::ops::{
+    ChangeRetention, ExplainPrune, PreviewPrune, Prune, PruneOutcome, PrunePreview,
+};
 use awa_driver::core::{Ring, Slot, StoredRetention};
 
 use super::operate::prune_of;
@@ -71,6 +73,24 @@ impl Client {
         slot: Option<Slot>,
     ) -> Result<String, Error> {
         self.run_settled(ExplainPrune::new(default_prune(ring, slot))).await
+    }
+
+    /// Returns the plan that a prune would execute now, without taking locks. Without a
+    /// `retention`, it uses that of [`Client::prune_expired`].
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn preview_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        retention: Option<Duration>,
+    ) -> Result<PrunePreview, Error> {
+        let prune = match retention {
+            Some(retention) => prune_of(ring, slot, retention),
+            None => default_prune(ring, slot),
+        };
+        self.run_settled(PreviewPrune::new(prune)).await
     }
 }
 

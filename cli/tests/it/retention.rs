@@ -31,6 +31,22 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
     json(&["rotate"]);
     let plan = json(&["explain", "prune"]);
     assert!(plan["plan"].as_str().unwrap().contains("cutoff -4713"), "{plan}");
+    let plan = &plan["prune_plan"];
+    assert_eq!(
+        (&plan["carry"]["rows"], &plan["deltas"]["failed"]),
+        (&json!(1), &json!(1)),
+        "{plan}"
+    );
+    assert_eq!(
+        (&plan["carry"]["to"]["slot"], &plan["locks"][0]),
+        (&json!(1), &json!("queue ring"))
+    );
+    let plan = &json(&["explain", "prune", "--failed-retention-s=0"])["prune_plan"];
+    assert_eq!(
+        (&plan["carry"], &plan["rollup"]),
+        (&Value::Null, &json!({ "completed": 0, "failed": 1 }))
+    );
+    assert!(json(&["explain", "prune", "--slot=1"])["prune_plan"].is_null(), "the slot is open");
     assert_eq!(json(&["prune", "--failed-retention-s=0"])["folded_failed"], 1);
     assert_eq!(json(&["retention", "--reset"]), stored(None, None));
 }

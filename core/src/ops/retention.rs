@@ -7,10 +7,10 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{End, Ended, MeasureRings, Operation, PruneOutcome, Transaction};
+use super::{End, Ended, MeasureRings, Operation, Transaction};
 use crate::job::SlotLoad;
 use crate::retention::StoredRetention;
-use crate::ring::{Ring, RingView, Slot};
+use crate::ring::{Ring, RingView};
 use crate::rules::Floor;
 use crate::step::ask::{LockRetention, ReadRetention, StoreRetention};
 
@@ -92,21 +92,5 @@ impl Operation for MeasureRetained {
             Err(End::With(rings)) => Err(End::With((stored, rings))),
             Err(End::Stop(stop)) => Err(End::Stop(stop)),
         }
-    }
-}
-
-/// Locks the stored retention, and ends a prune that would drop `jobs` if it exceeds `floor` by now.
-pub(super) async fn hold(
-    tx: &mut impl Transaction,
-    (ring, slot): (Ring, Slot),
-    floor: Floor,
-    jobs: i64,
-    timeout_ms: u32,
-) -> Ended<(), PruneOutcome> {
-    let (_, stored) = tx.ask((LockRetention { timeout_ms }, ReadRetention)).await?;
-    if stored.floor(ring, floor) == floor {
-        Ok(())
-    } else {
-        Err(End::With(PruneOutcome::Retained { slot, jobs }))
     }
 }

@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use awa_core::SchemaName;
+use awa_core::ops::{Prune, PrunePlan};
+use awa_core::rules::Floor;
+use awa_core::{JobState, Ring, SchemaName, Span};
+use awa_model_tests::prune::SealedSlot;
 use awa_model_tests::samples::one_of_each;
 use awa_sqlgen::{Mode, Sql};
 
@@ -30,6 +33,20 @@ fn every_statement_is_as_approved() {
     for (name, texts) in spellings {
         insta::assert_snapshot!(name, texts.join("\n\n"));
     }
+}
+
+#[test]
+fn a_prune_plan_and_its_sql_are_as_approved() {
+    let slot = SealedSlot::new(Floor::DEFAULT)
+        .with(9, JobState::Completed, Span::ZERO)
+        .with(3, JobState::Failed, Span::ZERO)
+        .with(2, JobState::Failed, Span::from_secs(100 * 3600))
+        .with(4, JobState::Available, Span::ZERO);
+    let prune = Prune::oldest(Ring::Queue, Floor::DEFAULT).with_waiting().with_stored_retention();
+    let plan =
+        PrunePlan::decide(&prune, slot.ring(), &slot.survey(), slot.waiting().as_ref()).unwrap();
+    let sql = awa_sqlgen::render_plan(&plan, &SchemaName::new("awa").unwrap());
+    insta::assert_snapshot!("PrunePlan", format!("{plan}\n{sql}"));
 }
 
 /// A statement binds as many parameters as it names.

@@ -159,6 +159,7 @@ const RING: &[Case] = cases! { |s|
     "Client::prune_expired", Sealed, Atomic => s.client.prune_expired(Ring::Queue, None);
     "Client::prune_with_report", Sealed, Atomic => s.client.prune_with_report(Ring::Queue, None, None);
     "Client::hold_pruning PruningHold::wait_for_standby PruningHold::release", Any, Nothing => hold(s);
+    "Client::preview_prune", Sealed, Nothing => s.client.preview_prune(Ring::Queue, None, None);
     "Client::explain_prune_expired", Sealed, Nothing => s.client.explain_prune_expired(Ring::Queue, None);
     "Client::rollup", Sealed, Nothing => s.client.rollup();
     "Client::rebuild_counts", Failed, Nothing => s.client.rebuild_counts();

@@ -3,14 +3,14 @@
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::gates::{Gates, WholeRing};
-use super::prune::Prune;
-use super::walk::walk;
-use super::{Ended, Operation, Transaction};
+use super::plan::PrunePlan;
+use super::request::Prune;
 use crate::job::TerminalSurvey;
+use crate::ops::gates::{Gates, WholeRing};
+use crate::ops::{Ended, Operation, Stop, Transaction, walk};
 use crate::reply::Reply;
 use crate::retention::StoredRetention;
-use crate::ring::{Ring, RingView};
+use crate::ring::RingView;
 use crate::step::ask::SurveyTerminal;
 use crate::step::{Gate, Step};
 
@@ -61,7 +61,7 @@ impl Observed {
             let other = found.other.saturating_add(found.compact);
             Reply::Folded { other, failed: found.failed }
         } else if let Step::ReadRetention = step {
-            // `ExplainPrune` has put it into the prune's floor.
+            // `preview` has put it into the prune's floor.
             Reply::RetentionRead(StoredRetention::default())
         } else if let Step::Truncate { .. } = step {
             Reply::Truncated
@@ -90,20 +90,55 @@ impl ExplainPrune {
 impl Operation for ExplainPrune {
     type Outcome = String;
 
-    async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<String> {
-        let ring = self.prune.ring();
-        let (view, stored) = tx.ask((WholeRing(ring), self.prune.read_stored())).await?;
-        self.prune.adopt(stored);
-        let (held, survey) = match self.prune.choose(&view) {
-            Ok(victim) => {
-                let (slot, cutoff) = (victim.segment.slot, victim.cutoff);
-                let has_history = matches!(ring, Ring::Queue | Ring::DeadLetter);
-                let survey = has_history.then_some(SurveyTerminal { slot, cutoff });
-                tx.last((Gates(self.prune.gates(slot)), survey)).await?
-            }
-            Err(_outcome) => (Vec::new(), None),
-        };
-        let survey = survey.unwrap_or_default();
-        Ok(explain(self.prune, &Observed { view, held, survey }))
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<String> {
+        Ok(preview(self.prune, tx).await?.steps)
     }
+}
+
+/// Like [`ExplainPrune`], and also returns the plan as a value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PreviewPrune {
+    prune: Prune,
+}
+
+/// What a prune would do now. It leaves out the moves of waiting jobs and of open receipts.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct PrunePreview {
+    /// The plan, or `None` if the slot would stay. The last line of `steps` then says why.
+    pub plan: Option<PrunePlan>,
+    /// Every step of the transaction and its outcome, as [`explain`] formats them.
+    pub steps: String,
+}
+
+impl PreviewPrune {
+    /// Previews `prune`.
+    #[must_use]
+    pub const fn new(prune: Prune) -> Self {
+        Self { prune }
+    }
+}
+
+impl Operation for PreviewPrune {
+    type Outcome = PrunePreview;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PrunePreview> {
+        Ok(preview(self.prune, tx).await?)
+    }
+}
+
+async fn preview(mut prune: Prune, tx: &mut impl Transaction) -> Result<PrunePreview, Stop> {
+    let (view, stored) = tx.ask((WholeRing(prune.ring), prune.read_stored())).await?;
+    prune.adopt(stored);
+    let (held, survey) = match prune.choose(&view) {
+        Ok(victim) => {
+            let (slot, cutoff) = (victim.segment.slot, victim.cutoff);
+            let survey = prune.has_history().then_some(SurveyTerminal { slot, cutoff });
+            tx.last((Gates(prune.gates(slot)), survey)).await?
+        }
+        Err(_outcome) => (Vec::new(), None),
+    };
+    let survey = survey.unwrap_or_default();
+    let plan = PrunePlan::decide(&prune, &view, &survey, None).ok().filter(|_| held.is_empty());
+    Ok(PrunePreview { plan, steps: explain(prune, &Observed { view, held, survey }) })
 }

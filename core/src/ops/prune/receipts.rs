@@ -12,13 +12,14 @@
 
 use alloc::vec;
 
-use super::books::{counted, len, within};
-use super::gates::Gates;
-use super::prune::free;
-use super::{Ended, PruneOutcome, Transaction};
-use crate::ring::{Ring, Slot};
+use super::outcome::{PruneOutcome, free};
+use super::request::Locks;
+use crate::ops::books::{counted, len, within};
+use crate::ops::gates::Gates;
+use crate::ops::{End, Ended, Transaction};
+use crate::ring::Slot;
 use crate::step::Gate;
-use crate::step::ask::{CarryReceipts, CountClaims, Exclude, FenceOpenReceipts, LockSlot};
+use crate::step::ask::{CarryReceipts, CountClaims, FenceOpenReceipts};
 
 /// Locks everyone out of a claim slot that may be truncated. Open receipts end the prune, unless
 /// they can be carried to `carries_to`.
@@ -26,11 +27,11 @@ pub(super) async fn vacate(
     tx: &mut impl Transaction,
     slot: Slot,
     carries_to: Option<Slot>,
-    timeout_ms: u32,
+    locks: Locks,
 ) -> Ended<(), PruneOutcome> {
-    let (ring, count) = (Ring::Claim, CountClaims { slot });
+    let count = CountClaims { slot };
     let gate = || Gates(vec![Gate::OpenClaims(slot)]);
-    let (_, claims, held) = tx.ask((LockSlot { ring, slot }, count.clone(), gate())).await?;
+    let (_, claims, held) = tx.ask((locks.slot, count.clone(), gate())).await?;
     counted("claims", claims)?;
     let mut is_carried = false;
     if let Some(to) = carries_to.filter(|_| !held.is_empty()) {
@@ -43,11 +44,11 @@ pub(super) async fn vacate(
         }
     }
     if !is_carried {
-        free(slot, &held)?;
+        free(slot, &held).map_err(End::With)?;
     }
-    let (_, now) = tx.ask((Exclude { ring, slot, timeout_ms }, count)).await?;
+    let (_, now) = tx.ask((locks.everyone, count)).await?;
     if now != claims {
-        free(slot, &tx.ask(gate()).await?)?;
+        free(slot, &tx.ask(gate()).await?).map_err(End::With)?;
     }
     Ok(())
 }
