@@ -39,7 +39,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ask::{DeclareQueue, FindLanes, FindOpenLanes, MarkRemoved};
+use awa_driver::core::ask::{DeclareQueue, FindLanes, FindOpenLanes, MarkRemoved, ReadHandles};
+use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
@@ -238,8 +239,14 @@ impl Client {
         &self.shared.wakes
     }
 
-    pub(crate) fn polls(&self) -> &Polls {
-        &self.shared.polls
+    /// Polls for a promise together with this client's other waiters. See [`Polls::wait`].
+    pub(crate) async fn await_promise(
+        &self,
+        handle: Handle,
+        timeout: Duration,
+    ) -> Result<Promise, Error> {
+        let read = |handles| async { Ok(self.run_settled(ReadHandles { handles }).await?.1) };
+        self.shared.polls.wait(read, handle, timeout).await
     }
 
     fn commits(&self) -> &commits::Commits {

@@ -29,7 +29,11 @@ pub use awa_driver::{
 pub use crate::client::{PruneReport, installations, lock_schema_name};
 pub use crate::doctor::{RingOutlook, SlotPin};
 pub use crate::job::digest::{JobsDigester, token_digest};
+pub use crate::payload::{AttemptError, Payload};
 pub use crate::process::{Host, TaskGate, gated};
+
+#[allow(hidden_glob_reexports, reason = "keeps an internal module of core out of the API")]
+mod attempt {}
 
 /// Returns the statement that gives a tool's own transaction the idle timeout of Awa's transactions,
 /// which allows for statements of about `upload_bytes`.

@@ -6,6 +6,7 @@ use std::iter::successors;
 use std::ops::Deref;
 use std::time::Duration;
 
+use awa_driver::core::attempt::{Again, By, HandlerError};
 use awa_driver::core::rules::snooze_delay;
 use awa_driver::core::{Field, json, limits, span_in_range};
 
@@ -26,36 +27,6 @@ pub struct Failure {
     pub(crate) how: Again,
     pub(crate) by: By,
     pub(crate) pauses_group: bool,
-}
-
-/// The side that reports the failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum By {
-    /// Its handler.
-    Handler,
-    /// The worker: the handler gave no result.
-    Worker,
-    /// The worker: the handler panicked.
-    Panic,
-    /// The worker: the handler was stopped at its deadline.
-    Deadline,
-    /// The handler, which stopped when asked: the reason for the stop decides the outcome.
-    Stop,
-}
-
-/// Whether a failed attempt is followed by another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Again {
-    /// After the backoff, while attempts are left.
-    Backoff,
-    /// After this delay, while attempts are left.
-    After(Duration),
-    /// After this delay, and the attempt is not counted.
-    Snooze(Duration),
-    /// After the growing pause of jobs that this process can't run, and the attempt is not counted.
-    Elsewhere,
-    /// Never.
-    Never,
 }
 
 impl Failure {
@@ -195,6 +166,11 @@ impl Failure {
     pub(crate) fn by(self, by: By) -> Self {
         Self { by, ..self }
     }
+
+    pub(crate) fn into_handler_error(self) -> HandlerError {
+        let Self { error, how, by, pauses_group } = self;
+        HandlerError { error, how, by, pauses_group }
+    }
 }
 
 /// Inspect a failure, for example in a [layer](crate::Worker::layer).
@@ -227,10 +203,7 @@ impl Failure {
     /// The delay of a snooze, or of a retry that does not use the default backoff.
     #[must_use]
     pub const fn delay(&self) -> Option<Duration> {
-        match self.how {
-            Again::After(delay) | Again::Snooze(delay) => Some(delay),
-            Again::Backoff | Again::Elsewhere | Again::Never => None,
-        }
+        self.how.delay()
     }
 }
 

@@ -1,6 +1,8 @@
 //! Handlers: async functions of a job's args, registered by kind.
 
 pub(crate) mod layer;
+pub(crate) mod observer;
+pub(crate) mod states;
 pub(crate) mod typed;
 
 use std::collections::BTreeMap;
@@ -9,124 +11,16 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use awa_driver::core::{Field, Instant, JobId, Kind, UserError, json, limits};
-use serde::Deserialize;
+use awa_driver::core::{Field, Kind, UserError, json, limits};
 use serde::de::DeserializeOwned;
 
-use crate::attempt::Shared;
-use crate::attempt::extend::Deadline;
+use crate::attempt::Attempt;
 use crate::failure::Failure;
 use crate::handler::layer::Layers;
-use crate::handler::typed::{Handler, States};
+use crate::handler::observer::Observers;
+use crate::handler::states::States;
+use crate::handler::typed::Handler;
 use crate::job::JobArgs;
-use crate::job::held::HeldJob;
-use crate::worker::cancels::Cancels;
-use crate::worker::observer::Observers;
-
-/// One attempt to run a job, as seen by its handler.
-#[derive(Clone, Debug)]
-pub struct Attempt {
-    claimed: Arc<HeldJob>,
-    shared: Arc<Shared>,
-    pub(crate) cancels: Cancels,
-}
-
-impl Attempt {
-    pub(crate) fn new(
-        claimed: Arc<HeldJob>,
-        deadline: Option<tokio::time::Instant>,
-        mut shared: Shared,
-        cancels: Cancels,
-    ) -> Self {
-        shared.deadline = Deadline::new(deadline);
-        Self { claimed, shared: Arc::new(shared), cancels }
-    }
-
-    pub(crate) fn shared(&self) -> &Shared {
-        &self.shared
-    }
-
-    pub(crate) fn claimed(&self) -> &HeldJob {
-        &self.claimed
-    }
-
-    pub(crate) fn claimed_shared(&self) -> &Arc<HeldJob> {
-        &self.claimed
-    }
-
-    /// The job id.
-    #[must_use]
-    pub fn job(&self) -> JobId {
-        self.claimed.receipt.job
-    }
-
-    /// The attempt number, starting at 1.
-    #[must_use]
-    pub fn number(&self) -> i16 {
-        self.claimed.attempt.0
-    }
-
-    /// The job's maximum number of attempts.
-    #[must_use]
-    pub fn max_attempts(&self) -> i16 {
-        self.claimed.max_attempts
-    }
-
-    /// The job kind, which is useful in a handler for several kinds.
-    #[must_use]
-    pub fn kind(&self) -> &str {
-        &self.claimed.kind
-    }
-
-    /// The args as JSON text.
-    #[must_use]
-    pub fn args(&self) -> &str {
-        &self.claimed.args
-    }
-
-    /// The job's metadata, tags and earlier errors as JSON text, if it has any.
-    #[must_use]
-    pub fn payload(&self) -> Option<&str> {
-        self.claimed.payload.as_deref()
-    }
-
-    /// The `traceparent` that the job was enqueued with
-    /// ([`Job::trace_parent`](crate::Job::trace_parent)).
-    #[must_use]
-    pub fn trace_parent(&self) -> Option<String> {
-        #[derive(serde::Deserialize)]
-        struct Payload {
-            traceparent: String,
-        }
-        let payload = self.payload().filter(|text| text.contains("\"traceparent\""))?;
-        // Rows may have been inserted by hand: a trace that can't be read is none.
-        serde_json::from_str(payload).ok().map(|payload: Payload| payload.traceparent)
-    }
-
-    /// The schedule occurrence that this job is for, if a schedule enqueued it.
-    #[must_use]
-    pub fn due_at(&self) -> Option<Instant> {
-        #[derive(Deserialize)]
-        struct Payload {
-            due_us: Option<i64>,
-        }
-        let payload = self.payload().filter(|text| text.contains("\"due_us\""))?;
-        let Payload { due_us } = serde_json::from_str(payload).ok()?;
-        due_us.map(Instant::from_unix_us)
-    }
-
-    /// The value of type `S` registered with [`Worker::state`](crate::Worker::state), if any.
-    #[must_use]
-    pub fn state<S: 'static>(&self) -> Option<&S> {
-        self.shared.states().get()
-    }
-
-    /// The attempt's deadline, if it has one. [`Attempt::extend`] moves it.
-    #[must_use]
-    pub fn deadline(&self) -> Option<tokio::time::Instant> {
-        self.shared.deadline.get()
-    }
-}
 
 type Handled = Pin<Box<dyn Future<Output = Result<(), Failure>> + Send>>;
 type Run = Arc<dyn Fn(Attempt) -> Handled + Send + Sync>;

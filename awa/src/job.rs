@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 pub use self::args::JobArgs;
 use self::digest::key_digest;
 use self::time::instant;
-use self::turn::Turn;
+use crate::payload::Turn;
 
 mod args;
 pub(crate) mod digest;
@@ -22,7 +22,6 @@ pub(crate) mod held;
 pub(crate) mod links;
 mod sql;
 pub(crate) mod time;
-pub(crate) mod turn;
 
 /// A job to enqueue: a kind, args, and optional settings such as the queue, priority and run time.
 ///

@@ -177,15 +177,19 @@ mod job;
 mod maintenance;
 #[cfg(feature = "parse")]
 pub mod parse;
+mod payload;
 mod process;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod worker;
 mod workflow;
 
+pub use attempt::Attempt;
+pub use attempt::StopReason;
 pub use attempt::extend::ExtendError;
-pub use attempt::stopping::StopReason;
 pub use attempt::{AttemptTransaction, CommitError};
+#[doc(inline)]
+pub use awa_driver::core::attempt::OutcomeKind;
 pub use awa_driver::core::flow::{GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason};
 pub use awa_driver::core::ops::{
     CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict,
@@ -221,8 +225,8 @@ pub use doctor::{
 pub use error_pattern::error_pattern;
 pub use error_summary::error_summary;
 pub use failure::{Failure, IntoFailure, Reason};
-pub use handler::Attempt;
 pub use handler::layer::Next;
+pub use handler::observer::AttemptOutcome;
 pub use handler::typed::{Handler, State};
 pub use installations::{InstallationStatus, Installations, JobRef, RunningWorkers, WorkersHealth};
 pub use job::digest::key_digest;
@@ -231,7 +235,6 @@ pub use job::{Job, JobArgs};
 #[cfg(feature = "metrics")]
 pub use maintenance::measure::enable_leader_metrics;
 pub use maintenance::{Maintenance, MaintenanceService, MaintenanceStats};
-pub use worker::observer::{AttemptOutcome, OutcomeKind};
 pub use worker::{Health, RunningWorker, ShutdownError, Worker, WorkerStats};
 pub use workflow::{
     Batch, FailedJob, JobResult, NewBatch, ResultError, SendSignal, Signal, StepError,

@@ -67,8 +67,8 @@ pub use disturb::disturb;
 pub use memory::{Memory, MemoryTransaction};
 use serde::de::DeserializeOwned;
 
+use crate::attempt::Attempt;
 use crate::client::Client;
-use crate::handler::Attempt;
 use crate::job::time::system_time;
 use crate::job::{Job, JobArgs};
 use crate::worker::Worker;

@@ -14,7 +14,6 @@ pub(crate) mod heartbeat;
 pub(crate) mod holdings;
 mod listen;
 pub(crate) mod measure;
-pub(crate) mod observer;
 pub(crate) mod places;
 mod restarts;
 pub(crate) mod run;
@@ -32,24 +31,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::core::rules::UNSUPPORTED_LIMIT;
-use awa_driver::core::runtime::batcher::BatcherConfig;
+use awa_driver::core::runtime::batcher::{BatcherConfig, BatcherSettings};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::scheduler::SchedulerConfig;
 use awa_driver::core::{Field, QueueName, Span, UserError, in_range, limits};
-use awa_driver::{Connector, Error};
+use awa_driver::{BoxFuture, Connector, Error};
 pub use health::Health;
 pub use running::{RunningWorker, ShutdownError};
 pub use stats::WorkerStats;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::attempt::ProgressStore;
+use crate::attempt::WorkerContext;
 use crate::client::Client;
 use crate::handler::Handlers;
 use crate::maintenance::Maintenance;
 use crate::maintenance::candidacy::Candidate;
 use crate::worker::copies::Copies;
 use crate::worker::deadlines::Deadlines;
+use crate::workflow::wake_ups;
 
 /// Number of notifications that are kept for the claimer; then the listener waits.
 const WAKES_KEPT: usize = 16;
@@ -211,6 +211,18 @@ impl Worker {
         self.check()?;
         self.client = self.client.for_worker();
         let batching = variables::batching(|name| std::env::var_os(name))?;
+        self.launch_boxed(batching).await
+    }
+
+    /// Without the box, every crate that starts a worker would compile its tasks again.
+    fn launch_boxed(
+        self,
+        batching: BatcherSettings,
+    ) -> BoxFuture<'static, Result<RunningWorker, Error>> {
+        Box::pin(self.launch(batching))
+    }
+
+    async fn launch(mut self, batching: BatcherSettings) -> Result<RunningWorker, Error> {
         let (drain, draining) = watch::channel(None);
         let stats = Arc::new(watch::channel(WorkerStats::default()).0);
         let (events, inbox) = mpsc::unbounded_channel();
@@ -232,11 +244,17 @@ impl Worker {
                 Ok(schedules) => schedules,
                 Err(error) => return Err(heartbeats.not_started(error).await),
             };
-        let progress = Arc::new(ProgressStore::new(self.client.clone(), lease.worker()));
-        let of_ends = (Arc::clone(&stats), Arc::clone(&progress));
-        let (ends, flusher) = completions::start(&self.client, batching, lease.clone(), of_ends);
-        let (deadline, beats) = (self.deadlines.of_claims(), (&heartbeats, &lease));
-        let runner = self.runner(Arc::clone(&progress), ends, events, &stats, beats);
+        let (cancels, states) = (heartbeats.cancels().clone(), self.handlers.states.clone());
+        let context = WorkerContext::new(self.client.clone(), cancels, states);
+        let (ends, flusher) =
+            completions::start(&context, batching, lease.clone(), Arc::clone(&stats));
+        let deadline = self.deadlines.of_claims();
+        let runner = run::Runner {
+            events,
+            stats: Arc::clone(&stats),
+            reporter: run::Reporter { times: heartbeats.times(), ..Default::default() },
+            ..self.runner(Arc::clone(&context), ends, lease.holdings().clone())
+        };
         let plan = claims::Plan {
             client: self.client.clone(),
             scheduler,
@@ -257,8 +275,8 @@ impl Worker {
         let (client, mut helpers) = (self.client.clone(), JoinSet::new());
         let process = Arc::clone(client.process());
         process.spawn_in(&mut helpers, copies.clone().watch(client.clone()));
-        process.spawn_in(&mut helpers, crate::workflow::wake_ups::run(Arc::clone(&progress)));
-        let heard = (heartbeats.cancels().clone(), progress);
+        process.spawn_in(&mut helpers, wake_ups::run(client.clone(), context.wake_ups.clone()));
+        let heard = (context.cancels.clone(), Arc::clone(&context.wake_ups));
         let listening = listen::listen(client.clone(), queues.clone(), dedicated, wake, heard);
         process.spawn_in(&mut helpers, listening);
         #[cfg(feature = "cron")]
@@ -277,30 +295,25 @@ impl Worker {
         })
     }
 
-    /// Moves the handlers and their settings into the runner of attempts.
-    fn runner(
+    /// Moves the handlers and their settings into a runner, whose events and statistics have no reader yet.
+    pub(crate) fn runner(
         &mut self,
-        progress: Arc<ProgressStore>,
+        context: Arc<WorkerContext>,
         ends: completions::Ends,
-        events: mpsc::UnboundedSender<claims::PlaceFreed>,
-        stats: &Arc<watch::Sender<WorkerStats>>,
-        (heartbeats, lease): (&heartbeat::Heartbeats, &heartbeat::HeldLease),
+        holdings: holdings::Holdings,
     ) -> run::Runner {
         run::Runner {
-            client: self.client.clone(),
-            progress,
-            handlers: Arc::new(std::mem::take(&mut self.handlers)),
+            context,
+            handlers: std::mem::take(&mut self.handlers),
             ends,
-            events,
-            deadlines: Arc::new(std::mem::take(&mut self.deadlines)),
+            events: mpsc::unbounded_channel().0,
+            deadlines: std::mem::take(&mut self.deadlines),
             unsupported_limit: self.unsupported_limit,
             queues: self.queues.keys().cloned().collect(),
-            stats: Arc::clone(stats),
-            unsupported: Arc::default(),
-            restarts: Arc::default(),
-            cancels: heartbeats.cancels().clone(),
-            holdings: lease.holdings().clone(),
-            times: heartbeats.times(),
+            stats: Arc::default(),
+            reporter: run::Reporter::default(),
+            restarts: restarts::Restarts::default(),
+            holdings,
             shares_places: self.places.is_some(),
         }
     }

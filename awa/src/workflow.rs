@@ -2,11 +2,11 @@
 
 mod inspect;
 pub(crate) mod journal;
-pub(crate) mod outbox;
 pub(crate) mod polls;
 pub(crate) mod relations;
 mod signal;
 mod step_transaction;
+mod steps;
 mod track;
 mod tracked;
 mod waits;
@@ -17,11 +17,11 @@ use awa_driver::core::{Field, UserError, json};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::payload::FailedJob;
 pub use inspect::Workflow;
-pub use journal::StepError;
-pub use relations::FailedJob;
 pub use signal::SendSignal;
 pub use step_transaction::StepTransaction;
+pub use steps::StepError;
 pub use track::{NewBatch, Track};
 pub use tracked::{Batch, JobResult, ResultError, Tracked};
 pub use waits::Signal;

@@ -218,9 +218,8 @@ impl<'a> JobView<'a> {
 
 /// A dependent job is stored with the latest possible time, which it keeps if it is cancelled.
 fn run_at(row: &JobRow) -> Option<Instant> {
-    let is_marked =
-        row.payload.as_deref().is_some_and(|payload| payload.contains(r#""tracked": "after""#));
-    let is_dependent = is_marked || row.state == JobState::WaitingExternal;
+    let is_dependent = row.state == JobState::WaitingExternal
+        || awa::engine::Payload::parse(row.payload.as_deref()).is_dependent();
     (row.run_at < limits::RUN_AT_MAX || !is_dependent).then_some(row.run_at)
 }
 

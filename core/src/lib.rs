@@ -10,6 +10,8 @@ extern crate alloc;
 mod activation;
 mod activity;
 pub mod admission;
+#[doc(hidden)]
+pub mod attempt;
 mod cancel_request;
 mod compat;
 mod content;

@@ -2,60 +2,21 @@
 
 use std::error::Error as StdError;
 use std::fmt;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::LeaseState;
 use awa_driver::core::ops::ExtendAttempt;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
-use super::stopping::StopReason;
+use super::stop::StopReason;
+use crate::attempt::Attempt;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 
 /// The first pause after an extension fails for a transient reason. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// An attempt's deadline. It only grows, and is final once it has passed.
-#[derive(Debug, Default)]
-pub(crate) struct Deadline(Mutex<Option<Instant>>);
-
-impl Deadline {
-    pub(crate) fn new(at: Option<Instant>) -> Self {
-        Self(Mutex::new(at))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn get(&self) -> Option<Instant> {
-        *self.lock()
-    }
-
-    pub(crate) fn has_passed(&self) -> bool {
-        self.lock().is_some_and(|at| at <= Instant::now())
-    }
-
-    /// Resolves once the deadline has passed, however often it is extended meanwhile.
-    pub(crate) async fn passed(&self) {
-        while let Some(at) = self.get() {
-            sleep_until(at).await;
-            if self.has_passed() {
-                return;
-            }
-        }
-        std::future::pending().await
-    }
-
-    fn extend(&self, until: Instant) {
-        if let Some(at) = self.lock().as_mut().filter(|at| Instant::now() < **at) {
-            *at = until.max(*at);
-        }
-    }
-}
 
 impl Attempt {
     /// Gives the attempt at least `duration` from now, and moves [`Attempt::deadline`] accordingly.
@@ -109,7 +70,7 @@ impl Attempt {
     }
 
     async fn store_lease(&self, extend: ExtendAttempt) -> Result<(), ExtendError> {
-        let (client, mut pause) = (&self.shared().store.client, PAUSE_MIN);
+        let (client, mut pause) = (self.client(), PAUSE_MIN);
         loop {
             match client.run(extend.clone()).await {
                 Ok(Ok(true)) => return Ok(()),

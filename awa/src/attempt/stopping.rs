@@ -1,50 +1,7 @@
 //! Tells an attempt's work when and why to stop, even after the handler's future is dropped.
 
-use std::fmt;
-use std::sync::OnceLock;
-
-use tokio::sync::{Notify, watch};
-
-use crate::handler::Attempt;
-
-/// Why an attempt's work should stop. See [`Attempt::stopping`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum StopReason {
-    /// The attempt has reached its deadline.
-    Deadline,
-    /// A shutdown's grace period for handlers is over, or the worker was dropped.
-    Shutdown,
-    /// The job was cancelled.
-    Cancelled,
-    /// The worker has lost its heartbeat lease or its claim, so another worker may run the job.
-    LeaseLost,
-    /// The handler has returned or panicked, and left this work running.
-    Ended,
-}
-
-impl fmt::Display for StopReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Deadline => "the attempt has reached its deadline",
-            Self::Shutdown => "the worker is shutting down",
-            Self::Cancelled => "the job was cancelled",
-            Self::LeaseLost => "the worker has lost its lease on the job",
-            Self::Ended => "the attempt has ended",
-        })
-    }
-}
-
-/// A worker's order to stop its running handlers, once it holds a reason.
-pub(crate) type StopSignal = watch::Receiver<Option<StopReason>>;
-
-/// The stop state that all clones of an attempt share.
-#[derive(Debug, Default)]
-pub(super) struct Stopping {
-    reason: OnceLock<StopReason>,
-    recorded: Notify,
-    pub(super) signal: Option<StopSignal>,
-}
+use super::context::Attempt;
+use super::stop::{StopReason, Stopping};
 
 /// Stops the attempt if its task is dropped with the worker.
 pub(crate) struct StopOnDrop<'a>(pub(crate) &'a Attempt);
@@ -56,6 +13,37 @@ impl Drop for StopOnDrop<'_> {
 }
 
 impl Attempt {
+    /// Resolves when the job is cancelled ([`Client::cancel`](crate::Client::cancel)), and
+    /// otherwise never. The worker learns of a cancellation immediately, or within 5 s without
+    /// notifications.
+    ///
+    /// The handler then has the caller's grace period to return before it is aborted. Return
+    /// [`Failure::cancelled`](crate::Failure::cancelled) if the work is unfinished: `Ok` completes
+    /// the job, and the caller sees it as completed. Any other failure also cancels the job, except
+    /// [`Failure::permanent`](crate::Failure::permanent), which fails it.
+    ///
+    /// ```
+    /// # async fn export(_: i64) {}
+    /// # fn register(worker: awa::Worker) -> awa::Worker {
+    /// worker.handler_of("export", |attempt, year: i64| async move {
+    ///     tokio::select! {
+    ///         () = export(year) => Ok(()),
+    ///         () = attempt.cancelled() => Err(awa::Failure::cancelled()),
+    ///     }
+    /// })
+    /// # }
+    /// ```
+    pub fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.worker().cancels.requested(self.claimed().attempt_id())
+    }
+
+    /// Returns whether the job has been cancelled ([`Attempt::cancelled`]), for handlers that check
+    /// between steps.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.worker().cancels.has(self.claimed().attempt_id())
+    }
+
     /// Resolves when the attempt's work should stop, with the reason.
     ///
     /// Awa aborts a handler by dropping its future, which does not stop the threads, tasks or

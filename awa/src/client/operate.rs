@@ -20,10 +20,10 @@ use awa_driver::core::{
     TerminalFilter, UnreadableJob, UserError, WaitingJobs, in_range,
 };
 
-use crate::attempt::OwnEnd;
+use crate::attempt::Attempt;
 use crate::client::{Client, OnJobs, PruneReport};
-use crate::handler::Attempt;
 use crate::job::time::instant;
+use awa_driver::core::attempt::OwnEnd;
 
 /// Watch: counts, lists and rings.
 impl Client {

@@ -1,11 +1,9 @@
 //! Handlers that are plain async functions of an attempt's parts and a job type.
 
-use std::any::{Any, TypeId, type_name};
-use std::collections::BTreeMap;
-use std::fmt;
+use std::any::type_name;
 use std::future::Future;
-use std::sync::Arc;
 
+use super::states::States;
 use super::{Attempt, Handled};
 use crate::failure::{Failure, IntoFailure};
 use crate::job::JobArgs;
@@ -53,27 +51,6 @@ pub trait Handler<Form>: Send + Sync + 'static {
 /// [`Worker::state`](crate::Worker::state).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct State<S>(pub S);
-
-/// Values that handlers share, by type.
-#[derive(Clone, Default)]
-pub struct States(Arc<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
-
-impl fmt::Debug for States {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("States").field("types", &self.0.len()).finish()
-    }
-}
-
-impl States {
-    /// Adds a value. False: there is one of its type already.
-    pub(crate) fn add<S: Send + Sync + 'static>(&mut self, state: S) -> bool {
-        Arc::make_mut(&mut self.0).insert(TypeId::of::<S>(), Arc::new(state)).is_none()
-    }
-
-    pub(crate) fn get<S: 'static>(&self) -> Option<&S> {
-        self.0.get(&TypeId::of::<S>())?.downcast_ref()
-    }
-}
 
 /// An argument of a handler that is taken from the attempt.
 pub trait FromAttempt: Sized + Send {

@@ -75,12 +75,6 @@ impl Client {
 }
 
 impl Attempt {
-    /// The client of the installation that the job belongs to.
-    #[must_use]
-    pub fn client(&self) -> &Client {
-        &self.shared().store().client
-    }
-
     /// The job's id with its installation's name. Use it instead of [`Attempt::job`] as an
     /// idempotency key if a worker serves several installations.
     #[must_use]

@@ -4,6 +4,8 @@ use std::ops::Deref;
 
 use awa_driver::core::{AttemptId, ClaimedJob, Instant};
 
+use crate::payload::Payload;
+
 /// A claimed job with the time of its claim, which identifies the attempt across a failover.
 #[derive(Clone, Debug)]
 pub(crate) struct HeldJob {
@@ -13,6 +15,10 @@ pub(crate) struct HeldJob {
 }
 
 impl HeldJob {
+    pub(crate) fn payload(&self) -> Payload<'_> {
+        Payload::parse(self.job.payload.as_deref())
+    }
+
     pub(crate) const fn attempt_id(&self) -> AttemptId {
         AttemptId::new(self.job.receipt, self.claimed_at)
     }

@@ -9,9 +9,9 @@ use awa_driver::core::JobId;
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 
+use crate::attempt::Attempt;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 use crate::handler::layer::Next;
 use crate::worker::Worker;
 

@@ -7,29 +7,28 @@ use awa_driver::Error;
 use awa_driver::core::ask::{Beat, FindWorkerCancels, RemoveWorker};
 use awa_driver::core::flow::PAGE;
 use awa_driver::core::ops::{
-    Claim, ClaimLimited, ClaimOutcome, FailUnclaimable, Finish, LimitedOutcome, Promote,
-    RunRequests, SweepPromises,
+    Claim, ClaimLimited, ClaimOutcome, FailUnclaimable, LimitedOutcome, Promote, RunRequests,
+    SweepPromises,
 };
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    AttemptId, ClaimId, Field, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError,
-    Window, WorkerId, WorkerProcess, limits,
+    Field, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError, Window, WorkerId,
+    WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::attempt::{ProgressStore, Shared};
+use crate::attempt::Attempt;
+use crate::attempt::WorkerContext;
 use crate::client::Client;
-use crate::handler::Attempt;
-use crate::handler::typed::States;
+use crate::handler::states::States;
 use crate::job::held::HeldJob;
 use crate::job::{Job, JobParts};
 use crate::worker::Worker;
 use crate::worker::cancels::Cancels;
-use crate::worker::completions::{Ends, Outcome};
+use crate::worker::completions::Ends;
 use crate::worker::heartbeat::describe;
 use crate::worker::holdings::Holdings;
-use crate::worker::run::Runner;
 use crate::workflow::wake_ups::{self, Left};
 
 /// Attempts of one drain. More come of a handler that enqueues its own job again and again.
@@ -41,7 +40,6 @@ impl Worker {
     ///
     /// # Errors
     /// As for [`Worker::start`]; 2,000 attempts were not enough.
-    #[cfg_attr(not(feature = "cron"), allow(unused_mut, reason = "only schedules are taken out"))]
     pub(crate) async fn drain(mut self) -> Result<Vec<JobRow>, Error> {
         self.check()?;
         let client = self.client.clone();
@@ -57,7 +55,10 @@ impl Worker {
         beats.send().await?;
         #[cfg(feature = "cron")]
         self.fire_due_schedules(worker).await?;
-        let runner = Arc::new(self.runner_for(ends, beats.cancels.clone()));
+        let context =
+            WorkerContext::new(client.clone(), beats.cancels.clone(), self.handlers.states.clone());
+        let ends = Ends { general: ends.clone(), others: ends };
+        let runner = Arc::new(self.runner(context, ends, Holdings::new(client.heartbeats())));
         let mut jobs = Vec::new();
         while let Some((queue, job)) = next(&client, (&runner.queues, &lanes), worker).await? {
             let id = job.receipt.job;
@@ -65,16 +66,12 @@ impl Worker {
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
             beats.send_during(running).await?;
             // Nothing: the handler stored the end of its attempt itself.
-            if let Ok((end, claimed_at)) = ended.try_recv() {
-                let claim = ClaimId::new(end.receipt.batch, claimed_at);
-                let attempt = AttemptId::new(end.receipt, claimed_at);
-                let mut finish = Finish::new(vec![end]).of_claims([claim]);
+            if let Ok(outcome) = ended.try_recv() {
+                let mut finish = outcome.into_finish();
                 while let Some(close) = finish.next() {
-                    let close = runner.progress.promises.attach(close, || [claim].into());
                     let closed = client.run(close).await?;
                     finish.take(closed.map_err(|refusal| Error::refused("store an end", refusal))?);
                 }
-                runner.progress.promises.handle_stored([attempt].into_iter());
             }
             jobs.extend(client.load(id).await?);
             let (field, attempts) = (Field::Jobs, jobs.len() as i64);
@@ -98,27 +95,6 @@ impl Worker {
             }
         }
         Ok(())
-    }
-
-    fn runner_for(self, ends: mpsc::Sender<Outcome>, cancels: Cancels) -> Runner {
-        let worker = cancels.worker();
-        Runner {
-            progress: Arc::new(ProgressStore::new(self.client.clone(), worker)),
-            holdings: Holdings::new(self.client.heartbeats()),
-            shares_places: false,
-            client: self.client,
-            handlers: Arc::new(self.handlers),
-            ends: Ends { general: ends.clone(), others: ends },
-            events: mpsc::unbounded_channel().0,
-            deadlines: Arc::new(self.deadlines),
-            unsupported_limit: self.unsupported_limit,
-            queues: self.queues.keys().cloned().collect(),
-            stats: Arc::default(),
-            unsupported: Arc::default(),
-            restarts: Arc::default(),
-            cancels,
-            times: Arc::default(),
-        }
     }
 }
 
@@ -243,11 +219,8 @@ impl Attempt {
         for lane in lanes.iter() {
             let worker = WorkerId(0);
             if let Some(job) = claim(&client, lane, worker).await? {
-                let shared = Shared::new(
-                    Arc::new(ProgressStore::new(client.clone(), worker)),
-                    States::default(),
-                );
-                return Ok(Self::new(Arc::new(job), None, shared, Cancels::new(worker)));
+                let context = WorkerContext::new(client, Cancels::new(worker), States::default());
+                return Ok(Self::new(Arc::new(job), context, None, None));
             }
         }
         Err(UserError::Empty { field: Field::Jobs }.into())
@@ -255,6 +228,8 @@ impl Attempt {
 
     /// Has the attempt learn that its job is cancelled, as from a heartbeat's answer.
     pub(crate) fn cancel_alone(&self) {
-        self.cancels.handle_answer(vec![(self.claimed().attempt_id(), Span::from_secs(3600))]);
+        self.worker()
+            .cancels
+            .handle_answer(vec![(self.claimed().attempt_id(), Span::from_secs(3600))]);
     }
 }

@@ -14,7 +14,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::handler::Attempt;
 
 /// Pause before it is asked again whether claimed jobs are cancelled.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
@@ -69,7 +68,7 @@ impl Cancels {
     }
 
     /// Waits until this attempt is to be cancelled.
-    fn requested(&self, attempt: AttemptId) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn requested(&self, attempt: AttemptId) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.0);
         async move {
             let mut requests = shared.requests.subscribe();
@@ -140,39 +139,6 @@ async fn leave_cancelled(
         check.handle_open(jobs, found.map(|(receipt, _)| receipt));
     }
     Ok(())
-}
-
-impl Attempt {
-    /// Resolves when the job is cancelled ([`Client::cancel`](crate::Client::cancel)), and
-    /// otherwise never. The worker learns of a cancellation immediately, or within 5 s without
-    /// notifications.
-    ///
-    /// The handler then has the caller's grace period to return before it is aborted. Return
-    /// [`Failure::cancelled`](crate::Failure::cancelled) if the work is unfinished: `Ok` completes
-    /// the job, and the caller sees it as completed. Any other failure also cancels the job, except
-    /// [`Failure::permanent`](crate::Failure::permanent), which fails it.
-    ///
-    /// ```
-    /// # async fn export(_: i64) {}
-    /// # fn register(worker: awa::Worker) -> awa::Worker {
-    /// worker.handler_of("export", |attempt, year: i64| async move {
-    ///     tokio::select! {
-    ///         () = export(year) => Ok(()),
-    ///         () = attempt.cancelled() => Err(awa::Failure::cancelled()),
-    ///     }
-    /// })
-    /// # }
-    /// ```
-    pub fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.cancels.requested(self.claimed().attempt_id())
-    }
-
-    /// Returns whether the job has been cancelled ([`Attempt::cancelled`]), for handlers that check
-    /// between steps.
-    #[must_use]
-    pub fn is_cancelled(&self) -> bool {
-        self.cancels.has(self.claimed().attempt_id())
-    }
 }
 
 #[cfg(test)]

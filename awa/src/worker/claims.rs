@@ -25,7 +25,7 @@ use awa_driver::core::{
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::attempt::stopping::{StopReason, StopSignal};
+use crate::attempt::{StopReason, StopSignal};
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
@@ -37,19 +37,11 @@ use crate::worker::heartbeat::HeldLease;
 use crate::worker::listen::Woken;
 use crate::worker::measure;
 use crate::worker::places::Member;
-use crate::worker::run::Runner;
+use crate::worker::run::{PlaceFreed, Runner};
 use eras::{Era, KnownHistory};
 use limited::{Limited, LimitedDone};
 use obstacles::{claim_readable, tell_holder};
 use polls::PollDone;
-
-/// Reports that an attempt's end is with the batcher, and that its place is free.
-#[derive(Debug)]
-pub(crate) struct PlaceFreed {
-    pub(crate) queue: QueueNo,
-    /// How long the attempt ran; `None`: it was not tried.
-    pub(crate) ran: Option<Duration>,
-}
 
 pub(crate) struct Plan {
     pub(crate) client: Client,
@@ -447,7 +439,7 @@ impl Claimer {
                 let kind = self.plan.runner.handlers.label(&job.kind);
                 measure::claimed(&self.plan.client, name, kind, job.run_at, attempted_at);
             }
-            self.plan.runner.times.claimed(name, &jobs, attempted_at);
+            self.plan.runner.reporter.times.claimed(name, &jobs, attempted_at);
         }
         self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
         let held = |job| (HeldJob { job, claimed_at: attempted_at }, begun);

@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa_driver::core::attempt::Outcome;
 use awa_driver::core::ops::{Finished, Path};
 use awa_driver::core::runtime::batcher::{
     Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled,
 };
-use awa_driver::core::{AttemptId, BatchId, ClaimId, Instant, Refusal};
+use awa_driver::core::{AttemptId, BatchId, ClaimId, Refusal};
 use awa_driver::{Error, LockHolder};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::attempt::ProgressStore;
+use crate::attempt::WorkerContext;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::WorkerStats;
 use crate::worker::heartbeat::HeldLease;
 use crate::worker::holdings::Holdings;
-use crate::workflow::outbox::Outbox;
 
 /// Minimum time between two warnings that ends wait for other sessions' locks.
 const WARN_EVERY: Duration = Duration::from_secs(30);
@@ -32,9 +32,6 @@ enum Trouble {
     /// session that holds a table, if it still does.
     Blocked(BTreeMap<BatchId, LockHolder>, Option<LockHolder>),
 }
-
-/// An attempt's outcome, and the time of its claim.
-pub(crate) type Outcome = (Finished, Instant);
 
 /// Sends ends to the flushers. Ends that may have to wait for a table that others don't need have a
 /// channel of their own: while it is full, handlers whose attempts succeeded don't wait.
@@ -50,9 +47,9 @@ impl Ends {
     }
 
     /// Waits while the flushers are full. `false`: the worker was dropped.
-    pub(crate) async fn send(&self, end: Finished, claimed_at: Instant) -> bool {
-        let way = if end.path() == Path::General { &self.general } else { &self.others };
-        way.send((end, claimed_at)).await.is_ok()
+    pub(crate) async fn send(&self, outcome: Outcome) -> bool {
+        let way = if outcome.end.path() == Path::General { &self.general } else { &self.others };
+        way.send(outcome).await.is_ok()
     }
 }
 
@@ -82,21 +79,21 @@ impl Inbox {
 }
 
 pub(crate) fn start(
-    client: &Client,
+    worker: &Arc<WorkerContext>,
     config: BatcherConfig,
     lease: HeldLease,
-    (stats, progress): (Arc<watch::Sender<WorkerStats>>, Arc<ProgressStore>),
+    stats: Arc<watch::Sender<WorkerStats>>,
 ) -> (Ends, JoinHandle<()>) {
     let (general, receives_general) = mpsc::channel(config.kept_max.get());
     let (others, receives_others) = mpsc::channel(config.kept_max.get());
     let inboxes = [receives_general, receives_others].map(Inbox::new);
     let flusher = Flusher {
-        client: client.patient(),
+        client: worker.client.patient(),
         batcher: Batcher::new(config),
         flying: JoinSet::new(),
         clock: HostClock::start(),
         stats,
-        progress,
+        worker: Arc::clone(worker),
         holdings: lease.holdings().clone(),
         warned_at: None,
     };
@@ -105,7 +102,7 @@ pub(crate) fn start(
         // Heartbeats went on while there were ends to store.
         drop(lease);
     };
-    (Ends { general, others }, client.process().spawn(flush))
+    (Ends { general, others }, worker.client.process().spawn(flush))
 }
 
 struct Flusher {
@@ -114,7 +111,7 @@ struct Flusher {
     flying: JoinSet<(Flush, Option<Trouble>)>,
     clock: HostClock,
     stats: Arc<watch::Sender<WorkerStats>>,
-    progress: Arc<ProgressStore>,
+    worker: Arc<WorkerContext>,
     holdings: Holdings,
     /// When it was last logged that ends wait for locks.
     warned_at: Option<tokio::time::Instant>,
@@ -152,9 +149,9 @@ impl Flusher {
 
     fn take_in(&mut self, inbox: &mut Inbox) {
         let now = self.clock.now();
-        while let Some((end, claimed_at)) = inbox.waiting.pop_front() {
-            if let Err(full) = self.batcher.handle_outcome(end, claimed_at, now) {
-                inbox.waiting.push_front((full.0, claimed_at));
+        while let Some(outcome) = inbox.waiting.pop_front() {
+            if let Some(outcome) = outcome.offer(&mut self.batcher, now) {
+                inbox.waiting.push_front(outcome);
                 return;
             }
         }
@@ -165,16 +162,15 @@ impl Flusher {
         while let Some(action) = self.batcher.poll(self.clock.now()) {
             match action {
                 BatcherAction::Flush(mut flush) => {
-                    let (client, progress) = (self.client.clone(), Arc::clone(&self.progress));
+                    let client = self.client.clone();
                     self.client.process().spawn_in(&mut self.flying, async move {
-                        let stored = store(&client, &progress.promises, &mut flush).await;
+                        let stored = store(&client, &mut flush).await;
                         (flush, stored.err())
                     });
                 }
                 BatcherAction::Rejected(end) => {
                     tracing::error!(receipt = %end.receipt.id(), "an end can't be stored; its job is tried again past the attempt's deadline");
                     self.holdings.reject(end.receipt);
-                    self.progress.promises.handle_rejected(end.receipt);
                     self.stats.send_modify(|s| s.rejected += 1);
                 }
                 BatcherAction::Drained => return true,
@@ -186,9 +182,13 @@ impl Flusher {
     fn landed(&mut self, flush: Flush, trouble: Option<Trouble>) {
         let attempts = flush.ends().len();
         let failure = trouble.as_ref().map(Trouble::failure);
-        let claims = flush.claims();
+        let (claims, appends_wake_ups) = (flush.claims(), flush.appends_wake_ups());
         let settled = self.batcher.handle_flushed(flush, failure, self.clock.now());
         let attempts = attempts - settled.stored.len() - settled.stale.len();
+        // A stale outcome may have been stored by an earlier flush whose response was lost.
+        if appends_wake_ups && !(settled.stored.is_empty() && settled.stale.is_empty()) {
+            self.worker.wake_ups.request();
+        }
         self.forget(&settled, &claims);
         self.count(&settled);
         match trouble {
@@ -235,8 +235,9 @@ impl Flusher {
         let times: BTreeMap<_, _> = claims.iter().map(|id| (id.batch, id.claimed_at)).collect();
         let id = |end: &Finished| AttemptId::new(end.receipt, times[&end.receipt.batch]);
         let ends = || stored.iter().chain(stale);
-        ends().filter(|end| end.progress.is_some()).for_each(|end| self.progress.forget(id(end)));
-        self.progress.promises.handle_stored(ends().map(id));
+        ends()
+            .filter(|end| end.progress.is_some())
+            .for_each(|end| self.worker.progress.forget(id(end)));
         self.holdings.settle(ends().map(id));
     }
 
@@ -271,9 +272,8 @@ impl Trouble {
 }
 
 /// Runs the transactions of a flush, up to the first that fails.
-async fn store(client: &Client, promises: &Outbox, flush: &mut Flush) -> Result<(), Trouble> {
+async fn store(client: &Client, flush: &mut Flush) -> Result<(), Trouble> {
     while let Some(close) = flush.next() {
-        let close = promises.attach(close, || flush.claims());
         match operate("store how attempts ended", client.run(close)).await {
             Ok(Ok(did)) => flush.take(did),
             Ok(Err(

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use awa_driver::core::{ClaimedJob, Field, UserError, limits, span_in_range};
-use serde::Deserialize;
+use awa_driver::core::{Field, UserError, limits, span_in_range};
 use tokio::time::Instant;
 
 use super::Worker;
+use crate::payload::Payload;
 
 /// Default deadline of an attempt.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(15 * 60);
@@ -70,32 +70,23 @@ impl Deadlines {
     /// When an attempt must be over that was claimed at `claimed_at` and begins `now`.
     pub(crate) fn end(
         &self,
-        job: &ClaimedJob,
+        kind: &str,
+        payload: &Payload<'_>,
         claimed_at: Instant,
         now: Instant,
     ) -> Option<Instant> {
-        if self.by_kind.is_empty() && job.payload.is_none() {
+        let of_job = payload.deadline();
+        if self.by_kind.is_empty() && of_job.is_none() {
             return self.usual.and_then(|span| claimed_at.checked_add(span));
         }
         let after = |from: Instant, span: Option<Duration>| from.checked_add(span?);
-        let of_kind = match self.by_kind.get(&job.kind) {
+        let of_kind = match self.by_kind.get(kind) {
             Some(own) => after(now, *own),
             None => after(claimed_at, self.usual),
         };
         let of_claim = after(claimed_at, self.of_claims());
-        [of_claim, of_kind, after(now, of_job(job))].into_iter().flatten().min()
+        [of_claim, of_kind, after(now, of_job)].into_iter().flatten().min()
     }
-}
-
-/// The limit that the job was enqueued with. Rows may have been inserted by hand: one that can't be read is none.
-fn of_job(job: &ClaimedJob) -> Option<Duration> {
-    #[derive(Deserialize)]
-    struct Payload {
-        deadline_us: Option<u64>,
-    }
-    let payload = job.payload.as_deref().filter(|text| text.contains("\"deadline_us\""))?;
-    let Payload { deadline_us } = serde_json::from_str(payload).ok()?;
-    deadline_us.map(Duration::from_micros)
 }
 
 #[cfg(test)]
@@ -111,9 +102,8 @@ mod tests {
         };
         let claimed_at = Instant::now();
         let end = |deadlines: &Deadlines, kind: &str, payload: Option<&str>| {
-            let job = crate::worker::run::tests::job(kind, 1);
-            let job = ClaimedJob { payload: payload.map(str::to_owned), ..job.job.clone() };
-            let end = deadlines.end(&job, claimed_at, claimed_at + second(1));
+            let end =
+                deadlines.end(kind, &Payload::parse(payload), claimed_at, claimed_at + second(1));
             end.map(|at| (at - claimed_at).as_secs())
         };
         let own = |s: u64| format!(r#"{{"tags": ["t"], "deadline_us": {}}}"#, s * 1_000_000);

@@ -1,14 +1,16 @@
 //! Registers handlers, the values that they share, and the layers around them.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use awa_driver::core::{Field, UserError};
 use serde::de::DeserializeOwned;
 
 use super::Worker;
+use crate::attempt::Attempt;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 use crate::handler::layer::Next;
+use crate::handler::observer::AttemptOutcome;
 use crate::handler::typed::Handler;
 use crate::job::JobArgs;
 
@@ -92,5 +94,35 @@ impl Worker {
     {
         let taken = self.handlers.other(handler);
         self.noting(taken)
+    }
+
+    /// Adds an observer, which is called once with the outcome of each attempt. Unlike a
+    /// [layer](Worker::layer), it also sees panics, deadlines, shutdowns and jobs whose handler was
+    /// never called, and it cannot change the outcome.
+    ///
+    /// ```
+    /// # fn add(worker: awa::Worker) -> awa::Worker {
+    /// worker.observe(|outcome| {
+    ///     if outcome.state() == awa::JobState::Failed {
+    ///         let (job, error) = (outcome.attempt().job(), outcome.error().unwrap_or_default());
+    ///         eprintln!("job {job} failed ({:?}): {error}", outcome.kind());
+    ///     }
+    /// })
+    /// # }
+    /// ```
+    ///
+    /// Observers run in the order added, after the handler has ended and **before the outcome is
+    /// stored**, unless the handler stored it itself ([`Attempt::begin`],
+    /// [`Client::hand_back`](crate::Client::hand_back)). The worker can still die before storing
+    /// it, or find that the attempt was rescued or the job cancelled meanwhile. Observers do not
+    /// see the attempts of a killed or dropped worker, or jobs that a claim itself cancels or
+    /// fails. Use them for monitoring, not for work that must happen.
+    ///
+    /// An observer must not block; send a clone of the outcome to a channel for slow work. If it
+    /// panics, the panic is logged, the other observers still run, and the outcome is stored.
+    #[must_use]
+    pub fn observe(mut self, observer: impl Fn(&AttemptOutcome) + Send + Sync + 'static) -> Self {
+        self.handlers.observers.add(Arc::new(observer));
+        self
     }
 }

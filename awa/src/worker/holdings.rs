@@ -13,11 +13,11 @@ use awa_driver::core::{AttemptId, ClaimId, Receipt, ReceiptId, Refusal, WorkerId
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::attempt::OwnEnd;
+use crate::attempt::Attempt;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
-use crate::handler::Attempt;
+use awa_driver::core::attempt::OwnEnd;
 
 /// The most attempts released in one transaction, which takes a lock for each claim.
 const RELEASE_ROWS_MAX: usize = 512;

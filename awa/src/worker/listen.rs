@@ -10,7 +10,6 @@ use awa_driver::listen::{Notification, Notified, subscribe_directly};
 use awa_driver::{Error, Sessions, Subscription};
 use tokio::sync::mpsc::Sender;
 
-use crate::attempt::ProgressStore;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::cancels::Cancels;
@@ -47,7 +46,7 @@ pub(crate) async fn listen(
     queues: Vec<QueueName>,
     at: Bypass,
     wakes: Sender<Woken>,
-    (cancels, store): (Cancels, Arc<ProgressStore>),
+    (cancels, wake_ups): (Cancels, Arc<WakeUps>),
 ) {
     let is_own = |lanes: &[LaneId]| {
         let mut known = queues.iter().filter_map(|queue| client.known_lanes(queue));
@@ -79,7 +78,7 @@ pub(crate) async fn listen(
             Ok(Some(listener)) => tokio::select! {
                 biased;
                 () = room_requested() => None,
-                ended = forward(&client, listener, is_own, &wakes, (&cancels, &store.promises.wake_ups)) => match ended {
+                ended = forward(&client, listener, is_own, &wakes, (&cancels, &wake_ups)) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),
                 },

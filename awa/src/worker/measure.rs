@@ -55,12 +55,11 @@ mod reported {
     /// An attempt has ended. `ran`: its handler was called.
     pub(in crate::worker) fn ended(
         client: &Client,
-        queue: Option<&str>,
+        queue: &str,
         kind: &str,
         outcome: &'static str,
         ran: Option<Duration>,
     ) {
-        let queue = queue.unwrap_or_default();
         let labels =
             client.metric_labels(&[("queue", queue), ("kind", kind), ("outcome", outcome)]);
         counter!("awa_attempts_total", &labels).increment(1);
@@ -97,7 +96,7 @@ mod reported {
 
     pub(in crate::worker) const fn ended(
         _: &Client,
-        _queue: Option<&str>,
+        _queue: &str,
         _kind: &str,
         _outcome: &'static str,
         _ran: Option<Duration>,

@@ -8,9 +8,9 @@ use std::sync::{Mutex, PoisonError};
 
 use awa_driver::core::JobId;
 
-use crate::attempt::stopping::StopReason;
+use crate::attempt::Attempt;
+use crate::attempt::StopReason;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 
 /// How often one worker releases a job for a lost lease. Further losses count as failed attempts.
 const UNCOUNTED_MAX: u8 = 2;

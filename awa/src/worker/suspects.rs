@@ -5,33 +5,16 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{ClearStarted, MarkStarted, WaitBriefly};
-use awa_driver::core::death::{SUSPECT_SNOOZE, suspect_wait};
-use awa_driver::core::ops::Finished;
+use awa_driver::core::death::suspect_wait;
 use awa_driver::core::{ClaimedJob, Receipt, WorkerId};
-use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
 use crate::process::Process;
-use crate::worker::run::Runner;
 
 fn held_since(process: &Process) -> MutexGuard<'_, Option<Instant>> {
     process.suspect_since.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Whether a rescue has marked the job as a suspect. A malformed mark is none.
-pub(super) fn is_suspect(job: &ClaimedJob) -> bool {
-    #[derive(Deserialize)]
-    struct Payload {
-        deaths: Deaths,
-    }
-    #[derive(Deserialize)]
-    struct Deaths {
-        suspect: bool,
-    }
-    let payload = job.payload.as_deref().filter(|text| text.contains("\"deaths\""));
-    payload.is_some_and(|text| serde_json::from_str(text).is_ok_and(|p: Payload| p.deaths.suspect))
 }
 
 /// A suspect's permission to run. Dropping it clears the start marker and admits the next suspect.
@@ -43,15 +26,15 @@ pub(super) struct Isolation {
 }
 
 /// Makes the job its process's only running suspect and commits its start marker.
-///
-/// # Errors
-/// The job cannot start now, and its attempt must end with this snooze.
-pub(super) async fn isolate(runner: &Runner, job: &ClaimedJob) -> Result<Isolation, Box<Finished>> {
-    let snooze = || Box::new(Finished::snoozed(job, SUSPECT_SNOOZE));
-    let (client, worker, receipt) = (&runner.client, runner.cancels.worker(), job.receipt);
-    let asked = Instant::now();
-    let wait = suspect_wait(runner.deadlines.usual.map(Into::into));
-    let permit = acquire(client.process(), wait.into()).await.ok_or_else(snooze)?;
+/// `None`: the job cannot start now.
+pub(super) async fn isolate(
+    client: &Client,
+    worker: WorkerId,
+    job: &ClaimedJob,
+    deadline: Option<Duration>,
+) -> Option<Isolation> {
+    let (asked, receipt) = (Instant::now(), job.receipt);
+    let permit = acquire(client.process(), suspect_wait(deadline.map(Into::into)).into()).await?;
     // Created first, because a marker whose commit has an unknown outcome must be cleared too.
     let isolation = Isolation { client: client.clone(), worker, receipt, _permit: permit };
     match client.run_settled((WaitBriefly, MarkStarted { worker, receipt })).await {
@@ -59,12 +42,12 @@ pub(super) async fn isolate(runner: &Runner, job: &ClaimedJob) -> Result<Isolati
         Ok(((), true)) if asked.elapsed() <= client.heartbeats().beat_every.into() => {
             let (job, kind) = (receipt.job.0, job.kind.as_str());
             tracing::info!(job, kind, "running a job that may have killed an earlier worker");
-            return Ok(isolation);
+            return Some(isolation);
         }
         Ok(_) => tracing::debug!(job = receipt.job.0, "the worker may have lost a suspect job"),
         Err(error) => client.log_failed("marking a suspect job as started", &error),
     }
-    Err(snooze())
+    None
 }
 
 /// Waits for the permit until its holder has run for `wait`. Short suspects thus follow each other

@@ -1,38 +1,36 @@
 //! Asks whether a job with a unique key may start.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::admission::{Admission, admit_keyed, starts_with_successor};
 use awa_driver::core::ask::LocateJob;
-use awa_driver::core::ops::{AWAITS_PRODUCERS, Finished, KeyedStart, StartKeyed};
-use awa_driver::core::{ClaimedJob, JobId, Kind, Location, NewJob, Refusal};
-use serde_json::value::{RawValue, to_raw_value};
+use awa_driver::core::attempt::{Deferral, Denial};
+use awa_driver::core::ops::{KeyedStart, StartKeyed};
+use awa_driver::core::{Kind, Location, NewJob, Refusal};
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
 use crate::job::held::HeldJob;
-use crate::job::turn::{REPLACED, Turn};
-use crate::worker::run::put_off_before;
+use crate::payload::{Payload, Turn};
 
 /// Milliseconds to wait for producers that enqueue the same key. Then the job is put off.
 const WAIT_MS: u32 = 250;
 /// Milliseconds that the first try waits.
 const FIRST_WAIT_MS: u32 = 10;
 
-/// The payload members that a producer sets. The rest describes attempts, and is not copied to a successor.
-const ENQUEUED_WITH: [&str; 6] =
-    ["barrier", "deadline_us", "metadata", "tags", "traceparent", "turn"];
-
-/// The payload member that counts the jobs before this one in a chain of successors.
-const PREDECESSORS: &str = "predecessors";
-
-/// The end of an attempt that must not run: a producer of its unique key is open, or another job with the key runs or has replaced
-/// this one. `None`: the handler may run.
-pub(super) async fn refused(client: &Client, job: &HeldJob, turn: Turn) -> Option<Finished> {
+/// Takes the turn of the job's unique key.
+///
+/// # Errors
+/// A producer of the key is open, or another job with the key runs or has replaced this job.
+pub(super) async fn take(
+    client: &Client,
+    job: &HeldJob,
+    payload: &Payload<'_>,
+    turn: Turn,
+) -> Result<(), Denial> {
     let asked = Instant::now();
-    let started = start(client, job, turn).await;
+    let started = start(client, job, payload, turn).await;
     match &started {
         Ok(Ok(_)) => {}
         Ok(Err(refusal)) => {
@@ -41,14 +39,21 @@ pub(super) async fn refused(client: &Client, job: &HeldJob, turn: Turn) -> Optio
         Err(error) => client.log_failed("asking whether a job may run", error),
     }
     let (took, beat_every) = (asked.elapsed().into(), client.heartbeats().beat_every);
-    let deferrals = |reason: &str| put_off_before(job, |why| why == reason);
+    let deferrals =
+        |why: &str| payload.deferrals(Deferral::from_stored(why), job.receipt.run_lease);
     match admit_keyed(started.ok(), took, beat_every, deferrals) {
-        Admission::Run => None,
-        Admission::Replaced { by } => {
-            Some(Finished::cancelled(job, replaced_by(job, by).as_bytes()))
+        Admission::Run => Ok(()),
+        Admission::Replaced { by: None } => {
+            // Usual for a job that waited long for its next attempt.
+            tracing::warn!(
+                job = job.receipt.job.0,
+                "a job is cancelled, because its unique key is forgotten: a newer job must have had it, and ended; `awa retry` runs this one"
+            );
+            Err(Denial::Replaced(None))
         }
-        Admission::OutOfTurn { times } => Some(Finished::out_of_turn(job, times)),
-        Admission::AwaitsProducers { times } => Some(Finished::awaits_producers(job, times)),
+        Admission::Replaced { by } => Err(Denial::Replaced(by)),
+        Admission::OutOfTurn { times } => Err(Denial::OutOfTurn(times)),
+        Admission::AwaitsProducers { times } => Err(Denial::AwaitsProducers(times)),
     }
 }
 
@@ -56,6 +61,7 @@ pub(super) async fn refused(client: &Client, job: &HeldJob, turn: Turn) -> Optio
 async fn start(
     client: &Client,
     job: &HeldJob,
+    payload: &Payload<'_>,
     Turn { key, until }: Turn,
 ) -> Result<Result<KeyedStart, Refusal>, Error> {
     let claim = job.attempt_id().claim();
@@ -71,13 +77,10 @@ async fn start(
     if started.is_ok() {
         return Ok(started);
     }
-    let waits = put_off_before(job, |why| why == AWAITS_PRODUCERS);
-    let payload = job.payload.as_deref().and_then(successor_payload);
-    let Some((_, payload)) =
-        payload.filter(|(before, _)| starts_with_successor(until, waits, *before))
-    else {
+    let waits = payload.deferrals(Deferral::AwaitsProducers, job.receipt.run_lease);
+    if !starts_with_successor(until, waits, payload.predecessors()) {
         return Ok(started);
-    };
+    }
     let Ok(Some(Location::Running(at))) = client.run(LocateJob { job: job.receipt.job }).await?
     else {
         return Ok(started);
@@ -87,7 +90,7 @@ async fn start(
         kind: Kind::existing(&job.kind)?,
         args: job.args.clone(),
         max_attempts: job.max_attempts,
-        payload: Some(payload),
+        payload: Some(payload.successor()),
     };
     let started = client.run(start(FIRST_WAIT_MS).with_successor(successor)).await?;
     if let Ok(KeyedStart::Run { successor: Some(successor) }) = started {
@@ -99,25 +102,4 @@ async fn start(
         client.wake(vec![at.lane]);
     }
     Ok(started)
-}
-
-/// Returns how many predecessors a job has, and its successor's payload. The payload is a JSON object, because [`Turn::of`] has read it.
-fn successor_payload(payload: &str) -> Option<(u32, String)> {
-    let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_str(payload).ok()?;
-    let before: u32 = members.get(PREDECESSORS).and_then(|n| n.get().parse().ok()).unwrap_or(0);
-    members.retain(|name, _| ENQUEUED_WITH.contains(&name.as_str()));
-    members.insert(PREDECESSORS.to_owned(), to_raw_value(&before.saturating_add(1)).ok()?);
-    Some((before, serde_json::to_string(&members).ok()?))
-}
-
-fn replaced_by(job: &ClaimedJob, newest: Option<JobId>) -> String {
-    if let Some(newest) = newest {
-        return format!("{REPLACED}: job {newest}");
-    }
-    // Usual for a job that waited long for its next attempt.
-    tracing::warn!(
-        job = job.receipt.job.0,
-        "a job is cancelled, because its unique key is forgotten: a newer job must have had it, and ended; `awa retry` runs this one"
-    );
-    format!("{REPLACED}, which has ended")
 }

@@ -5,16 +5,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::ReadHandles;
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::{UserError, limits};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::client::Client;
-
 /// A waiter's pauses grow from the first to the longest.
 const PAUSE_FIRST: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// The result of one query for all waiters.
+type Found = Result<Vec<Promise>, Error>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Polls {
@@ -45,7 +45,10 @@ impl Waiter<'_> {
     }
 
     /// A reply that is newer than the last one. Polls unless another waiter has done so meanwhile.
-    async fn next(&self, client: &Client) -> Result<Option<Promise>, Error> {
+    async fn next<F: Future<Output = Found>>(
+        &self,
+        read: &impl Fn(Vec<Handle>) -> F,
+    ) -> Result<Option<Promise>, Error> {
         let _turn = self.0.turn.lock().await;
         if let Some(reply) = self.take() {
             return Ok(reply);
@@ -53,7 +56,7 @@ impl Waiter<'_> {
         let asked: Vec<_> =
             self.0.waiters().all.iter().map(|(id, (handle, _))| (*id, *handle)).collect();
         let handles = asked.iter().map(|(_, handle)| *handle).collect();
-        let (_, found) = client.run_settled(ReadHandles { handles }).await?;
+        let found = read(handles).await?;
         let found: BTreeMap<_, _> = found.iter().map(|promise| (promise.handle, promise)).collect();
         let mut waiters = self.0.waiters();
         for (id, handle) in asked {
@@ -81,9 +84,9 @@ impl Polls {
 
     /// Returns the promise once it is settled, or as last seen after `timeout`. Until it has been
     /// seen once, a query may outlast the timeout.
-    pub(crate) async fn wait(
+    pub(crate) async fn wait<F: Future<Output = Found>>(
         &self,
-        client: &Client,
+        read: impl Fn(Vec<Handle>) -> F,
         handle: Handle,
         timeout: Duration,
     ) -> Result<Promise, Error> {
@@ -92,8 +95,8 @@ impl Polls {
         let (waiter, mut pause, mut seen) = (self.register(handle), PAUSE_FIRST, None);
         loop {
             let reply = match &seen {
-                None => waiter.next(client).await,
-                Some(last) => match timeout_at(until + PAUSE_MAX, waiter.next(client)).await {
+                None => waiter.next(&read).await,
+                Some(last) => match timeout_at(until + PAUSE_MAX, waiter.next(&read)).await {
                     Ok(reply) => reply,
                     Err(_) => return Ok(Promise::clone(last)),
                 },

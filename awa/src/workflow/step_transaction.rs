@@ -10,10 +10,10 @@ use awa_driver::{Begin, Begun, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::journal::{Reserved, step_entry};
+use super::steps::{Reserved, step_entry};
 use super::{StepError, decode};
+use crate::attempt::Attempt;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 
 impl Attempt {
     /// Begins a [step](Attempt::step) whose writes take effect exactly once, because they commit
@@ -90,7 +90,7 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
     }
 
     async fn record(&mut self, entry: Entry) -> Result<Recorded, StepError> {
-        let record = self.attempt.record_of(entry).ending(self.attempt.shared().store().worker);
+        let record = self.attempt.record_of(entry).ending(self.attempt.worker().id());
         let recorded =
             self.attempt.client().embedded().end(self.transaction.executor(), record).await?;
         Ok(recorded.map_err(|refusal| Error::refused("store a step", refusal))??)

@@ -90,7 +90,7 @@ impl Tracked {
         if self.handle.kind() == PromiseKind::Signal {
             return Err(UserError::NotAHandle.into());
         }
-        Ok(JobResult::of(self.client.polls().wait(&self.client, self.handle, timeout).await?))
+        Ok(JobResult::of(self.client.await_promise(self.handle, timeout).await?))
     }
 }
 

@@ -8,13 +8,18 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::{JobResult, StepError, decode};
+use crate::attempt::Attempt;
 use crate::failure::Failure;
-use crate::handler::Attempt;
 
 /// How long a job is suspended when its wait meets a signal that has not committed yet.
 const BEHIND_SENDER: Duration = Duration::from_secs(1);
 /// Time for a wait in place to record its timeout, on top of what the handler had left.
 const AFTER_WAIT: Duration = Duration::from_secs(10);
+
+enum Wait {
+    Settled(Promise),
+    Pending { remaining: Duration },
+}
 
 /// A value that a job expects from outside. See [`Attempt::signal`].
 #[derive(Clone)]
@@ -114,30 +119,28 @@ impl Attempt {
         on: Option<(JobId, &str)>,
     ) -> Result<Promise, StepError> {
         let remaining = match self.poll_wait(entry, timeout).await? {
-            Ok(settled) => return Ok(settled),
-            Err(remaining) => remaining,
+            Wait::Settled(settled) => return Ok(settled),
+            Wait::Pending { remaining } => remaining,
         };
         let receipt = self.claimed().receipt;
         let watch =
             on.map(|(job, name)| Watch::new(receipt.job, Some(receipt.run_lease), job, name));
-        Err(self.journal().suspend(remaining, watch))
+        Err(self.journal().suspend(remaining, watch).into_step())
     }
 
     /// Begins a wait or times it out. Returns the settled promise, or else when to ask again.
-    async fn poll_wait(
-        &self,
-        mut entry: Entry,
-        timeout: Duration,
-    ) -> Result<Result<Promise, Duration>, StepError> {
+    async fn poll_wait(&self, mut entry: Entry, timeout: Duration) -> Result<Wait, StepError> {
         self.check_running()?;
         entry.timeout =
             Some(span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX)?.into());
         let Ok(recorded) = self.try_record(&self.record_of(entry)).await? else {
-            return Ok(Err(BEHIND_SENDER));
+            return Ok(Wait::Pending { remaining: BEHIND_SENDER });
         };
         Ok(match (recorded.promise.outcome, recorded.promise.deadline) {
-            (Some(_), _) => Ok(recorded.promise),
-            (None, deadline) => Err(deadline.map_or(timeout, |at| at.since(recorded.now).into())),
+            (Some(_), _) => Wait::Settled(recorded.promise),
+            (None, deadline) => Wait::Pending {
+                remaining: deadline.map_or(timeout, |at| at.since(recorded.now).into()),
+            },
         })
     }
 }
@@ -192,15 +195,15 @@ impl Signal {
         let mut waiting = None;
         let signal = loop {
             let remaining = match attempt.poll_wait(self.entry(), timeout).await? {
-                Ok(settled) => break settled,
-                Err(remaining) => remaining,
+                Wait::Settled(settled) => break settled,
+                Wait::Pending { remaining } => remaining,
             };
             waiting.get_or_insert_with(|| InPlace::begin(attempt));
             lease(attempt, remaining + left + AFTER_WAIT, LeaseState::WaitingExternal).await?;
             let polled = tokio::select! {
                 biased;
                 _ = attempt.stopping() => return Err(Failure::stopped().into_step()),
-                polled = client.polls().wait(client, token, remaining) => polled,
+                polled = client.await_promise(token, remaining) => polled,
             };
             if let Some(error) = polled.err().filter(|error| !error.is_connection()) {
                 return Err(error.into());

@@ -9,7 +9,6 @@ use awa_driver::core::ops::ServeWakeUps;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::attempt::ProgressStore;
 use crate::catch_panic::operate;
 use crate::client::Client;
 
@@ -63,8 +62,7 @@ pub(crate) enum Left {
 }
 
 /// A worker's wake-up task.
-pub(crate) async fn run(store: Arc<ProgressStore>) {
-    let (client, wake_ups) = (&store.client, &store.promises.wake_ups);
+pub(crate) async fn run(client: Client, wake_ups: Arc<WakeUps>) {
     let mut left = Left::Nothing;
     loop {
         if wake_ups.is_throttled.swap(false, Ordering::Relaxed) || left == Left::BehindLock {
@@ -73,7 +71,7 @@ pub(crate) async fn run(store: Arc<ProgressStore>) {
         } else if left == Left::Nothing {
             wake_ups.requested.notified().await;
         }
-        left = match operate("serve wake-ups", serve(client)).await {
+        left = match operate("serve wake-ups", serve(&client)).await {
             Ok((_, left)) => left,
             Err(error) => {
                 client.log_failed("resuming suspended jobs", &error);

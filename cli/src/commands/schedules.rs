@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use awa::{NewSchedule, Schedule, ScheduleState, ScheduleStatus, UserError};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -129,20 +129,10 @@ struct JobInput<'a> {
     metadata: Option<&'a RawValue>,
 }
 
-#[derive(Deserialize)]
-struct Payload<'a> {
-    deadline_us: Option<u64>,
-    #[serde(borrow)]
-    tags: Option<&'a RawValue>,
-    #[serde(borrow)]
-    metadata: Option<&'a RawValue>,
-}
-
 impl<'a> Listed<'a> {
     fn of(status: &'a ScheduleStatus) -> serde_json::Result<Self> {
         let job = &status.schedule.job;
-        let Payload { deadline_us, tags, metadata } =
-            serde_json::from_str(job.payload.as_deref().unwrap_or("{}"))?;
+        let payload = awa::engine::Payload::parse(job.payload.as_deref());
         let job = JobInput {
             kind: job.kind.as_str(),
             queue: job.queue.as_str(),
@@ -150,9 +140,9 @@ impl<'a> Listed<'a> {
             priority: job.priority.0,
             shard: job.shard.0,
             max_attempts: job.max_attempts,
-            deadline_s: deadline_us.map(|us| us as f64 / 1e6),
-            tags,
-            metadata,
+            deadline_s: payload.deadline().map(|deadline| deadline.as_micros() as f64 / 1e6),
+            tags: payload.tags().map(serde_json::from_str).transpose()?,
+            metadata: payload.metadata().map(serde_json::from_str).transpose()?,
         };
         Ok(Self { status: as_json(status), job })
     }

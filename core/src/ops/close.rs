@@ -5,6 +5,7 @@
 //! path for everything else and for what those two left. One job that isn't eligible takes only
 //! itself off the compact path (`R026-15`, H45).
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -27,7 +28,7 @@ use crate::rules::{
 use crate::step::ask::{
     CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress, PauseGroupsOf,
 };
-use crate::time::Span;
+use crate::time::{Instant, Span};
 
 /// An attempt whose handler has returned.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -43,6 +44,47 @@ pub struct Finished {
     pub interrupted: bool,
     /// Its progress as JSON text, for the next attempt if there is one.
     pub progress: Option<String>,
+}
+
+/// Everything that one transaction stores when an attempt ends.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Outcome {
+    /// The attempt's ending.
+    pub end: Finished,
+    /// The time of its claim, which identifies the attempt across a failover.
+    pub claimed_at: Instant,
+    /// `None` for a job that uses neither promises nor group pauses.
+    pub effects: Option<Box<Effects>>,
+}
+
+/// What an outcome changes besides its own job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Effects {
+    /// The result of a success.
+    pub settlement: Option<Settlement>,
+    /// The promise that a suspended job waits for.
+    pub watch: Option<Watch>,
+    /// Whether a tracked job has failed or was cancelled, which the database settles by itself.
+    pub settles_failure: bool,
+    /// How long the job's group is paused.
+    pub pause: Option<Span>,
+}
+
+impl Outcome {
+    /// The plan that stores this outcome alone.
+    #[must_use]
+    pub fn into_finish(self) -> Finish {
+        let receipt = self.end.receipt;
+        Finish::new(alloc::vec![self.end])
+            .of_claims([ClaimId::new(receipt.batch, self.claimed_at)])
+            .with_effects(Vec::from_iter(self.effects.map(|effects| (receipt, *effects))))
+    }
+}
+
+impl Effects {
+    pub(crate) const fn appends_wake_up(&self) -> bool {
+        self.settlement.is_some() || self.watch.is_some() || self.settles_failure
+    }
 }
 
 /// Why a job is put off that waits until another one with its unique key has ended.
@@ -320,6 +362,7 @@ pub struct Finish {
     general: Vec<Exit>,
     progress: Vec<(Receipt, Option<String>)>,
     claims: Vec<ClaimId>,
+    effects: Vec<(Receipt, Effects)>,
     outcome: FinishOutcome,
 }
 
@@ -353,6 +396,7 @@ impl Finish {
             general: Vec::new(),
             progress: Vec::new(),
             claims: Vec::new(),
+            effects: Vec::new(),
             outcome: FinishOutcome::default(),
         };
         let mut seen = BTreeSet::new();
@@ -380,10 +424,22 @@ impl Finish {
         Self { claims: claims.into_iter().collect(), ..self }
     }
 
+    pub(crate) fn with_effects(self, effects: Vec<(Receipt, Effects)>) -> Self {
+        Self { effects, ..self }
+    }
+
     /// The next transaction, if anything is left to do.
     #[must_use]
     pub fn next(&self) -> Option<Close> {
-        self.next_path().map(|close| Close { claims: self.claims.clone(), ..close })
+        let mut close = Close { claims: self.claims.clone(), ..self.next_path()? };
+        for (receipt, effects) in &self.effects {
+            if close.names(receipt) {
+                close.settlements.extend(effects.settlement.clone().map(|it| (*receipt, it)));
+                close.watches.extend(effects.watch.clone().map(|it| (*receipt, it)));
+                close.pauses.extend(effects.pause.map(|it| (*receipt, it)));
+            }
+        }
+        Some(close)
     }
 
     fn next_path(&self) -> Option<Close> {

@@ -14,11 +14,13 @@
 //! that may have to wait for a table that others don't need (H91), and those of a claim whose fence
 //! another session holds (H88).
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroUsize};
 
 use super::{Backoff, Tick, earlier};
+use crate::attempt::{Effects, Outcome};
 use crate::identity::ClaimId;
 use crate::ids::BatchId;
 use crate::limits::CLAIM_ROWS_MAX;
@@ -121,6 +123,7 @@ struct Item {
     path: Path,
     end: Finished,
     claimed_at: Option<Instant>,
+    effects: Option<Box<Effects>>,
 }
 
 /// How many of the first `limit` items can share a flush. Its statements identify attempts by batch
@@ -154,7 +157,17 @@ pub struct Flush {
 impl Flush {
     fn new(shard: u16, items: Vec<Item>) -> Self {
         let ends = items.iter().map(|Item { path, end, .. }| (*path, end.clone()));
-        Self { shard, plan: Finish::on_paths(ends.collect()).of_claims(claims(&items)), items }
+        let effects = |item: &Item| Some((item.end.receipt, item.effects.as_deref()?.clone()));
+        let plan = Finish::on_paths(ends.collect())
+            .of_claims(claims(&items))
+            .with_effects(items.iter().filter_map(effects).collect());
+        Self { shard, plan, items }
+    }
+
+    /// Whether storing the outcomes appends wake-ups, which the worker should then serve.
+    #[must_use]
+    pub fn appends_wake_ups(&self) -> bool {
+        self.items.iter().any(|item| item.effects.as_deref().is_some_and(Effects::appends_wake_up))
     }
 
     /// The claims of the outcomes from [`Batcher::handle_outcome`], one for each batch id.
@@ -246,6 +259,16 @@ pub struct Batcher {
     drained_said: bool,
 }
 
+impl Outcome {
+    /// Adds the outcome to `batcher`, or returns it while that is full.
+    #[must_use]
+    pub fn offer(self, batcher: &mut Batcher, now: Tick) -> Option<Self> {
+        let Self { end, claimed_at, effects } = self;
+        let item = Item { path: end.path(), end, claimed_at: Some(claimed_at), effects };
+        batcher.add(item, now).map(|Item { end, effects, .. }| Self { end, claimed_at, effects })
+    }
+}
+
 impl Batcher {
     /// An empty batcher.
     #[must_use]
@@ -278,7 +301,8 @@ impl Batcher {
     /// [`Full`] with the end while [`BatcherConfig::kept_max`] of its kind are kept: offer it again after the
     /// next flush.
     pub fn handle_end(&mut self, end: Finished, now: Tick) -> Result<(), Full> {
-        self.add(Item { path: end.path(), end, claimed_at: None }, now)
+        let item = Item { path: end.path(), end, claimed_at: None, effects: None };
+        self.add(item, now).map_or(Ok(()), |item| Err(Full(item.end)))
     }
 
     /// Like [`Batcher::handle_end`], with the `attempted_at` that the claim returned. The outcome is
@@ -292,20 +316,22 @@ impl Batcher {
         claimed_at: Instant,
         now: Tick,
     ) -> Result<(), Full> {
-        self.add(Item { path: end.path(), end, claimed_at: Some(claimed_at) }, now)
+        let outcome = Outcome { end, claimed_at, effects: None };
+        outcome.offer(self, now).map_or(Ok(()), |outcome| Err(Full(outcome.end)))
     }
 
-    fn add(&mut self, item: Item, now: Tick) -> Result<(), Full> {
+    /// Returns the item if there is no room for it.
+    fn add(&mut self, item: Item, now: Tick) -> Option<Item> {
         let (queue, shards) = (self.queue_of(&item), usize::from(self.config.shards.get()));
         let alike =
             if queue < shards { &self.queues[..shards] } else { &self.queues[queue..=queue] };
         let kept = alike.iter().map(ShardQueue::kept).sum::<usize>() + self.rejected.len();
         if kept >= self.config.kept_max.get() {
-            return Err(Full(item.end));
+            return Some(item);
         }
         self.queues[queue].queued.push_back((now, item));
         self.drained_said = false;
-        Ok(())
+        None
     }
 
     /// No attempt runs, so no other end can join those that wait: they are flushed at once.
@@ -343,7 +369,7 @@ impl Batcher {
         let [closed, stale] = [closed, stale].map(BTreeSet::from_iter);
         let mut settled = Settled::default();
         let mut open = Vec::new();
-        for Item { path, end, claimed_at } in items {
+        for Item { path, end, claimed_at, effects } in items {
             self.apart.remove(&end.receipt.batch);
             let receipt = end.receipt.id();
             if stale.contains(&receipt) {
@@ -352,7 +378,7 @@ impl Batcher {
                 settled.stored.push(end);
             } else {
                 let path = if failure.is_none() { Path::General } else { path };
-                open.push(Item { path, end, claimed_at });
+                open.push(Item { path, end, claimed_at, effects });
             }
         }
         let queue = &mut self.queues[usize::from(shard)];

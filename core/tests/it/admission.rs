@@ -54,7 +54,7 @@ fn each_successor_waits_longer_for_producers() {
     assert!(!starts_with_successor(Until::Replaced, u32::MAX, 0));
 }
 
-fn jobs() -> Vec<ClaimedJob> {
+pub fn jobs() -> Vec<ClaimedJob> {
     let job = |n| ClaimedJob {
         receipt: Receipt {
             claim_slot: Slot(0),

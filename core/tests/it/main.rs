@@ -3,6 +3,7 @@
 
 mod admission;
 mod amplification;
+mod attempt;
 mod batcher;
 mod contention;
 mod deaths;

@@ -1,13 +1,11 @@
 //! One job: its state, attempts with their errors, and args.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use awa::engine::{AttemptError, Payload};
 use awa::{Instant, JobId, JobRow, JobState, PromiseKind};
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use super::{limits, query, workers, workflow};
 use crate::feed::OneJob;
@@ -21,23 +19,6 @@ use crate::{App, Retention};
 const ERROR_LEN_MAX: usize = 8 * 1_024;
 /// Attempts that are shown: the last ones. A payload can be written by hand, and hold any number.
 const ATTEMPTS_MAX: usize = 100;
-
-/// The errors of earlier attempts, as a job's payload has them.
-#[derive(Default, Deserialize)]
-struct Payload {
-    #[serde(default)]
-    errors: Vec<Failed>,
-}
-
-/// An attempt that failed.
-#[derive(Deserialize)]
-struct Failed {
-    attempt: Option<i64>,
-    error: Option<String>,
-    at: Option<String>,
-    /// Milliseconds from its claim to its end. Below zero if the clock was set back.
-    ms: Option<i64>,
-}
 
 pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let section = Section::Jobs;
@@ -84,12 +65,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
 /// A failure hook's payload quotes the error of another job, whose kind may be hidden.
 fn payload(app: &App, job: &JobRow) -> Option<String> {
     let payload = job.payload.as_deref()?;
-    if app.settings.hidden_kinds.is_empty() || !payload.contains("\"hook_of\"") {
-        return Some(payload.to_owned());
-    }
-    let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(payload).ok()?;
-    members.remove("hook_of");
-    serde_json::to_string(&members).ok()
+    let hides = !app.settings.hidden_kinds.is_empty();
+    let redacted = hides.then(|| Payload::parse(Some(payload)).without_failed_job()).flatten();
+    Some(redacted.unwrap_or_else(|| payload.to_owned()))
 }
 
 fn finding(job: &JobRow) -> String {
@@ -157,11 +135,10 @@ fn facts(viewer: &Viewer, job: &JobRow, read: &OneJob) -> Markup {
 
 fn attempts(app: &App, job: &JobRow) -> Markup {
     // Payloads may hold anything, so errors of another form are only in the text below.
-    let payload: Payload =
-        job.payload.as_deref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let last = &payload.errors[payload.errors.len().saturating_sub(ATTEMPTS_MAX)..];
+    let errors = Payload::parse(job.payload.as_deref()).errors();
+    let last = &errors[errors.len().saturating_sub(ATTEMPTS_MAX)..];
     // Tracebacks of earlier attempts are folded.
-    let error_of = |failed: &Failed, is_last: bool| {
+    let error_of = |failed: &AttemptError, is_last: bool| {
         let error = failed.error.as_deref().unwrap_or("no error message");
         let error = start_of(app.error_of(&job.kind, error), ERROR_LEN_MAX).trim_end();
         html! {

@@ -1,20 +1,24 @@
 //! Tests the log lines of failed attempts.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use awa_driver::Connector;
-use awa_driver::core::rules::{BodyTraits, UNSUPPORTED_LIMIT};
+use awa_driver::core::attempt::OwnEnd;
+use awa_driver::core::ops::{Finished, OUT_OF_TURN};
+use awa_driver::core::rules::BodyTraits;
 use awa_driver::core::{
-    Attempt as Number, BatchId, Ending, Instant, JobId, Place, Receipt, RunLease, SchemaName, Slot,
-    WorkerId,
+    Attempt as Number, BatchId, ClaimedJob, Ending, Instant, JobId, Place, Receipt, RunLease,
+    SchemaName, Slot, WorkerId,
 };
 use tracing_subscriber::filter::LevelFilter;
 
+use super::report::UNSUPPORTED_KINDS_MAX;
 use super::*;
 use crate::client::{Client, ClientOptions};
-use crate::worker::completions::Outcome;
+use crate::worker::cancels::Cancels;
 
 /// A log in memory.
 #[derive(Clone, Default)]
@@ -105,25 +109,12 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
     let (sender, stored) = mpsc::channel(1);
     let schema = SchemaName::new("awa").unwrap();
     let nowhere = Connector::from_text("host=/nowhere").unwrap();
-    let deadlines = Arc::new(Deadlines { usual: deadline, ..Deadlines::default() });
     let client = Client::unchecked(nowhere, schema, ClientOptions::default()).unwrap();
-    let runner = Runner {
-        progress: Arc::new(ProgressStore::new(client.clone(), WorkerId(7))),
-        holdings: Holdings::new(client.heartbeats()),
-        shares_places: false,
-        client,
-        handlers: Arc::new(handlers),
-        ends: Ends { general: sender.clone(), others: sender },
-        events: mpsc::unbounded_channel().0,
-        deadlines,
-        unsupported_limit: UNSUPPORTED_LIMIT,
-        queues: ["a", "mail"].map(|name| QueueName::new(name).unwrap()).into(),
-        stats: Arc::default(),
-        unsupported: Arc::default(),
-        restarts: Arc::default(),
-        cancels: Cancels::new(WorkerId(7)),
-        times: Arc::default(),
-    };
+    let holdings = Holdings::new(client.heartbeats());
+    let context = WorkerContext::new(client.clone(), Cancels::new(WorkerId(7)), Default::default());
+    let mut worker = crate::Worker::new(client).queue("a", 1).queue("mail", 1).deadline(deadline);
+    let ends = Ends { general: sender.clone(), others: sender };
+    let runner = Runner { handlers, ..worker.runner(context, ends, holdings) };
     (runner, stored)
 }
 
@@ -145,7 +136,7 @@ async fn said_once(
     let log = tracing_subscriber::fmt().with_ansi(false).without_time().with_max_level(level);
     let log = log.with_writer(move || written.clone()).finish();
     let (mut runner, mut stored) = runner(handlers(), Some(Duration::from_millis(1)));
-    runner.unsupported = Arc::clone(unsupported);
+    runner.reporter.unsupported = Arc::clone(unsupported);
     {
         // With a single subscriber, another test's thread could decide that nobody wants an event.
         let _second = tracing::Dispatch::new(tracing_subscriber::registry());
@@ -154,7 +145,7 @@ async fn said_once(
         Arc::new(runner).run(QueueNo(1), job, tokio::time::Instant::now(), stopping).await;
     }
     let bytes = paper.0.lock().unwrap().clone();
-    (String::from_utf8(bytes).unwrap(), stored.recv().await.map(|(end, _)| end))
+    (String::from_utf8(bytes).unwrap(), stored.recv().await.map(|outcome| outcome.end))
 }
 
 /// Each failed attempt is logged on one line with all that identifies its job. It is a warning if
@@ -278,7 +269,7 @@ async fn a_handler_that_returns_a_moment_late_has_ended_in_time() {
             }
         };
         tokio::join!(running, stops);
-        let end = stored.recv().await.unwrap().0;
+        let end = stored.recv().await.unwrap().end;
         assert_eq!((end.ending, end.interrupted), (Ending::Completed, false), "{stopped}");
     }
 }
@@ -292,7 +283,7 @@ async fn a_job_that_a_rescue_may_have_taken_does_not_begin() {
         let claimed_at = tokio::time::Instant::now() - Duration::from_secs(late);
         let (_stop, stopping) = watch::channel(None);
         Arc::new(runner).run(QueueNo(0), job("fine", 1), claimed_at, stopping).await;
-        assert_eq!(stored.recv().await.unwrap().0.interrupted, !begins, "{late} s");
+        assert_eq!(stored.recv().await.unwrap().end.interrupted, !begins, "{late} s");
     }
 }
 

@@ -18,6 +18,7 @@ async fn act(client: Client, url: String, attempt: Attempt, what: String) -> Res
         "fail" => Err(Failure::retry_after("busy", HOUR)),
         "give up" => Err(Failure::permanent("invalid")),
         "snooze" => Err(Failure::snooze(HOUR)),
+        "wait" => Ok(attempt.signal("go").await?.wait::<()>(HOUR).await.map(drop)?),
         "panic" => panic!("oh"),
         "commit" => {
             let mut postgres = awa::connect(&url).await?;
@@ -64,6 +65,7 @@ async fn an_observer_sees_each_outcome_that_is_stored() {
         (to("fail").max_attempts(1), Kind::Failed, State::Failed, Some("busy")),
         (to("give up"), Kind::FailedPermanently, State::Failed, Some("invalid")),
         (to("snooze"), Kind::Snoozed, State::Scheduled, None),
+        (to("wait"), Kind::Snoozed, State::WaitingExternal, None),
         (to("panic").max_attempts(1), Kind::Panicked, State::Failed, Some("the handler panicked")),
         (overdue, Kind::DeadlineExceeded, State::Failed, Some("the handler did not finish")),
         (job(1), Kind::Unsupported, State::Scheduled, Some("args do not fit")),
@@ -79,7 +81,7 @@ async fn an_observer_sees_each_outcome_that_is_stored() {
         assert_eq!(outcome.error().is_some(), error.is_some(), "{kind:?}");
         assert!(outcome.error().unwrap_or_default().starts_with(error.unwrap_or_default()));
         assert!(outcome.duration().is_some(), "{kind:?}");
-        if kind == Kind::Snoozed || state == State::Retryable {
+        if (kind, state) == (Kind::Snoozed, State::Scheduled) || state == State::Retryable {
             assert_eq!(outcome.delay(), Some(HOUR));
         }
         expected.push((id, state));

@@ -1,0 +1,164 @@
+//! The state of an attempt, and what it shares with the other attempts of its worker.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use awa_driver::core::attempt::OwnEnd;
+use awa_driver::core::{Instant, JobId, WorkerId};
+
+use super::progress_store::{Progress, ProgressStore};
+use super::stop::{Deadline, StopSignal, Stopping};
+use crate::client::Client;
+use crate::handler::states::States;
+use crate::job::held::HeldJob;
+use crate::worker::cancels::Cancels;
+use crate::workflow::journal::Journal;
+use crate::workflow::wake_ups::WakeUps;
+
+/// The parts of a worker that its attempts use.
+#[derive(Debug)]
+pub(crate) struct WorkerContext {
+    pub(crate) client: Client,
+    pub(crate) cancels: Cancels,
+    pub(crate) progress: Arc<ProgressStore>,
+    pub(crate) wake_ups: Arc<WakeUps>,
+    states: States,
+}
+
+impl WorkerContext {
+    pub(crate) fn new(client: Client, cancels: Cancels, states: States) -> Arc<Self> {
+        let progress = Arc::new(ProgressStore::new(client.clone(), cancels.worker()));
+        Arc::new(Self { client, cancels, progress, wake_ups: Arc::default(), states })
+    }
+
+    pub(crate) fn id(&self) -> WorkerId {
+        self.cancels.worker()
+    }
+}
+
+/// One attempt to run a job, as seen by its handler.
+#[derive(Clone, Debug)]
+pub struct Attempt {
+    claimed: Arc<HeldJob>,
+    shared: Arc<Shared>,
+}
+
+/// State that all clones of an attempt share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    worker: Arc<WorkerContext>,
+    own_end: Mutex<OwnEnd>,
+    journal: Journal,
+    pub(super) progress: Progress,
+    pub(super) stopping: Stopping,
+    pub(crate) deadline: Deadline,
+}
+
+impl Shared {
+    pub(crate) fn own_end(&self) -> OwnEnd {
+        *self.own_end.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note(&self, end: OwnEnd) {
+        *self.own_end.lock().unwrap_or_else(PoisonError::into_inner) = end;
+    }
+}
+
+impl Attempt {
+    pub(crate) fn new(
+        claimed: Arc<HeldJob>,
+        worker: Arc<WorkerContext>,
+        deadline: Option<tokio::time::Instant>,
+        signal: Option<StopSignal>,
+    ) -> Self {
+        let (own_end, journal, progress) = Default::default();
+        let (stopping, deadline) =
+            (Stopping { signal, ..Stopping::default() }, Deadline::new(deadline));
+        Self {
+            claimed,
+            shared: Arc::new(Shared { worker, own_end, journal, progress, stopping, deadline }),
+        }
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.shared
+    }
+
+    pub(crate) fn worker(&self) -> &WorkerContext {
+        &self.shared.worker
+    }
+
+    pub(crate) fn journal(&self) -> &Journal {
+        &self.shared.journal
+    }
+
+    pub(crate) fn claimed(&self) -> &Arc<HeldJob> {
+        &self.claimed
+    }
+
+    /// The client of the installation that the job belongs to.
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        &self.worker().client
+    }
+
+    /// The job id.
+    #[must_use]
+    pub fn job(&self) -> JobId {
+        self.claimed.receipt.job
+    }
+
+    /// The attempt number, starting at 1.
+    #[must_use]
+    pub fn number(&self) -> i16 {
+        self.claimed.attempt.0
+    }
+
+    /// The job's maximum number of attempts.
+    #[must_use]
+    pub fn max_attempts(&self) -> i16 {
+        self.claimed.max_attempts
+    }
+
+    /// The job kind, which is useful in a handler for several kinds.
+    #[must_use]
+    pub fn kind(&self) -> &str {
+        &self.claimed.kind
+    }
+
+    /// The args as JSON text.
+    #[must_use]
+    pub fn args(&self) -> &str {
+        &self.claimed.args
+    }
+
+    /// The job's metadata, tags and earlier errors as JSON text, if it has any.
+    #[must_use]
+    pub fn payload(&self) -> Option<&str> {
+        self.claimed.payload.as_deref()
+    }
+
+    /// The `traceparent` that the job was enqueued with
+    /// ([`Job::trace_parent`](crate::Job::trace_parent)).
+    #[must_use]
+    pub fn trace_parent(&self) -> Option<String> {
+        self.claimed.payload().trace_parent()
+    }
+
+    /// The schedule occurrence that this job is for, if a schedule enqueued it.
+    #[must_use]
+    pub fn due_at(&self) -> Option<Instant> {
+        self.claimed.payload().due_at()
+    }
+
+    /// The value of type `S` registered with [`Worker::state`](crate::Worker::state), if any.
+    #[must_use]
+    pub fn state<S: 'static>(&self) -> Option<&S> {
+        self.worker().states.get()
+    }
+
+    /// The attempt's deadline, if it has one. [`Attempt::extend`] moves it.
+    #[must_use]
+    pub fn deadline(&self) -> Option<tokio::time::Instant> {
+        self.shared.deadline.get()
+    }
+}

@@ -1,0 +1,85 @@
+//! When and why an attempt has to stop.
+
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
+
+/// Why an attempt's work should stop. See [`Attempt::stopping`](crate::Attempt::stopping).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// The attempt has reached its deadline.
+    Deadline,
+    /// A shutdown's grace period for handlers is over, or the worker was dropped.
+    Shutdown,
+    /// The job was cancelled.
+    Cancelled,
+    /// The worker has lost its heartbeat lease or its claim, so another worker may run the job.
+    LeaseLost,
+    /// The handler has returned or panicked, and left this work running.
+    Ended,
+}
+
+impl fmt::Display for StopReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Deadline => "the attempt has reached its deadline",
+            Self::Shutdown => "the worker is shutting down",
+            Self::Cancelled => "the job was cancelled",
+            Self::LeaseLost => "the worker has lost its lease on the job",
+            Self::Ended => "the attempt has ended",
+        })
+    }
+}
+
+/// A worker's order to stop its running handlers, once it holds a reason.
+pub(crate) type StopSignal = watch::Receiver<Option<StopReason>>;
+
+/// The stop state that all clones of an attempt share.
+#[derive(Debug, Default)]
+pub(super) struct Stopping {
+    pub(super) reason: OnceLock<StopReason>,
+    pub(super) recorded: Notify,
+    pub(super) signal: Option<StopSignal>,
+}
+
+/// An attempt's deadline. It only grows, and is final once it has passed.
+#[derive(Debug, Default)]
+pub(crate) struct Deadline(Mutex<Option<Instant>>);
+
+impl Deadline {
+    pub(crate) fn new(at: Option<Instant>) -> Self {
+        Self(Mutex::new(at))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn get(&self) -> Option<Instant> {
+        *self.lock()
+    }
+
+    pub(crate) fn has_passed(&self) -> bool {
+        self.lock().is_some_and(|at| at <= Instant::now())
+    }
+
+    /// Resolves once the deadline has passed, however often it is extended meanwhile.
+    pub(crate) async fn passed(&self) {
+        while let Some(at) = self.get() {
+            sleep_until(at).await;
+            if self.has_passed() {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    pub(super) fn extend(&self, until: Instant) {
+        if let Some(at) = self.lock().as_mut().filter(|at| Instant::now() < **at) {
+            *at = until.max(*at);
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! A job's payload: the JSON object that holds everything but its args. docs/internals/storage.md
+//! describes the members.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use awa_driver::core::attempt::{Deferral, REPLACED};
+use awa_driver::core::{Instant, JobId, JobKey, JobState, RunLease, Until};
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+pub(crate) const DEADLINE: &str = "deadline_us";
+pub(crate) const METADATA: &str = "metadata";
+pub(crate) const TAGS: &str = "tags";
+pub(crate) const TRACE_PARENT: &str = "traceparent";
+const BARRIER: &str = "barrier";
+const DEATHS: &str = "deaths";
+const DUE: &str = "due_us";
+const ERRORS: &str = "errors";
+const HOOK_OF: &str = "hook_of";
+const PREDECESSORS: &str = "predecessors";
+const PROGRESS: &str = "progress";
+const SNOOZED: &str = "snoozed";
+const TRACKED: &str = "tracked";
+const TURN: &str = "turn";
+
+/// The members that a successor inherits. The others describe one job and its attempts.
+const INHERITED: [&str; 6] = [BARRIER, DEADLINE, METADATA, TAGS, TRACE_PARENT, TURN];
+
+/// A typed view of [`JobRow::payload`](crate::JobRow::payload) or
+/// [`Attempt::payload`](crate::Attempt::payload).
+///
+/// Rows can be inserted by hand, so a malformed member reads as absent. It does not affect the other members.
+///
+/// ```
+/// let payload = awa::engine::Payload::parse(Some(r#"{"errors": [{"attempt": 1, "error": "busy"}]}"#));
+/// assert_eq!(payload.errors()[0].error.as_deref(), Some("busy"));
+/// ```
+#[derive(Clone, Debug, Default)]
+pub struct Payload<'a>(BTreeMap<String, &'a RawValue>);
+
+/// A failed attempt, as a [`Payload`] records it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct AttemptError {
+    /// The attempt's number.
+    pub attempt: Option<i64>,
+    /// The message.
+    pub error: Option<String>,
+    /// When the attempt ended, in RFC 3339 format.
+    pub at: Option<String>,
+    /// Milliseconds from its claim to its end. Negative if the clock was set back.
+    pub ms: Option<i64>,
+}
+
+/// The job that a failure hook runs for. See [`Job::on_failure`](crate::Job::on_failure).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailedJob {
+    /// Its id.
+    pub job: JobId,
+    /// Whether it was cancelled instead of failing.
+    pub is_cancelled: bool,
+    /// Its last error. A cancelled job may have none.
+    pub error: Option<String>,
+}
+
+/// A unique key that a worker must consult before it starts the job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Turn {
+    pub(crate) key: JobKey,
+    pub(crate) until: Until,
+}
+
+impl Turn {
+    /// The name and JSON value of the payload member, if the mode needs one. `Started` has its own name, because workers of
+    /// release `618e84e` would take a `turn` for `InTurn`.
+    pub(crate) fn mark(self) -> Option<(&'static str, String)> {
+        let key = || self.key.0.map(|byte| format!("{byte:02x}")).concat();
+        let turn = |replaced| (TURN, format!(r#"{{"key":"{}","replaced":{replaced}}}"#, key()));
+        match self.until {
+            Until::Started => Some((BARRIER, format!("\"{}\"", key()))),
+            Until::InTurn => Some(turn(false)),
+            Until::Replaced => Some(turn(true)),
+            Until::Done | Until::For(_) | Until::Forever => None,
+        }
+    }
+}
+
+impl<'a> Payload<'a> {
+    /// Splits a payload into its members, which are parsed on demand. Anything but an object has none.
+    #[must_use]
+    pub fn parse(text: Option<&'a str>) -> Self {
+        Self(text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+    }
+
+    fn json(&self, name: &str) -> Option<&'a str> {
+        self.0.get(name).map(|value| value.get())
+    }
+
+    fn get<T: Deserialize<'a>>(&self, name: &str) -> Option<T> {
+        serde_json::from_str(self.json(name)?).ok()
+    }
+
+    /// The metadata, as JSON text.
+    #[must_use]
+    pub fn metadata(&self) -> Option<&'a str> {
+        self.json(METADATA)
+    }
+
+    /// The tags, as JSON text.
+    #[must_use]
+    pub fn tags(&self) -> Option<&'a str> {
+        self.json(TAGS)
+    }
+
+    /// The job's own time limit per attempt.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Duration> {
+        self.get(DEADLINE).map(Duration::from_micros)
+    }
+
+    /// The most recent failed attempts, oldest first.
+    #[must_use]
+    pub fn errors(&self) -> Vec<AttemptError> {
+        let entries: Vec<&RawValue> = self.get(ERRORS).unwrap_or_default();
+        entries.iter().filter_map(|entry| serde_json::from_str(entry.get()).ok()).collect()
+    }
+
+    /// Whether the job was enqueued to run after other jobs.
+    #[must_use]
+    pub fn is_dependent(&self) -> bool {
+        self.get(TRACKED) == Some("after")
+    }
+
+    /// A failure hook's payload without the other job's error, as JSON text. `None` for other jobs.
+    #[must_use]
+    pub fn without_failed_job(&self) -> Option<String> {
+        self.json(HOOK_OF).map(|_| object(self.members().filter(|(name, _)| *name != HOOK_OF)))
+    }
+
+    fn members(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.get()))
+    }
+
+    pub(crate) fn is_tracked(&self) -> bool {
+        self.0.contains_key(TRACKED)
+    }
+
+    pub(crate) fn trace_parent(&self) -> Option<String> {
+        self.get(TRACE_PARENT)
+    }
+
+    pub(crate) fn due_at(&self) -> Option<Instant> {
+        self.get(DUE).map(Instant::from_unix_us)
+    }
+
+    pub(crate) fn progress<T: Deserialize<'a>>(&self) -> serde_json::Result<Option<T>> {
+        self.json(PROGRESS).map(serde_json::from_str).transpose()
+    }
+
+    /// Whether a rescue suspects the job of killing its worker.
+    pub(crate) fn is_suspect(&self) -> bool {
+        #[derive(Deserialize)]
+        struct Deaths {
+            suspect: bool,
+        }
+        self.get(DEATHS).is_some_and(|Deaths { suspect }| suspect)
+    }
+
+    pub(crate) fn failed_job(&self) -> Option<FailedJob> {
+        #[derive(Deserialize)]
+        struct HookOf {
+            job: i64,
+            state: String,
+            error: Option<String>,
+        }
+        let HookOf { job, state, error } = self.get(HOOK_OF)?;
+        Some(FailedJob {
+            job: JobId(job),
+            is_cancelled: state == JobState::Cancelled.as_str(),
+            error,
+        })
+    }
+
+    pub(crate) fn turn(&self) -> Option<Turn> {
+        #[derive(Deserialize)]
+        struct Stored<'a> {
+            key: &'a str,
+            replaced: bool,
+        }
+        let (key, until) = match self.get(TURN) {
+            // A replaced job is claimed again only if an operator retried it, and then it should run.
+            Some(Stored { key, replaced: true }) if !self.was_replaced() => (key, Until::Replaced),
+            Some(Stored { key, .. }) => (key, Until::InTurn),
+            None => (self.get(BARRIER)?, Until::Started),
+        };
+        let byte = |at: usize| u8::from_str_radix(key.get(at..at + 2)?, 16).ok();
+        let digest: Vec<u8> = (0..key.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        Some(Turn { key: JobKey(digest.try_into().ok()?), until })
+    }
+
+    fn was_replaced(&self) -> bool {
+        self.errors()
+            .into_iter()
+            .filter_map(|entry| entry.error)
+            .any(|error| error.starts_with(REPLACED))
+    }
+
+    /// How many claims in a row before `claim` deferred the job for `reason`.
+    pub(crate) fn deferrals(&self, reason: Deferral, claim: RunLease) -> u32 {
+        #[derive(Deserialize)]
+        struct Snoozed {
+            lease: i64,
+            times: u32,
+            why: String,
+        }
+        let is_in_a_row = |last: &Snoozed| {
+            last.lease.checked_add(1) == Some(claim.0) && Deferral::from_stored(&last.why) == reason
+        };
+        self.get(SNOOZED).filter(is_in_a_row).map_or(0, |last| last.times)
+    }
+
+    /// The number of jobs before this job in a chain of successors.
+    pub(crate) fn predecessors(&self) -> u32 {
+        self.get(PREDECESSORS).unwrap_or(0)
+    }
+
+    /// The payload of the job's successor.
+    pub(crate) fn successor(&self) -> String {
+        let predecessors = self.predecessors().saturating_add(1).to_string();
+        let inherited = self.members().filter(|(name, _)| INHERITED.contains(name));
+        object(inherited.chain([(PREDECESSORS, predecessors.as_str())]))
+    }
+}
+
+/// Joins names and JSON texts into an object.
+pub(crate) fn object<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let members: Vec<_> =
+        members.map(|(name, value)| format!("{}:{value}", Value::from(name))).collect();
+    format!("{{{}}}", members.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn marked(until: Until, rest: &str) -> (Turn, String) {
+        let turn = Turn { key: JobKey([0xa7; 32]), until };
+        let (name, value) = turn.mark().unwrap();
+        (turn, format!(r#"{{"{name}": {value}, {rest}}}"#))
+    }
+
+    #[test]
+    fn a_malformed_member_does_not_hide_the_key() {
+        let deep = format!(r#""metadata": {}{}"#, "[".repeat(100_000), "]".repeat(100_000));
+        for until in [Until::Started, Until::InTurn, Until::Replaced] {
+            for rest in [r#""errors": [{"error": null}, 7]"#, r#""errors": {}"#, &deep] {
+                let (turn, text) = marked(until, rest);
+                assert_eq!(Payload::parse(Some(&text)).turn(), Some(turn));
+            }
+        }
+    }
+
+    #[test]
+    fn metadata_cannot_pose_as_a_member() {
+        let text = r#"{"metadata": {"tracked": "after", "deadline_us": 1, "hook_of": {}}}"#;
+        let payload = Payload::parse(Some(text));
+        assert!(!payload.is_tracked() && !payload.is_dependent());
+        assert_eq!((payload.deadline(), payload.without_failed_job()), (None, None));
+    }
+
+    #[test]
+    fn a_successor_inherits_only_what_the_producer_set() {
+        let rest = r#""tags": ["a"], "errors": [{}], "progress": 3, "predecessors": 1"#;
+        let (turn, text) = marked(Until::InTurn, rest);
+        let text = Payload::parse(Some(&text)).successor();
+        let next = Payload::parse(Some(&text));
+        assert_eq!(
+            (next.turn(), next.tags(), next.predecessors()),
+            (Some(turn), Some(r#"["a"]"#), 2)
+        );
+        assert_eq!((next.errors(), next.progress::<u8>().unwrap()), (vec![], None));
+    }
+}

@@ -1,0 +1,62 @@
+//! Checks a job's parents and unique key before it starts, and isolates a suspect.
+
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::ask::LocateJob;
+use awa_driver::core::attempt::Denial;
+use awa_driver::core::death::SUSPECT_SNOOZE;
+use awa_driver::core::promise::{Promise, blocking_parent, is_retried};
+use awa_driver::core::{JobId, Span};
+
+use crate::attempt::WorkerContext;
+use crate::client::Client;
+use crate::job::held::HeldJob;
+use crate::payload::Payload;
+use crate::worker::suspects::{self, Isolation};
+use crate::worker::turns;
+use crate::workflow::relations::parents;
+
+/// For a dependent job whose parents cannot be read, or whose failed parent is being retried.
+const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
+
+pub(super) fn is_needed(payload: &Payload<'_>) -> bool {
+    payload.is_dependent() || payload.turn().is_some() || payload.is_suspect()
+}
+
+/// Returns a suspect's isolation, or why the job may not start. `deadline` is the worker's.
+pub(super) async fn admit(
+    worker: &WorkerContext,
+    job: &HeldJob,
+    payload: &Payload<'_>,
+    deadline: Option<Duration>,
+) -> Result<Option<Box<Isolation>>, Denial> {
+    let client = &worker.client;
+    if payload.is_dependent() {
+        let denial = parents_deny(client, job.receipt.job).await.unwrap_or_else(|error| {
+            client.log_failed("reading a job's parents", &error);
+            Some(ASK_AGAIN)
+        });
+        denial.map_or(Ok(()), Err)?;
+    }
+    if let Some(turn) = payload.turn() {
+        turns::take(client, job, payload, turn).await?;
+    }
+    if !payload.is_suspect() {
+        return Ok(None);
+    }
+    let isolation = suspects::isolate(client, worker.id(), job, deadline).await;
+    Ok(Some(Box::new(isolation.ok_or(Denial::Later(SUSPECT_SNOOZE))?)))
+}
+
+/// A dependent job can be claimed before its parents succeed, because an operator can promote it.
+async fn parents_deny(client: &Client, job: JobId) -> Result<Option<Denial>, Error> {
+    let parents = parents(client, job).await?;
+    let Some(&Promise { job: parent, kind, outcome, .. }) = blocking_parent(&parents) else {
+        return Ok(None);
+    };
+    let Some(outcome) = outcome else { return Ok(Some(Denial::ParentPending(parent))) };
+    // A settled promise cannot be watched, so a retried parent is polled.
+    let state = client.run_settled(LocateJob { job: parent }).await?.map(|at| at.state());
+    Ok(Some(if is_retried(state) { ASK_AGAIN } else { Denial::ParentEnded(kind, parent, outcome) }))
+}

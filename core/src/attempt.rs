@@ -1,0 +1,14 @@
+//! How an attempt ends. A worker gathers the [`Facts`], and [`decide`] returns one [`Decision`], which
+//! storage, observers, metrics and logs all read.
+//!
+//! This module is internal to Awa's worker, and outside the compatibility guarantee.
+
+mod decide;
+mod facts;
+
+pub use decide::{Decision, OutcomeKind, decide};
+pub use facts::{
+    Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension,
+};
+
+pub use crate::ops::close::{Effects, Outcome};

@@ -1,0 +1,213 @@
+//! The decision that ends an attempt.
+
+use alloc::boxed::Box;
+use alloc::format;
+
+use super::facts::{Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension};
+use crate::job::{ClaimedJob, Ending};
+use crate::limits::DELAY_MAX;
+use crate::ops::close::{Effects, Finished, Outcome};
+use crate::promise::Watch;
+use crate::state::JobState;
+use crate::time::{Instant, Span};
+
+/// How an attempt ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// What is stored.
+    pub outcome: Outcome,
+    /// Whether the handler has already stored the outcome.
+    pub is_stored: bool,
+    /// Whether the job passed admission.
+    pub was_admitted: bool,
+    /// Why the attempt ended.
+    pub kind: OutcomeKind,
+    /// The error to log. It did not affect an outcome that was already stored.
+    pub failure: Option<HandlerError>,
+}
+
+impl Decision {
+    /// The job's state once the outcome is stored.
+    #[must_use]
+    pub fn state(&self) -> JobState {
+        let Outcome { end, effects, .. } = &self.outcome;
+        let is_watching = effects.as_ref().is_some_and(|effects| effects.watch.is_some());
+        match end.ending {
+            _ if end.interrupted => JobState::Available,
+            Ending::Completed => JobState::Completed,
+            Ending::Failed { .. } => JobState::Failed,
+            Ending::Cancelled { .. } => JobState::Cancelled,
+            Ending::Retry { .. } => JobState::Retryable,
+            Ending::Snooze { .. } if is_watching => JobState::WaitingExternal,
+            Ending::Snooze { .. } => JobState::Scheduled,
+        }
+    }
+}
+
+/// Why an attempt ended. `AttemptOutcome::state` says what becomes of its job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum OutcomeKind {
+    /// The handler succeeded, or committed its transaction.
+    Completed,
+    /// The handler returned a retryable error, or left its transaction uncommitted.
+    Failed,
+    /// The handler returned `Failure::permanent`, or the job is too large or too deeply nested to
+    /// read.
+    FailedPermanently,
+    /// The handler or a layer panicked.
+    Panicked,
+    /// The handler was stopped at its deadline.
+    DeadlineExceeded,
+    /// The job was snoozed.
+    Snoozed,
+    /// This worker cannot run the job (`Failure::unsupported`).
+    Unsupported,
+    /// The handler was not called, because the job must wait for its unique key.
+    OutOfTurn,
+    /// The job was cancelled, or replaced by a newer job with its unique key.
+    Cancelled,
+    /// The handler was stopped by a shutdown or a lost lease.
+    Interrupted,
+    /// The job was released before its handler was called, or by
+    /// `Client::hand_back`.
+    Released,
+}
+
+/// Decides how the attempt of a job ends. In order of precedence:
+///
+/// 1. An outcome that the handler stored itself stands.
+/// 2. A suspension replaces the handler's result, even if the handler ignored it.
+/// 3. A success becomes a failure if the handler's transaction may not have committed.
+/// 4. A cancellation replaces every outcome after which an admitted job would run again.
+#[must_use]
+pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
+    let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
+        facts;
+    let (run, watch) = match (facts.run, facts.suspension) {
+        (_, Some(Suspension { snooze, watch })) => (Run::Failed(snooze), watch),
+        (run @ Run::Denied(Denial::ParentPending(parent)), None) => {
+            (run, Some(Watch::new(job.receipt.job, Some(job.receipt.run_lease), parent, "")))
+        }
+        (Run::Succeeded, None) => (uncommitted(own_end).map_or(Run::Succeeded, Run::Failed), None),
+        (run, None) => (run, None),
+    };
+    let stored = match own_end {
+        OwnEnd::Committed => Some((Finished::completed(job), OutcomeKind::Completed)),
+        OwnEnd::HandedBack => Some((released(job), OutcomeKind::Released)),
+        OwnEnd::None | OwnEnd::Dropped | OwnEnd::Committing | OwnEnd::Refused => None,
+    };
+    let is_stored = stored.is_some();
+    let (end, kind) = stored.unwrap_or_else(|| match &run {
+        Run::Denied(denial) => denied(job, *denial),
+        Run::Succeeded => (Finished::completed(job), OutcomeKind::Completed),
+        Run::NotStarted | Run::Interrupted if is_cancelled => {
+            (Finished::cancelled(job, b"cancelled"), OutcomeKind::Cancelled)
+        }
+        Run::NotStarted => (released(job), OutcomeKind::Released),
+        Run::Interrupted => (released(job), OutcomeKind::Interrupted),
+        Run::Failed(failure) if is_cancelled && failure.how != Again::Never => {
+            let kind = if failure.by == By::Panic {
+                OutcomeKind::Panicked
+            } else {
+                OutcomeKind::Cancelled
+            };
+            (Finished::cancelled(job, failure.error.as_bytes()), kind)
+        }
+        Run::Failed(failure) => failed(job, failure, unsupported_before, unsupported_limit),
+    });
+    let was_admitted = !matches!(run, Run::Denied(_));
+    let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
+    let pause = failure.as_ref().and_then(|failure| group_pause(failure, &end.ending));
+    let mut effects = Effects { pause, ..Effects::default() };
+    match end.ending {
+        Ending::Completed => effects.settlement = facts.settlement,
+        Ending::Snooze { .. } => effects.watch = watch,
+        Ending::Failed { .. } | Ending::Cancelled { .. } => {
+            effects.settles_failure = facts.is_tracked
+        }
+        Ending::Retry { .. } => {}
+    }
+    let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
+    let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };
+    Decision { outcome, is_stored, was_admitted, kind, failure }
+}
+
+/// The failure of a successful handler whose rows may be missing. If they did commit, the attempt is
+/// already closed and this outcome is stale.
+fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
+    let error = match own_end {
+        OwnEnd::None | OwnEnd::Committed | OwnEnd::HandedBack => return None,
+        OwnEnd::Committing => "the server did not answer the COMMIT of its handler's transaction",
+        OwnEnd::Refused => "the commit of its handler's transaction was refused",
+        OwnEnd::Dropped => {
+            "its handler returned without a commit or rollback of the transaction that it had begun on the attempt"
+        }
+    };
+    Some(HandlerError {
+        error: error.into(),
+        how: Again::Backoff,
+        by: By::Worker,
+        pauses_group: false,
+    })
+}
+
+fn released(job: &ClaimedJob) -> Finished {
+    Finished::handed_back(job, "its worker stopped before the handler finished")
+}
+
+fn denied(job: &ClaimedJob, denial: Denial) -> (Finished, OutcomeKind) {
+    let cancelled = |why: &str| (Finished::cancelled(job, why.as_bytes()), OutcomeKind::Cancelled);
+    match denial {
+        Denial::Later(delay) => (Finished::snoozed(job, delay), OutcomeKind::Snoozed),
+        Denial::ParentPending(_) => {
+            (Finished::snoozed(job, DELAY_MAX.into()), OutcomeKind::Snoozed)
+        }
+        Denial::ParentEnded(kind, parent, outcome) => {
+            cancelled(&format!("it depends on {kind} {parent}, which is {outcome}"))
+        }
+        Denial::Replaced(Some(newest)) => cancelled(&format!("{REPLACED}: job {newest}")),
+        Denial::Replaced(None) => cancelled(&format!("{REPLACED}, which has ended")),
+        Denial::OutOfTurn(times) => (Finished::out_of_turn(job, times), OutcomeKind::OutOfTurn),
+        Denial::AwaitsProducers(times) => {
+            (Finished::awaits_producers(job, times), OutcomeKind::OutOfTurn)
+        }
+    }
+}
+
+fn failed(
+    job: &ClaimedJob,
+    HandlerError { error, how, by, .. }: &HandlerError,
+    unsupported_before: u32,
+    unsupported_limit: Span,
+) -> (Finished, OutcomeKind) {
+    match how {
+        Again::Never => {
+            (Finished::failed_for_good(job, error.as_bytes()), OutcomeKind::FailedPermanently)
+        }
+        Again::Snooze(delay) => (Finished::snoozed(job, (*delay).into()), OutcomeKind::Snoozed),
+        Again::Elsewhere => {
+            let times = unsupported_before.saturating_add(1);
+            (Finished::unsupported(job, error, times, unsupported_limit), OutcomeKind::Unsupported)
+        }
+        Again::Backoff | Again::After(_) => {
+            let kind = match by {
+                By::Panic => OutcomeKind::Panicked,
+                By::Deadline => OutcomeKind::DeadlineExceeded,
+                By::Handler | By::Worker | By::Stop => OutcomeKind::Failed,
+            };
+            (Finished::failed(job, error.as_bytes(), how.delay().map(Into::into)), kind)
+        }
+    }
+}
+
+/// A group pauses until the job's next attempt or, if there is none, for the delay that the handler chose.
+fn group_pause(failure: &HandlerError, ending: &Ending) -> Option<Span> {
+    let delay = match ending {
+        Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } => Some(*delay),
+        Ending::Completed | Ending::Failed { .. } | Ending::Cancelled { .. } => {
+            failure.how.delay().map(Into::into)
+        }
+    };
+    delay.filter(|_| failure.pauses_group)
+}

@@ -1,0 +1,126 @@
+//! The decision that ends an attempt, for every combination of facts.
+
+use std::time::Duration;
+
+use awa_core::attempt::{
+    Again, By, Decision, Denial, Facts, HandlerError, OutcomeKind, OwnEnd, Run, Suspension, decide,
+};
+use awa_core::promise::{Settlement, Watch};
+use awa_core::rules::UNSUPPORTED_LIMIT;
+use awa_core::{Ending, Instant, JobId, JobState, RunLease};
+
+use crate::admission::jobs;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+fn error(how: Again, pauses_group: bool) -> HandlerError {
+    HandlerError { error: "no".into(), how, by: By::Handler, pauses_group }
+}
+
+fn facts(run: Run) -> Facts {
+    Facts {
+        run,
+        is_cancelled: false,
+        suspension: None,
+        own_end: OwnEnd::None,
+        settlement: Some(Settlement::completed(JobId(1), RunLease(1), Some("7".into()))),
+        is_tracked: true,
+        progress: Some("3".into()),
+        unsupported_before: 0,
+        unsupported_limit: UNSUPPORTED_LIMIT,
+    }
+}
+
+fn decided(facts: Facts) -> Decision {
+    decide(&jobs()[0], Instant::FIRST, facts)
+}
+
+/// Calls `check` for every way in which a started handler can end.
+fn for_all(check: fn(&Facts, &Decision)) {
+    use OwnEnd::{Committed, Committing, Dropped, HandedBack, Refused};
+    let hows =
+        [Again::Backoff, Again::After(HOUR), Again::Snooze(HOUR), Again::Elsewhere, Again::Never];
+    let failures = hows
+        .into_iter()
+        .flat_map(|how| [false, true].map(|pauses| Run::Failed(error(how, pauses))));
+    let watch = Some(Watch::new(JobId(1), Some(RunLease(1)), JobId(2), ""));
+    let wait = Suspension { snooze: error(Again::Snooze(HOUR), false), watch };
+    for run in failures.chain([Run::Succeeded, Run::Interrupted]) {
+        for own_end in [OwnEnd::None, Dropped, HandedBack, Committing, Refused, Committed] {
+            for (is_cancelled, waits) in
+                [(false, false), (false, true), (true, false), (true, true)]
+            {
+                let suspension = waits.then(|| wait.clone());
+                let facts = Facts { own_end, is_cancelled, suspension, ..facts(run.clone()) };
+                check(&facts, &decided(facts.clone()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_job_completes_only_if_all_its_work_is_done() {
+    for_all(|facts, decision| {
+        let is_plain = facts.own_end == OwnEnd::None && facts.suspension.is_none();
+        let is_done =
+            facts.own_end == OwnEnd::Committed || (is_plain && facts.run == Run::Succeeded);
+        assert_eq!(decision.state() == JobState::Completed, is_done, "{facts:?}");
+        assert_eq!(decision.kind == OutcomeKind::Completed, is_done, "{facts:?}");
+    });
+}
+
+#[test]
+fn a_cancelled_job_does_not_run_again() {
+    for_all(|facts, decision| {
+        let is_final = [JobState::Completed, JobState::Failed, JobState::Cancelled]
+            .contains(&decision.state());
+        assert!(!facts.is_cancelled || decision.is_stored || is_final, "{facts:?}");
+        assert!(facts.is_cancelled || decision.state() != JobState::Cancelled, "{facts:?}");
+    });
+}
+
+#[test]
+fn a_handler_cannot_ignore_its_suspension() {
+    for_all(|facts, decision| {
+        let waits = facts.suspension.is_some() && !facts.is_cancelled && !decision.is_stored;
+        assert_eq!(decision.state() == JobState::WaitingExternal, waits, "{facts:?}");
+    });
+}
+
+#[test]
+fn effects_match_the_ending_and_are_stored_once() {
+    for_all(|facts, decision| {
+        let (end, effects) = (&decision.outcome.end, decision.outcome.effects.clone());
+        assert_eq!(end.progress, facts.progress);
+        if decision.is_stored {
+            return assert_eq!(effects, None, "{facts:?}");
+        }
+        let (effects, state) = (effects.unwrap_or_default(), decision.state());
+        assert_eq!(effects.settlement.is_some(), state == JobState::Completed, "{facts:?}");
+        assert_eq!(
+            effects.settles_failure,
+            matches!(state, JobState::Failed | JobState::Cancelled)
+        );
+        if let Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } = end.ending {
+            let asks = matches!(&facts.run, Run::Failed(error) if error.pauses_group);
+            assert_eq!(
+                effects.pause,
+                (asks && facts.suspension.is_none()).then_some(delay),
+                "{facts:?}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_plain_success_has_no_effects() {
+    let plain = Facts { settlement: None, is_tracked: false, ..facts(Run::Succeeded) };
+    assert_eq!(decided(plain).outcome.effects, None);
+}
+
+#[test]
+fn a_job_that_was_promoted_early_watches_its_parent_again() {
+    let decision = decided(facts(Run::Denied(Denial::ParentPending(JobId(9)))));
+    assert_eq!((decision.state(), decision.was_admitted), (JobState::WaitingExternal, false));
+    assert_eq!(decision.outcome.effects.unwrap().watch.unwrap().on_job, JobId(9));
+}
