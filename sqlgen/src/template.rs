@@ -191,11 +191,18 @@ pub(crate) const fn order_words(oldest_first: bool) -> [&'static str; 3] {
 }
 
 /// Fills in leaves, then words.
-fn expanded(mut text: String, schema: &SchemaName, words: &Words<'_>) -> String {
-    for (name, leaf) in LEAVES {
-        text = text.replace(&format!("{{{name}}}"), without_comments(leaf).trim_end());
-    }
-    filled(&text, |word| given(words, word).or_else(|| schema_word(schema, word)))
+fn expanded(text: String, schema: &SchemaName, words: &Words<'_>) -> String {
+    filled(&with_leaves(&text, LEAVES), |word| {
+        given(words, word).or_else(|| schema_word(schema, word))
+    })
+}
+
+/// Fills in the leaves that `text` names. A leaf may name the leaves that follow it.
+fn with_leaves(text: &str, leaves: &[(&str, &str)]) -> String {
+    filled(text, |word| {
+        let at = leaves.iter().position(|(name, _)| *name == word)?;
+        Some(with_leaves(without_comments(leaves[at].1).trim_end(), &leaves[at + 1..]))
+    })
 }
 
 fn given(words: &Words<'_>, word: &str) -> Option<String> {
