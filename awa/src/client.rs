@@ -1,37 +1,39 @@
 //! The client: enqueues jobs, reads them and operates on them.
 
-mod activation;
+// Each of these has one group of public methods. Rustdoc shows the groups in this order.
+mod drivers;
+
+mod inspect;
+
+mod operate;
+
+mod queues;
+
+mod limits;
+
+mod schedules;
+
+mod storage;
+
 mod bulk;
 mod cancel;
 mod commits;
-mod content;
 mod copies;
-mod dead_letters;
-mod drivers;
 mod enqueue;
-mod failed_prunes;
 mod group;
 mod handed;
 mod hold;
 mod installation;
 mod keyed;
 mod later;
-mod limits;
 mod moves;
-mod operate;
 mod overflow;
 mod pause;
-mod queues;
-mod removal;
 mod requests;
-mod retention;
-mod schedules;
 mod search;
 mod traces;
 mod wake;
 mod warnings;
-mod workers;
-mod yielding;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -39,18 +41,22 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ask::{DeclareQueue, FindLanes, FindOpenLanes, MarkRemoved, ReadHandles};
+use awa_driver::core::ask::{FindLanes, ReadHandles};
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
 use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Repeats, Sql};
+
+use crate::process::Process;
+use crate::workflow::polls::Polls;
+
 pub use bulk::{Bulk, RunNowOutcome};
-pub use content::ContentSearch;
 pub(crate) use drivers::Dedicated;
 pub(crate) use enqueue::{OwnTransaction, has_lost_lanes};
 pub use handed::Enqueue;
 pub use hold::{HoldLost, PruningHold};
+pub use inspect::ContentSearch;
 pub use installation::{
     connect, drop_installation, installations, lock_schema_name, migrate, migrate_on,
 };
@@ -58,11 +64,7 @@ pub use pause::OnQueue;
 pub use queues::QueueStatus;
 pub use requests::OnJobs;
 pub use search::Search;
-pub use workers::WorkerStatus;
-pub use yielding::PruneReport;
-
-use crate::process::Process;
-use crate::workflow::polls::Polls;
+pub use storage::PruneReport;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
 const TRIES: usize = 5;
@@ -262,18 +264,6 @@ impl Client {
         &self.shared.options
     }
 
-    /// Runs one `awa-core` operation in its own transaction.
-    ///
-    /// # Errors
-    /// See [`Checkout::run`].
-    pub async fn run<O: Operation>(
-        &self,
-        operation: O,
-    ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        let mut session = self.checkout().await?;
-        self.run_on(&mut session, operation).await
-    }
-
     async fn run_on<O: Operation>(
         &self,
         session: &mut Checkout<'_>,
@@ -312,36 +302,6 @@ impl Client {
                 }
             }
         }
-    }
-
-    /// Creates a queue with `shards` lanes per priority, or adds shards to an existing queue.
-    /// Idempotent; shards are never removed. Returns the queue's shard count. It also restores a
-    /// [removed](Client::remove_queue) queue.
-    ///
-    /// Jobs of one priority are claimed in order within a shard, but not across shards. Claim order
-    /// is not completion order: concurrency and retries reorder jobs. Running workers discover a
-    /// new lane at its first notification, or otherwise within minutes.
-    ///
-    /// # Errors
-    /// Fails if the name or shard count is out of range. A name with control characters is accepted
-    /// only if that queue already exists.
-    pub async fn declare_queue(&self, name: &str, shards: i64) -> Result<i64, Error> {
-        let queue = QueueName::existing(name)?;
-        if let Err(refused) = QueueName::new(name) {
-            let lanes = self.run_settled(FindLanes { queue: queue.clone() }).await?;
-            if lanes.is_empty() {
-                return Err(refused.into());
-            }
-        }
-        let find = FindOpenLanes { queue: queue.clone() };
-        let (lanes, open) =
-            self.run_settled((DeclareQueue::new(queue.clone(), shards)?, find)).await?;
-        // Only then, because a role that an older program granted may lack the privilege.
-        if open.is_empty() {
-            self.run_settled(MarkRemoved { queue: queue.clone(), finished: None }).await?;
-        }
-        let lanes = self.remember(queue, lanes);
-        Ok(lanes.iter().map(|lane| i64::from(lane.shard.0) + 1).max().unwrap_or(0))
     }
 
     fn remember(&self, queue: QueueName, lanes: Vec<Lane>) -> Arc<[Lane]> {

@@ -1,7 +1,7 @@
 //! Diagnoses an installation and its server, and suggests a command for each problem.
-//!
-//! The server is asked by read-only statements that are no steps of the engine (`awa_driver::Look`). Each subject has a module
-//! with a pure function from the answers to findings.
+
+// The server is asked by read-only statements that are no steps of the engine (`awa_driver::Look`). Each subject has a module
+// with a pure function from the answers to findings.
 
 mod activity;
 mod backups;
@@ -19,21 +19,29 @@ mod scene;
 mod schedules;
 mod server;
 mod words;
+mod worker_status;
 mod workers;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use activity::{ActivitySample, JobError};
+pub use awa_driver::core::ActivityRange;
+use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
-use awa_driver::core::{Instant, SchemaName};
-use awa_driver::{Connector, Error, Look};
+use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
+use awa_driver::{Connector, Error, Look, Survey};
+
+use crate::client::{Client, ClientOptions};
+pub use crate::error_pattern::error_pattern;
+pub use crate::error_summary::error_summary;
+
+pub use activity::{ActivitySample, JobError};
 pub use finding::{Finding, Problem, Severity};
 pub use jobs::UnsupportedKind;
 pub use ring::{RingOutlook, SlotPin};
-
-use crate::client::{Client, ClientOptions};
+pub use worker_status::WorkerStatus;
 
 /// Thresholds for [`Client::diagnose_with`].
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +65,7 @@ impl Default for DiagnoseOptions {
     }
 }
 
+/// # Monitoring
 impl Client {
     /// Checks the installation and its server for problems. Returns the most urgent finding first,
     /// or an empty list if there are none.
@@ -110,6 +119,80 @@ impl Client {
 
     async fn look<T: serde::de::DeserializeOwned>(&self, look: Look) -> Result<Vec<T>, Error> {
         looks::read(look, &self.checkout().await?.inspect(look.into()).await?)
+    }
+
+    /// Lists worker processes, ordered by host and process id. A dead worker remains listed for
+    /// about 10 minutes.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
+        let (listed, leases, schemas) =
+            self.run_settled((ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas)).await?;
+        let schemas = BTreeMap::from_iter(schemas.into_iter().map(|of| (of.worker, of)));
+        let (usual, leases) = (self.heartbeats(), BTreeMap::from_iter(leases));
+        let status = |ListedWorker { process, silent_for }: ListedWorker| {
+            let WorkerProcess { worker, host, process, version, queues, kinds } = process;
+            let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));
+            // The worker may have left between the two reads.
+            let schema = schemas.get(&worker)?;
+            Some(WorkerStatus {
+                worker,
+                host,
+                process,
+                version,
+                queues,
+                kinds,
+                silent_for: silent_for.into(),
+                is_silent: silent_for > times.silent_after,
+                heartbeat_timeout: times.lease.into(),
+                schema_version: schema.version,
+                is_excluded: schema.is_excluded,
+            })
+        };
+        let mut all: Vec<_> = listed.into_iter().filter_map(status).collect();
+        all.sort_by(|a, b| (&a.host, a.process).cmp(&(&b.host, b.process)));
+        Ok(all)
+    }
+
+    /// Returns the stored activity of a queue, or of all queues, with one sample for each period of
+    /// `range`, oldest first. The maintenance leader records it. An undeclared queue has no activity.
+    ///
+    /// # Errors
+    /// Fails on an invalid queue name, on a database error, or after a 3 s timeout.
+    pub async fn activity(
+        &self,
+        queue: Option<&str>,
+        range: ActivityRange,
+    ) -> Result<Vec<ActivitySample>, Error> {
+        self.survey(Survey::Activity(range), queue).await
+    }
+
+    /// Returns the errors of a uniform sample of the failed jobs of a queue, or of all queues.
+    /// `fraction`, from 0 to 1, is the share of jobs to read. The sample is smaller if it would
+    /// take more than about 32 MB of history.
+    ///
+    /// # Errors
+    /// Fails on an invalid queue name or fraction, on a database error, or after a 3 s timeout.
+    pub async fn sample_failed_errors(
+        &self,
+        queue: Option<&str>,
+        fraction: f64,
+    ) -> Result<Vec<JobError>, Error> {
+        self.survey(Survey::Failed(fraction), queue).await
+    }
+
+    /// Like [`Client::sample_failed_errors`], for up to 20,000 retryable jobs. With a `fraction` of
+    /// 1, it returns the retryable jobs among the 50,000 deferred jobs that are due first.
+    ///
+    /// # Errors
+    /// See [`Client::sample_failed_errors`].
+    pub async fn sample_retryable_errors(
+        &self,
+        queue: Option<&str>,
+        fraction: f64,
+    ) -> Result<Vec<JobError>, Error> {
+        self.survey(Survey::Retryable(fraction), queue).await
     }
 }
 

@@ -136,6 +136,12 @@
 //! [`Worker::observe`], [`Client::queues`], [`RunningWorker::health`] and
 //! [`Client::with_trace_parents`].
 //!
+//! # Modules
+//!
+//! The crate root has what most services need. The items of [`admin`], [`doctor`], [`flow`],
+//! [`installations`](mod@installations), [`schedule`], [`schema`], [`worker`] and [`workflow`] can be
+//! imported from the root as well: `awa::JobFilter` is `awa::admin::JobFilter`.
+//!
 //! # Cargo features
 //!
 //! | Feature | Enables |
@@ -159,6 +165,7 @@
 //! can grow in any release. [`JobState`] and outcomes such as [`CancelOutcome`] are exhaustive, so
 //! you can match on them without a wildcard. Low-level types for tools are in [`engine`].
 
+pub mod admin;
 mod attempt;
 mod catch_panic;
 mod client;
@@ -166,79 +173,50 @@ mod clock;
 mod compat;
 #[cfg(feature = "cron")]
 mod cron;
-mod doctor;
+pub mod doctor;
 pub mod engine;
 mod error_pattern;
 mod error_summary;
 mod failure;
+pub mod flow;
 mod handler;
-mod installations;
+pub mod installations;
 mod job;
 mod maintenance;
 #[cfg(feature = "parse")]
 pub mod parse;
 mod payload;
 mod process;
+pub mod schedule;
+pub mod schema;
 #[cfg(feature = "testing")]
 pub mod testing;
-mod worker;
-mod workflow;
+pub mod worker;
+pub mod workflow;
 
-pub use attempt::Attempt;
-pub use attempt::StopReason;
-pub use attempt::extend::ExtendError;
-pub use attempt::{AttemptTransaction, CommitError};
+pub use attempt::{Attempt, AttemptTransaction, CommitError};
+pub use awa_driver::core::ops::{EnqueueOutcome, KeyConflict};
 #[doc(inline)]
-pub use awa_driver::core::attempt::OutcomeKind;
-pub use awa_driver::core::flow::{GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason};
-pub use awa_driver::core::ops::{
-    CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, EnqueueOutcome, KeyConflict,
-    MoveOutcome, PauseOutcome, RescheduleOutcome, RetryFailedOutcome,
-};
-pub use awa_driver::core::promise::{
-    BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
-};
 pub use awa_driver::core::{
-    ActivityRange, DeactivateOutcome, Histogram, Instant, JobFilter, JobId, JobRow, JobState,
-    JobTimes, Kind, ListFilter, Pause, QueueCounts, QueueName, RequestId, RoleName, Schedule,
-    ScheduleState, ScheduleStatus, SchemaName, StoredRetention, TerminalFilter, UnreadableJob,
-    Until, UserError, WorkerId,
+    Instant, JobId, JobRow, JobState, Kind, QueueCounts, QueueName, Until, UserError,
 };
-pub use awa_driver::core::{ContentFilter, FoundJob};
-pub use awa_driver::{
-    Access, Connector, Damage, Error, Migrated, MigrationScript, Mismatch, Prepared,
-    UnknownVersion, grants_script, migration_script, tokio_postgres,
-};
+pub use awa_driver::{Connector, Error, Prepared, tokio_postgres};
 pub use awa_macros::JobArgs;
-pub use client::{
-    Bulk, Client, ClientOptions, Enqueue, HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus,
-    Search, WorkerStatus, connect, drop_installation, migrate, migrate_on,
-};
-pub use client::{ContentSearch, RunNowOutcome};
-pub use compat::*;
-#[cfg(feature = "cron")]
-pub use cron::definition::NewSchedule;
-pub use doctor::{
-    ActivitySample, DiagnoseOptions, Finding, JobError, Problem, Severity, UnsupportedKind,
-    diagnose,
-};
-pub use error_pattern::error_pattern;
-pub use error_summary::error_summary;
-pub use failure::{Failure, IntoFailure, Reason};
-pub use handler::layer::Next;
-pub use handler::observer::AttemptOutcome;
+pub use client::{Client, ClientOptions, Enqueue, connect, migrate};
+pub use failure::Failure;
 pub use handler::typed::{Handler, State};
-pub use installations::{InstallationStatus, Installations, JobRef, RunningWorkers, WorkersHealth};
 pub use job::digest::key_digest;
 pub use job::time::system_time;
 pub use job::{Job, JobArgs};
-#[cfg(feature = "metrics")]
-pub use maintenance::measure::enable_leader_metrics;
-pub use maintenance::{Maintenance, MaintenanceService, MaintenanceStats};
-pub use worker::{Health, RunningWorker, ShutdownError, Worker, WorkerStats};
-pub use workflow::{
-    Batch, FailedJob, JobResult, NewBatch, ResultError, SendSignal, Signal, StepError,
-    StepTransaction, Track, Tracked, Workflow,
+pub use maintenance::Maintenance;
+#[doc(inline)]
+pub use worker::{RunningWorker, Worker};
+
+// The items of the topic modules are documented there, and can be imported from here too.
+#[doc(hidden)]
+pub use self::{
+    admin::*, compat::*, doctor::*, flow::*, installations::*, schedule::*, schema::*, worker::*,
+    workflow::*,
 };
 
 /// The README's example is a test.

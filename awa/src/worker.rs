@@ -1,5 +1,4 @@
-//! Claims jobs, runs handlers and stores how they ended. `awa-core`'s scheduler and batcher decide;
-//! this module owns tasks and timers.
+//! Runs jobs: the [`Worker`], its health and statistics, and the types for layers and observers.
 
 mod blocking;
 pub(crate) mod cancels;
@@ -35,6 +34,8 @@ use awa_driver::core::runtime::batcher::{BatcherConfig, BatcherSettings};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::scheduler::SchedulerConfig;
 use awa_driver::core::{Field, QueueName, Span, UserError, in_range, limits};
+#[doc(inline)]
+pub use awa_driver::core::{WorkerId, attempt::OutcomeKind};
 use awa_driver::{BoxFuture, Connector, Error};
 pub use health::Health;
 pub use running::{RunningWorker, ShutdownError};
@@ -42,11 +43,19 @@ pub use stats::WorkerStats;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+pub use crate::attempt::StopReason;
 use crate::attempt::WorkerContext;
+pub use crate::attempt::extend::ExtendError;
 use crate::client::Client;
+pub use crate::failure::{IntoFailure, Reason};
 use crate::handler::Handlers;
+pub use crate::handler::layer::Next;
+pub use crate::handler::observer::AttemptOutcome;
 use crate::maintenance::Maintenance;
 use crate::maintenance::candidacy::Candidate;
+#[cfg(feature = "metrics")]
+pub use crate::maintenance::measure::enable_leader_metrics;
+pub use crate::maintenance::{MaintenanceService, MaintenanceStats};
 use crate::worker::copies::Copies;
 use crate::worker::deadlines::Deadlines;
 use crate::workflow::wake_ups;

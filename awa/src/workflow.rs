@@ -1,4 +1,5 @@
-//! Results, signals, dependencies, batches and durable steps (docs/internals/promises.md).
+//! Results, signals, dependencies, batches and durable steps. Start with
+//! [`Client::track`](crate::Client::track) and [`Attempt::step`](crate::Attempt::step).
 
 mod inspect;
 pub(crate) mod journal;
@@ -13,6 +14,9 @@ mod waits;
 pub(crate) mod wake_ups;
 
 use awa_driver::core::promise::check_value;
+pub use awa_driver::core::promise::{
+    BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
+};
 use awa_driver::core::{Field, UserError, json};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,14 +1,10 @@
 //! Progress that an attempt leaves to the next one.
 
-use awa_driver::Error;
-use awa_driver::core::ask::LoadJob;
-use awa_driver::core::{Field, JobId, JobState, UserError, json, limits};
+use awa_driver::core::{Field, UserError, json, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::context::Attempt;
-use crate::client::Client;
-use crate::payload::Payload;
 
 impl Attempt {
     /// Records the job's progress. Each call replaces the previous value.
@@ -54,22 +50,5 @@ impl Attempt {
     pub(crate) fn end_progress(&self) -> Option<String> {
         self.worker().progress.close(&self.shared().progress);
         self.last_progress()
-    }
-}
-
-impl Client {
-    /// Returns the last value that the job's handler passed to [`Attempt::progress`]. For a running
-    /// job, it can be up to a second old. Returns `None` if the job does not exist or has no
-    /// progress value; completion clears the value.
-    ///
-    /// # Errors
-    /// Fails if the value does not deserialize as `T`.
-    pub async fn progress<T: DeserializeOwned>(&self, job: JobId) -> Result<Option<T>, Error> {
-        let row = self.run_settled(LoadJob { job }).await?;
-        // A success doesn't store its own progress: the one that is there is of an earlier attempt.
-        let row = row.filter(|row| row.state != JobState::Completed);
-        let Some(payload) = row.and_then(|row| row.payload) else { return Ok(None) };
-        let read = Payload::parse(Some(&payload)).progress();
-        Ok(read.map_err(|e| UserError::Misfit { field: Field::Progress, why: e.to_string() })?)
     }
 }

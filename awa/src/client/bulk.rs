@@ -12,16 +12,16 @@ use awa_driver::Error;
 use awa_driver::core::ask::{MatchFailed, MatchTerminal};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::{
-    CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DiscardFailed, DiscardOutcome, RetryFailed,
-    RetryFailedOutcome,
+    CancelOutcome, DiscardFailed, DiscardOutcome, RetryFailed, RetryFailedOutcome,
 };
 use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, TerminalFilter, UserError, in_range,
 };
-pub use run_now::RunNowOutcome;
 
-use crate::client::Client;
-use crate::client::cancel::{JOBS_AT_ONCE, READY_AT_ONCE};
+use super::Client;
+use super::cancel::{JOBS_AT_ONCE, READY_AT_ONCE};
+
+pub use run_now::RunNowOutcome;
 
 /// States of jobs that can be cancelled, in the order in which a cancel lists them, and a limit takes them.
 const OPEN: [JobState; 5] = [
@@ -52,13 +52,13 @@ pub struct Bulk<'a, Out> {
 type Answer<'a, Out> = Pin<Box<dyn Future<Output = Result<Out, Error>> + Send + 'a>>;
 
 /// How many jobs a change may take, and the listener that hears how many it has taken.
-struct Extent<'a> {
-    limit: u64,
-    on_progress: Box<dyn FnMut(u64) + Send + 'a>,
+pub(super) struct Extent<'a> {
+    pub(super) limit: u64,
+    pub(super) on_progress: Box<dyn FnMut(u64) + Send + 'a>,
 }
 
 impl<'a, Out> Bulk<'a, Out> {
-    fn new(
+    pub(super) fn new(
         count: impl Future<Output = Result<u64, Error>> + Send + 'a,
         run: impl FnOnce(Extent<'a>) -> Answer<'a, Out> + Send + 'a,
     ) -> Self {
@@ -103,71 +103,8 @@ impl<Out> fmt::Debug for Bulk<'_, Out> {
     }
 }
 
-/// Repair: retry, discard or cancel all jobs that match a filter.
 impl Client {
-    /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts
-    /// for every matching job as retried, in conflict, lost or raced.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
-        let counted = self.count_terminal(filter.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.retry_within(filter, extent)))
-    }
-
-    /// Discards failed or cancelled jobs, so that they can no longer be listed, loaded or retried.
-    ///
-    /// Discarded jobs are removed from the queue's counts. This is not secure erasure: their args
-    /// remain on disk until their slot is pruned.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
-        let counted = self.count_terminal(filter.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.discard_within(filter, extent)))
-    }
-
-    /// Moves the failed jobs that match `filter` to the dead letters. See [`Client::dead_letter`].
-    /// Jobs that are already dead letters don't match.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
-        Bulk::new(self.count_failed(filter.clone()), move |extent| {
-            Box::pin(async move {
-                let Extent { limit, mut on_progress } = extent;
-                self.check(&filter).await?;
-                let filter = self.jobs_until_now(filter).await?;
-                let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
-                self.run_dead_letter(first, &mut *on_progress).await
-            })
-        })
-    }
-
-    /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
-    /// returns the outcome for each. Running handlers have `grace` to stop, as with
-    /// [`Client::cancel`].
-    ///
-    /// Workers keep claiming jobs during the operation, so pause the queue first if no more
-    /// matching jobs may start.
-    ///
-    /// With a `state` or an error filter, only jobs that match at the start are affected. If you
-    /// select a waiting state, a job that a worker claims in the meantime is skipped and reported
-    /// as [`CancelOutcome::Running`].
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn cancel_all(
-        &self,
-        state: Option<JobState>,
-        jobs: JobFilter,
-        grace: Duration,
-    ) -> Bulk<'_, BTreeMap<JobId, CancelOutcome>> {
-        let counted = self.count_open(state, jobs.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.cancel_within(state, jobs, grace, extent)))
-    }
-
-    async fn retry_within(
+    pub(super) async fn retry_within(
         &self,
         filter: TerminalFilter,
         extent: Extent<'_>,
@@ -177,7 +114,7 @@ impl Client {
         self.run_retry(scan, &mut *on_progress).await
     }
 
-    async fn discard_within(
+    pub(super) async fn discard_within(
         &self,
         filter: TerminalFilter,
         extent: Extent<'_>,
@@ -192,7 +129,7 @@ impl Client {
         Ok(scan.outcome())
     }
 
-    async fn cancel_within(
+    pub(super) async fn cancel_within(
         &self,
         state: Option<JobState>,
         jobs: JobFilter,
@@ -262,7 +199,7 @@ impl Client {
         Ok((waiting, running))
     }
 
-    async fn count_terminal(&self, filter: TerminalFilter) -> Result<u64, Error> {
+    pub(super) async fn count_terminal(&self, filter: TerminalFilter) -> Result<u64, Error> {
         let filter = self.until_now(filter).await?;
         if let Some(jobs) = filter.conditions() {
             self.check(jobs).await?;
@@ -280,7 +217,7 @@ impl Client {
         }
     }
 
-    async fn count_failed(&self, filter: JobFilter) -> Result<u64, Error> {
+    pub(super) async fn count_failed(&self, filter: JobFilter) -> Result<u64, Error> {
         self.check(&filter).await?;
         let filter = self.jobs_until_now(filter).await?;
         let (mut after, mut all, limit) = (None, 0, MOVE_ROWS_MAX);
@@ -292,7 +229,11 @@ impl Client {
         }
     }
 
-    async fn count_open(&self, state: Option<JobState>, jobs: JobFilter) -> Result<u64, Error> {
+    pub(super) async fn count_open(
+        &self,
+        state: Option<JobState>,
+        jobs: JobFilter,
+    ) -> Result<u64, Error> {
         let jobs = self.jobs_until_now(jobs).await?;
         let mut all = 0;
         for filter in open(state, &jobs) {
@@ -316,7 +257,7 @@ impl Client {
         })
     }
 
-    async fn jobs_until_now(&self, jobs: JobFilter) -> Result<JobFilter, Error> {
+    pub(super) async fn jobs_until_now(&self, jobs: JobFilter) -> Result<JobFilter, Error> {
         let until = match jobs.until {
             Some(until) => until,
             None => self.database_time().await?,
@@ -326,7 +267,7 @@ impl Client {
 }
 
 /// The limit as core takes it: there are never more than `i64::MAX` jobs, so a larger one is none.
-fn rows(limit: u64) -> Result<i64, UserError> {
+pub(super) fn rows(limit: u64) -> Result<i64, UserError> {
     in_range(Field::Limit, i64::try_from(limit).unwrap_or(i64::MAX), 1, i64::MAX)
 }
 

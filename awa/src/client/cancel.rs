@@ -8,9 +8,9 @@ use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, Wai
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, CancelReady, FORCED, ForceCancel, RequestCancels,
 };
-use awa_driver::core::{Asked, CancelRequest, JobId, JobState, Location};
+use awa_driver::core::{CancelRequest, JobId, JobState, Location};
 
-use crate::client::{Client, OnJobs};
+use super::Client;
 
 /// Pause before running jobs are looked at again. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -33,41 +33,7 @@ struct Pending {
 }
 
 impl Client {
-    /// Cancels jobs, including running jobs, and returns the outcome for each:
-    ///
-    /// - [`CancelOutcome::Cancelled`]: the job was waiting.
-    /// - [`CancelOutcome::Stopped`]: its worker ended the attempt. The handler is signalled through
-    ///   [`Attempt::cancelled`](crate::Attempt::cancelled) and has `grace` to return before it is
-    ///   aborted.
-    /// - [`CancelOutcome::Forced`]: its worker did not end the attempt within 10 s after the grace
-    ///   period (at least 21 s in total), because it is dead, frozen, or runs release `3714838`.
-    ///   The handler's result is rejected.
-    /// - [`CancelOutcome::AlreadyEnded`]: the job had already finished, or its handler succeeded in
-    ///   the meantime. Also returned if this call cancelled the job but the `COMMIT` was not
-    ///   acknowledged.
-    /// - [`CancelOutcome::Running`], [`CancelOutcome::KeptMoving`]: other sessions held the job's
-    ///   locks for too long.
-    ///
-    /// If the attempt fails or is released during cancellation, the job is cancelled instead of
-    /// retried. If this call fails or is dropped, workers still carry out the cancellations already
-    /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
-    /// the job being cancelled.
-    ///
-    /// To cancel in your own transaction, use [`OnJobs::tx`]:
-    /// `client.cancel(&[job], grace).tx(&transaction).await?`.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub fn cancel<'a>(
-        &'a self,
-        jobs: &'a [JobId],
-        grace: Duration,
-    ) -> OnJobs<'a, BTreeMap<JobId, CancelOutcome>> {
-        let asked = jobs.iter().map(|job| (*job, Asked::Cancel { grace: grace.into() }));
-        OnJobs::new(self, asked, self.cancel_alone(jobs, grace))
-    }
-
-    async fn cancel_alone(
+    pub(super) async fn cancel_alone(
         &self,
         jobs: &[JobId],
         grace: Duration,

@@ -5,17 +5,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use awa_driver::core::SchemaName;
 use awa_driver::core::ask::ReadHome;
-use awa_driver::{Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql};
+use awa_driver::core::{JobId, SchemaName};
+use awa_driver::{
+    BoxFuture, Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql,
+};
 use tokio::time::{Instant, timeout};
 
 use super::{Client, ClientOptions, connector};
+use crate::installations::JobRef;
 use crate::process::{Host, Process};
 
 /// The longest wait for a connection of a borrowed pool, which may have no limit of its own.
 const FREE_WITHIN: Duration = Duration::from_secs(30);
 
+/// # Connecting
 impl Client {
     /// Connects to the installation in `schema`, which must already be [migrated](crate::migrate).
     ///
@@ -96,7 +100,12 @@ impl Client {
         Ok(Self::new(Arc::new(sessions), sql, options))
     }
 
-    pub(crate) async fn checked(self) -> Result<Self, Error> {
+    /// Boxed, so that callers' crates don't compile the connection setup again.
+    pub(crate) fn checked(self) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(self.check_installation())
+    }
+
+    async fn check_installation(self) -> Result<Self, Error> {
         // Awa's own pool stays empty until it is used. On a borrowed pool, a producer opens no other connection.
         let within = self.options().answer_within;
         let mut connection = match self.sessions() {
@@ -160,6 +169,28 @@ impl Client {
             Some(own) => own.starvation().is_starved(),
             None => self.shared.is_exhausted.load(Ordering::Relaxed),
         }
+    }
+
+    /// The installation's name, if this client comes from [`Installations`](crate::Installations).
+    #[must_use]
+    pub fn installation(&self) -> Option<&str> {
+        self.process().installation()
+    }
+
+    /// A metric's labels, with the installation's name if it has one.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn metric_labels(
+        &self,
+        labels: &[(&'static str, &str)],
+    ) -> Vec<(&'static str, String)> {
+        let named = self.installation().map(|name| ("installation", name));
+        labels.iter().copied().chain(named).map(|(name, value)| (name, value.to_owned())).collect()
+    }
+
+    /// Refers to a job of this installation.
+    #[must_use]
+    pub fn job_ref(&self, job: JobId) -> JobRef {
+        JobRef { installation: self.installation().map(str::to_owned), job }
     }
 }
 

@@ -9,7 +9,7 @@ use awa_driver::{Connector, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use crate::client::Client;
+use super::Client;
 
 const RENEW_EVERY: Duration = Duration::from_secs(5);
 const REPLAY_POLL: Duration = Duration::from_millis(50);
@@ -17,10 +17,10 @@ const REPLAY_POLL: Duration = Duration::from_millis(50);
 /// A hold on pruning, from [`Client::hold_pruning`]. A background task renews it until it is
 /// released or dropped, or reaches its time limit.
 pub struct PruningHold {
-    client: Client,
+    pub(super) client: Client,
     /// Dropping it releases the hold.
-    held: oneshot::Sender<()>,
-    ended: watch::Receiver<Option<Result<(), HoldLost>>>,
+    pub(super) held: oneshot::Sender<()>,
+    pub(super) ended: watch::Receiver<Option<Result<(), HoldLost>>>,
 }
 
 /// Why a [`PruningHold`] ended early. A dump that was running under it may be incomplete.
@@ -53,34 +53,7 @@ impl fmt::Display for HoldLost {
 
 impl std::error::Error for HoldLost {}
 
-impl Client {
-    /// Prevents all truncation for at most `limit`, so that a dump that starts afterwards is
-    /// complete. Jobs are enqueued and run as usual, and the rings grow meanwhile.
-    ///
-    /// The hold uses one extra connection, and needs only a reader's privileges. To dump a standby,
-    /// first call [`PruningHold::wait_for_standby`].
-    ///
-    /// ```no_run
-    /// # async fn back_up(client: awa::Client) -> Result<(), Box<dyn std::error::Error>> {
-    /// let hold = client.hold_pruning(std::time::Duration::from_secs(3600)).await?;
-    /// // Run the dump.
-    /// hold.release().await?; // Fails if the hold did not last.
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn hold_pruning(&self, limit: Duration) -> Result<PruningHold, Error> {
-        let hold = Hold::begin(&**self.driver(), self.sql()).await?;
-        let ((held, released), (report, ended)) = (oneshot::channel(), watch::channel(None));
-        self.process()
-            .spawn(async move { report.send_replace(Some(keep(hold, limit, released).await)) });
-        Ok(PruningHold { client: self.clone(), held, ended })
-    }
-}
-
-async fn keep(
+pub(super) async fn keep(
     mut hold: Hold,
     limit: Duration,
     mut released: oneshot::Receiver<()>,

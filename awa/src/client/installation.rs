@@ -2,7 +2,7 @@
 
 use awa_driver::core::SchemaName;
 use awa_driver::tokio_postgres::{self, types::Type};
-use awa_driver::{Connector, Error, Migrated, SchemaLock, Sql, sequences};
+use awa_driver::{BoxFuture, Connector, Error, Migrated, SchemaLock, Sql, sequences};
 
 use super::connector;
 
@@ -31,7 +31,12 @@ pub async fn migrate(
     place: impl TryInto<Connector, Error: Into<Error>>,
     schema: &str,
 ) -> Result<Migrated, Error> {
-    connector(place)?.with(async |client| migrate_on(client, schema).await).await
+    migrate_at(connector(place)?, schema).await
+}
+
+/// Boxed, so that callers' crates don't compile the migrator again.
+fn migrate_at(connector: Connector, schema: &str) -> BoxFuture<'_, Result<Migrated, Error>> {
+    Box::pin(async move { connector.with(async |client| migrate_on(client, schema).await).await })
 }
 
 /// Like [`migrate`], on an existing connection.

@@ -13,7 +13,9 @@ use awa_driver::core::{Field, JobId, QueueName, UserError, in_range, limits, spa
 
 use crate::client::Client;
 
-/// Limits, groups and ordering. They are stored in the database, hold across all workers, and apply from the next claim to
+/// # Limits, groups and ordering
+///
+/// Limits are stored in the database, hold across all workers, and apply from the next claim to
 /// jobs of any producer, including those that are already waiting. No change stops a running job.
 impl Client {
     /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. Overrides and pauses of groups stay,

@@ -1,115 +1,65 @@
-//! Reads jobs, counts and rings, and operates on them.
+//! Retries, cancels, moves and deletes jobs.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::future::IntoFuture as _;
 use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{FindOverdue, ListJobs, LoadJob, MeasureWaiting, ObserveRing};
-use awa_driver::core::ops::{
-    Cancel, CancelOutcome, CountQueue, DeleteCompleted, DeleteOutcome, ExplainPrune, FindRollups,
-    Finish, Finished, KeepCompleted, MeasureRing, PAST_DEADLINE, Promote, Promoted, Prune,
-    PruneOutcome, Rebuild, RebuildOutcome, Reschedule, RescheduleOutcome, Rescue, RescueOne,
-    Rescued, RetryFailed, RetryFailedOutcome, RollupOutcome, RollupPlan, RollupTick, Rotate,
-    RotateOutcome,
-};
-use awa_driver::core::rules::Floor;
-use awa_driver::core::{
-    Asked, BatchId, BelowZero, Field, Instant, JobFilter, JobId, JobRow, Kind, ListFilter,
-    Miscount, OverdueAttempt, QueueCounts, QueueName, Ring, RingView, Segment, Slot, SlotLoad,
-    TerminalFilter, UnreadableJob, UserError, WaitingJobs, in_range,
-};
-
-use crate::attempt::Attempt;
-use crate::client::{Client, OnJobs, PruneReport};
-use crate::job::time::instant;
 use awa_driver::core::attempt::OwnEnd;
+use awa_driver::core::ops::{
+    Cancel, CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DeleteCompleted, DeleteOutcome,
+    DiscardOutcome, Finish, Finished, MoveJob, MoveOutcome, Reschedule, RescheduleOutcome,
+    RetryFailed, RetryFailedOutcome,
+};
+use awa_driver::core::{
+    Asked, BelowZero, Field, JobFilter, JobId, JobState, Kind, Lane, QueueName, TerminalFilter,
+    UserError,
+};
+use serde::Serialize;
 
-/// Watch: counts, lists and rings.
+use super::bulk::RunNowOutcome;
+use super::bulk::{Bulk, Extent, rows};
+use super::moves::destination;
+use super::{Client, OnJobs};
+use crate::attempt::Attempt;
+use crate::job::time::instant;
+
+/// # Retrying, cancelling and moving jobs
 impl Client {
-    /// Returns a queue's exact job counts, from a single snapshot.
+    /// Cancels jobs, including running jobs, and returns the outcome for each:
     ///
-    /// # Errors
-    /// Fails if the queue is not declared. If a count is negative, [`Error::as_fault`] returns
-    /// [`Fault::CountsBelowZero`](awa_driver::core::Fault::CountsBelowZero), which contains the
-    /// other counts.
-    pub async fn counts(&self, queue: &str) -> Result<QueueCounts, Error> {
-        let queue = QueueName::existing(queue)?;
-        let counts = self.run_settled(CountQueue { queue: queue.clone() }).await?;
-        counts.ok_or_else(|| UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into())
-    }
-
-    /// Loads a job with its args, or returns `None` if it is not stored.
+    /// - [`CancelOutcome::Cancelled`]: the job was waiting.
+    /// - [`CancelOutcome::Stopped`]: its worker ended the attempt. The handler is signalled through
+    ///   [`Attempt::cancelled`](crate::Attempt::cancelled) and has `grace` to return before it is
+    ///   aborted.
+    /// - [`CancelOutcome::Forced`]: its worker did not end the attempt within 10 s after the grace
+    ///   period (at least 21 s in total), because it is dead, frozen, or runs release `3714838`.
+    ///   The handler's result is rejected.
+    /// - [`CancelOutcome::AlreadyEnded`]: the job had already finished, or its handler succeeded in
+    ///   the meantime. Also returned if this call cancelled the job but the `COMMIT` was not
+    ///   acknowledged.
+    /// - [`CancelOutcome::Running`], [`CancelOutcome::KeptMoving`]: other sessions held the job's
+    ///   locks for too long.
     ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn load(&self, job: JobId) -> Result<Option<JobRow>, Error> {
-        self.run_settled(LoadJob { job }).await
-    }
-
-    /// Lists one page of jobs, ordered by id, without their args. An unreadable job appears as an
-    /// `Err` item that explains how to fix it.
+    /// If the attempt fails or is released during cancellation, the job is cancelled instead of
+    /// retried. If this call fails or is dropped, workers still carry out the cancellations already
+    /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
+    /// the job being cancelled.
     ///
-    /// # Errors
-    /// Fails if the filter's queue is not declared, its limit is 0, or its error text is invalid.
-    pub async fn list(
-        &self,
-        filter: ListFilter,
-    ) -> Result<Vec<Result<JobRow, UnreadableJob>>, Error> {
-        self.check_list(&filter).await?;
-        self.run_settled(ListJobs { filter }).await
-    }
-
-    pub(super) async fn check_list(&self, filter: &ListFilter) -> Result<(), Error> {
-        in_range(Field::Limit, filter.limit.into(), 1, u16::MAX.into())?;
-        self.check(&filter.jobs).await
-    }
-
-    /// Checks that the filter's queue is declared, and that its text can be searched for.
-    pub(crate) async fn check(&self, jobs: &JobFilter) -> Result<(), Error> {
-        jobs.check()?;
-        if let Some(queue) = &jobs.queue {
-            self.lanes(queue).await?;
-        }
-        Ok(())
-    }
-
-    /// Returns the current state of a ring.
+    /// To cancel in your own transaction, use [`OnJobs::tx`]:
+    /// `client.cancel(&[job], grace).tx(&transaction).await?`.
     ///
     /// # Errors
     /// Fails on a database error.
-    pub async fn ring(&self, ring: Ring) -> Result<RingView, Error> {
-        self.run_settled(ObserveRing { ring }).await
+    pub fn cancel<'a>(
+        &'a self,
+        jobs: &'a [JobId],
+        grace: Duration,
+    ) -> OnJobs<'a, BTreeMap<JobId, CancelOutcome>> {
+        let asked = jobs.iter().map(|job| (*job, Asked::Cancel { grace: grace.into() }));
+        OnJobs::new(self, asked, self.cancel_alone(jobs, grace))
     }
 
-    /// Returns the current state of a ring and the contents of its slots.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn measure_ring(
-        &self,
-        ring: Ring,
-        failed_retention: Duration,
-    ) -> Result<(RingView, Vec<SlotLoad>), Error> {
-        self.run_settled(MeasureRing::new(ring, Floor::new(failed_retention.into()))).await
-    }
-
-    /// The jobs of a slot of the queue ring that no worker has claimed, which keep it from being pruned.
-    pub(crate) async fn waiting_in(&self, slot: Slot) -> Result<Option<WaitingJobs>, Error> {
-        self.run_settled(MeasureWaiting { slot }).await
-    }
-
-    /// Returns the time on the database clock, which determines when jobs are due.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn database_time(&self) -> Result<Instant, Error> {
-        Ok(self.ring(Ring::Queue).await?.now)
-    }
-}
-
-/// Repair: cancel jobs, and retry or discard those that failed.
-impl Client {
     /// Cancels an `available`, `scheduled` or `retryable` job. For any other job, the outcome
     /// reports its state. Use [`Client::cancel`] to cancel running jobs too.
     ///
@@ -233,228 +183,186 @@ impl Client {
         Ok(done)
     }
 
-    /// Recomputes the counters of finished jobs from the stored rows and marks them as trusted.
-    /// Returns and logs the corrections.
+    /// Moves failed jobs to the dead letters, whether or not their queue
+    /// [keeps them](Client::keep_dead_letters). Jobs in any other state are left alone.
+    ///
+    /// The jobs stay `failed` and the counts don't change. From now on, they are retained for
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention), counted
+    /// from their failure. The call is idempotent. [`Client::dead_letter_failed`] takes a filter.
     ///
     /// # Errors
-    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent, and with
-    /// [`Error::as_refusal`] if it yields to a backup, as [`Client::prune`] does.
-    pub async fn rebuild_counts(&self) -> Result<RebuildOutcome, Error> {
-        let (done, _) = self.run_yielding(Rebuild).await?;
-        log_corrected(&done.miscounts);
-        Ok(done)
-    }
-}
-
-/// Maintenance by hand, for tools and tests. A [`Worker`](crate::Worker) does all of it by itself.
-impl Client {
-    /// Makes up to `limit` due `scheduled` or `retryable` jobs `available`, and returns how many.
-    /// If more are due, lanes share the limit equally, and each lane's oldest jobs come first.
-    ///
-    /// # Errors
-    /// Fails if `limit` is out of range.
-    pub async fn promote_due(&self, limit: i64) -> Result<usize, Error> {
-        Ok(self.promote_piece(limit).await?.jobs.len())
+    /// Fails on a database error.
+    pub async fn dead_letter(&self, jobs: &[JobId]) -> Result<DeadLetterOutcome, Error> {
+        self.run_dead_letter(DeadLetterFailed::jobs(jobs.to_vec()), &mut |_| ()).await
     }
 
-    pub(crate) async fn promote_piece(&self, limit: i64) -> Result<Promoted, Error> {
-        let promoted = self.run_settled(Promote::new(limit)?).await?;
-        self.wake(promoted.jobs.iter().map(|(_, lane)| *lane).collect());
-        Ok(promoted)
-    }
-
-    /// Fails up to `limit` attempts that are past their deadline.
-    ///
-    /// # Errors
-    /// Fails if `limit` is out of range.
-    pub async fn rescue_overdue(&self, limit: i64) -> Result<Rescued, Error> {
-        match self.run_settled(Rescue::new(limit)?).await {
-            Err(error) if error.is_invalid_data() => self.rescue_one_by_one(limit, None).await,
-            done => done,
-        }
-    }
-
-    /// Rescues attempts one by one, after the server refused to rescue them together for their
-    /// data: only the job at fault fails, and the others are rescued (H87). Limited to `ripe`
-    /// claims; `None`: all.
-    pub(crate) async fn rescue_one_by_one(
+    pub(super) async fn run_dead_letter(
         &self,
-        limit: i64,
-        ripe: Option<&BTreeSet<BatchId>>,
-    ) -> Result<Rescued, Error> {
-        let overdue = self.run_settled(FindOverdue { limit, except: Vec::new() }).await?;
-        self.rescue_each(overdue, ripe, PAST_DEADLINE, RescueOne::new).await
-    }
-
-    /// Rescues these attempts one by one, with `error` as the reason.
-    pub(crate) async fn rescue_each(
-        &self,
-        attempts: Vec<OverdueAttempt>,
-        ripe: Option<&BTreeSet<BatchId>>,
-        error: &str,
-        rescue: fn(&OverdueAttempt, &str) -> RescueOne,
-    ) -> Result<Rescued, Error> {
-        let mut all = Rescued::default();
-        for overdue in attempts {
-            let claim = overdue.receipt.batch;
-            if !overdue.fenced {
-                all.held.insert(claim);
-                continue;
-            }
-            all.free.insert(claim);
-            if ripe.is_some_and(|ripe| !ripe.contains(&claim)) {
-                continue;
-            }
-            let one = match self.run_settled(rescue(&overdue, error)).await {
-                Err(refused) if refused.is_invalid_data() => {
-                    let why = format!("{refused:#}");
-                    let for_good = RescueOne::for_good(&overdue, error, &why);
-                    self.run_settled(for_good).await?
-                }
-                done => done?,
-            };
-            all.found += one.found;
-            all.closed.extend(one.closed);
-            all.failed.extend(one.failed);
+        first: DeadLetterFailed,
+        on_progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<DeadLetterOutcome, Error> {
+        let (mut all, mut next) = (DeadLetterOutcome::default(), Some(first));
+        while let Some(page) = next {
+            let done;
+            (done, next) = self.run_settled(page).await?;
+            all.moved.extend(done.moved);
+            all.matched += done.matched;
+            on_progress(all.matched.unsigned_abs());
         }
         Ok(all)
     }
 
-    /// Seals a ring's open slot and opens the next free slot.
+    /// Retries a failed or cancelled job with new `args`. The queue, priority, maximum attempts,
+    /// metadata, tags, deadline and errors are unchanged. `retried` is empty if the job is in any
+    /// other state.
     ///
     /// # Errors
-    /// Fails on a database error.
-    pub async fn rotate(&self, ring: Ring) -> Result<RotateOutcome, Error> {
-        self.run_settled(Rotate::ring(ring)).await
-    }
-
-    /// Rotates only if `from` is still open: two that decided on one observation rotate once.
-    pub(crate) async fn rotate_away_from(
+    /// Fails if `args` cannot be serialized, are not valid `jsonb`, or are too large.
+    pub async fn retry_with<A: Serialize + ?Sized>(
         &self,
-        ring: Ring,
-        from: Segment,
-    ) -> Result<RotateOutcome, Error> {
-        self.run_settled(Rotate::away_from(ring, from)).await
+        job: JobId,
+        args: &A,
+    ) -> Result<RetryFailedOutcome, Error> {
+        let args = serde_json::to_string(args)
+            .map_err(|error| UserError::NotJson { field: Field::Args, why: error.to_string() })?;
+        self.run_retry(RetryFailed::with_args(job, args)?, &mut |_| ()).await
     }
 
-    /// Prunes the oldest sealed slot of the job ring. Failed jobs younger than `failed_retention`
-    /// are carried to the open slot; zero disables the retention floor. The argument is exact: to
-    /// respect the stored retention, use [`Client::prune_expired`].
+    /// Moves a waiting job to another queue or priority; `None` keeps the current value.
+    ///
+    /// The job keeps its id, attempts, errors and run time. It goes to the back of its new lane,
+    /// and keeps its shard number if the new queue has enough shards.
     ///
     /// # Errors
-    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
-    pub async fn prune_oldest(&self, failed_retention: Duration) -> Result<PruneOutcome, Error> {
-        self.prune(Ring::Queue, None, failed_retention).await
-    }
-
-    /// Prunes the given slot of a ring, or its oldest sealed slot. Incorrect counters for the slot
-    /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
-    /// first moved to dead-letter storage.
-    ///
-    /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
-    /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
-    /// [`Client::prune_with_report`] gives the reason.
-    ///
-    /// # Errors
-    /// See [`Client::prune_oldest`].
-    pub async fn prune(
+    /// Fails if the queue is not declared or the priority is out of range.
+    pub async fn move_job(
         &self,
-        ring: Ring,
-        slot: Option<Slot>,
-        failed_retention: Duration,
-    ) -> Result<PruneOutcome, Error> {
-        Ok(self.run_prune(prune_of(ring, slot, failed_retention)).await?.outcome)
+        job: JobId,
+        queue: Option<&str>,
+        priority: Option<i64>,
+    ) -> Result<MoveOutcome, Error> {
+        let Some(row) = self.load(job).await? else { return Ok(MoveOutcome::NotFound) };
+        let queue = QueueName::existing(queue.unwrap_or(&row.queue))?;
+        let from = (row.priority, row.shard);
+        let to = destination(&queue, &self.find_open_lanes(&queue).await?, from, priority)?;
+        let outcome = self.run_settled(MoveJob::new(job, to)).await?;
+        self.wake(vec![to]);
+        Ok(outcome)
     }
 
-    /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
-    pub(crate) async fn prune_by_policy(
-        &self,
-        (ring, slot): (Ring, Slot),
-        own: Duration,
-        takes_waiting: bool,
-    ) -> Result<PruneReport, Error> {
-        let prune = prune_of(ring, Some(slot), own).with_stored_retention();
-        self.run_prune(if takes_waiting { prune.with_waiting().with_receipts() } else { prune })
-            .await
-    }
-
-    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneReport, Error> {
-        let mut report = self.prune_yielding(prune.clone()).await?;
-        if let PruneOutcome::Retained { slot, jobs } = report.outcome
-            && Ring::of_history(slot) == Ring::Queue
-        {
-            match self.move_completed(slot, jobs).await {
-                Ok(()) => report = self.prune_yielding(prune).await?,
-                Err(error) if error.as_refusal().is_some() => {
-                    report.outcome = PruneOutcome::Blocked { slot };
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        if let PruneOutcome::Pruned { miscounts, .. } = &report.outcome {
-            log_corrected(miscounts);
-        }
-        Ok(report)
-    }
-
-    /// Moves this many completed jobs that are to be kept out of a slot, some thousand at a time, or all if there are fewer.
-    async fn move_completed(&self, slot: Slot, mut jobs: i64) -> Result<(), Error> {
-        while jobs > 0 {
-            let moved = self.run_settled(KeepCompleted { slot }).await?;
-            jobs = if moved > 0 { jobs - moved } else { 0 };
-        }
-        Ok(())
-    }
-
-    /// Describes the steps that a prune would take now, without running them or taking locks.
+    /// Moves all `available`, `scheduled` and `retryable` jobs in `from`, like
+    /// [`Client::move_job`], and returns how many moved. Running jobs and jobs enqueued during the
+    /// call stay behind, so repeat it until none remain.
+    ///
+    /// Available jobs move up to 1,000 per transaction; other jobs move one at a time.
     ///
     /// # Errors
-    /// Fails on a database error.
-    pub async fn explain_prune(
+    /// Fails if either queue is not declared or the priority is out of range.
+    pub async fn move_jobs(
         &self,
-        ring: Ring,
-        slot: Option<Slot>,
-        failed_retention: Duration,
-    ) -> Result<String, Error> {
-        self.run_settled(ExplainPrune::new(prune_of(ring, slot, failed_retention))).await
+        from: &str,
+        queue: Option<&str>,
+        priority: Option<i64>,
+    ) -> Result<u64, Error> {
+        let from = QueueName::existing(from)?;
+        let queue = queue.map_or_else(|| Ok(from.clone()), QueueName::existing)?;
+        let lanes = self.find_open_lanes(&queue).await?;
+        let mut pairs = Vec::new();
+        for lane in self.find_lanes(&from).await?.iter() {
+            let to = destination(&queue, &lanes, (lane.priority, lane.shard), priority)?;
+            pairs.extend((to != lane.lane).then_some((lane.clone(), to)));
+        }
+        // First the jobs that wait for a time: one that becomes due meanwhile is in its lane then.
+        let mut moved = self.move_deferred(&from, &pairs).await?;
+        moved += self.move_parked(&from, &pairs).await?;
+        for (Lane { lane, .. }, to) in pairs {
+            moved += self.move_lane(lane, to).await?;
+            self.wake(vec![to]);
+        }
+        Ok(moved)
     }
 
-    /// Rolls up a bounded number of pending counter deltas from sealed slots, skipping slots that
-    /// another session has locked. It yields to backups as [`Client::prune`] does.
+    /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts
+    /// for every matching job as retried, in conflict, lost or raced.
     ///
     /// # Errors
-    /// Fails on a database error.
-    pub async fn rollup(&self) -> Result<Vec<RollupOutcome>, Error> {
-        let slots = match self.run_settled(FindRollups).await? {
-            RollupPlan::Deferred { pinned_by } => {
-                return Ok(vec![RollupOutcome::Deferred { pinned_by }]);
-            }
-            RollupPlan::Slots(slots) => slots,
-        };
-        let mut tick = RollupTick::new(slots);
-        while let Some(rollup) = tick.next_rollup() {
-            let (outcome, yielded_to) = self.run_yielding(rollup).await?;
-            tick.take(outcome);
-            if let Some(reader) = yielded_to {
-                tracing::debug!(cause = reader.cause(), "the rollup yields to {reader}");
-                break;
-            }
-        }
-        Ok(tick.into_outcomes())
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
+        let counted = self.count_terminal(filter.clone());
+        Bulk::new(counted, move |extent| Box::pin(self.retry_within(filter, extent)))
     }
-}
 
-/// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.
-fn log_corrected(miscounts: &[Miscount]) {
-    for miscount in miscounts {
-        tracing::error!("corrected: {miscount}");
+    /// Discards failed or cancelled jobs, so that they can no longer be listed, loaded or retried.
+    ///
+    /// Discarded jobs are removed from the queue's counts. This is not secure erasure: their args
+    /// remain on disk until their slot is pruned.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
+        let counted = self.count_terminal(filter.clone());
+        Bulk::new(counted, move |extent| Box::pin(self.discard_within(filter, extent)))
     }
-}
 
-pub(super) fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
-    let floor = Floor::new(failed_retention.into());
-    match slot {
-        Some(slot) => Prune::slot(ring, slot, floor),
-        None => Prune::oldest(ring, floor),
+    /// Moves the failed jobs that match `filter` to the dead letters. See [`Client::dead_letter`].
+    /// Jobs that are already dead letters don't match.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
+        Bulk::new(self.count_failed(filter.clone()), move |extent| {
+            Box::pin(async move {
+                let Extent { limit, mut on_progress } = extent;
+                self.check(&filter).await?;
+                let filter = self.jobs_until_now(filter).await?;
+                let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
+                self.run_dead_letter(first, &mut *on_progress).await
+            })
+        })
+    }
+
+    /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
+    /// returns the outcome for each. Running handlers have `grace` to stop, as with
+    /// [`Client::cancel`].
+    ///
+    /// Workers keep claiming jobs during the operation, so pause the queue first if no more
+    /// matching jobs may start.
+    ///
+    /// With a `state` or an error filter, only jobs that match at the start are affected. If you
+    /// select a waiting state, a job that a worker claims in the meantime is skipped and reported
+    /// as [`CancelOutcome::Running`].
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn cancel_all(
+        &self,
+        state: Option<JobState>,
+        jobs: JobFilter,
+        grace: Duration,
+    ) -> Bulk<'_, BTreeMap<JobId, CancelOutcome>> {
+        let counted = self.count_open(state, jobs.clone());
+        Bulk::new(counted, move |extent| Box::pin(self.cancel_within(state, jobs, grace, extent)))
+    }
+
+    /// Makes the `retryable` jobs that match `filter` available without waiting for their backoff,
+    /// for example after an outage. Each transaction takes up to 100 jobs, lowest ids first.
+    ///
+    /// Attempt counts and errors are unchanged, and pauses and limits still apply. The call promotes
+    /// each job at most once. A job that becomes due, runs and is deferred again just before its
+    /// turn skips that new delay.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn run_retryable_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
+        self.run_now(JobState::Retryable, filter)
+    }
+
+    /// Like [`Client::run_retryable_now`], for `scheduled` jobs. Jobs that wait for a signal or for
+    /// other jobs are not affected.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
+    pub fn run_scheduled_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
+        self.run_now(JobState::Scheduled, filter)
     }
 }

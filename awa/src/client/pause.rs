@@ -5,24 +5,24 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
-use awa_driver::core::ask::{LockLane, ReadPauses, ResumeQueue, WaitBriefly, Wake};
+use awa_driver::core::ask::{LockLane, ResumeQueue, WaitBriefly, Wake};
 use awa_driver::core::ops::{BeginPause, PauseOutcome};
 use awa_driver::core::{Field, Pause, QueueName, UserError};
 use awa_driver::{Error, Executor};
 
-use crate::client::Client;
-use crate::client::requests::Alone;
+use super::Client;
+use super::requests::Alone;
 use crate::job::time::instant;
 
 /// A pending pause or resume. Await it, optionally after attaching your own transaction with
 /// [`OnQueue::tx`].
 #[must_use = "nothing is done until this is awaited"]
 pub struct OnQueue<'a, Out> {
-    client: &'a Client,
-    queue: Option<&'a str>,
+    pub(super) client: &'a Client,
+    pub(super) queue: Option<&'a str>,
     /// The person or program that pauses it, the reason, and until when; `None` ends its pause.
-    pause: Option<(&'a str, &'a str, Option<SystemTime>)>,
-    alone: Alone<'a, Out>,
+    pub(super) pause: Option<(&'a str, &'a str, Option<SystemTime>)>,
+    pub(super) alone: Alone<'a, Out>,
 }
 
 impl<Out> OnQueue<'_, Out> {
@@ -62,43 +62,8 @@ impl<Out> fmt::Debug for OnQueue<'_, Out> {
     }
 }
 
-/// Operate: pause queues.
 impl Client {
-    /// Pauses a queue, or all queues if `queue` is `None`, until `until` or until it is resumed.
-    /// `by` and `reason` are shown to operators.
-    ///
-    /// Workers honour the pause at their next claim. Running jobs continue, and prefetched jobs
-    /// start or are released within a second. Jobs can still be enqueued and become due, but do not
-    /// start.
-    ///
-    /// Returns the pause in effect. An existing pause that lasts at least as long is kept instead
-    /// ([`PauseOutcome::Longer`]). The pause of all queues is independent: a queue is paused while
-    /// either applies. For a named queue, the call waits up to a second for claims in progress.
-    /// When pausing all queues, such claims may still take jobs just after the call returns.
-    ///
-    /// A long pause uses disk space: a slot with more than 1,000 waiting jobs cannot be pruned, and
-    /// retains the history of every queue. Maintenance logs a warning about it. Workers of release
-    /// `3714838` ignore pauses.
-    ///
-    /// # Errors
-    /// Fails if:
-    /// - the queue is not declared;
-    /// - `until` is in the past, by the database clock, or after the year 9999;
-    /// - `by` or `reason` is empty, too long, or contains a control character;
-    /// - another transaction that pauses or resumes the same queue ([`OnQueue::tx`]) stays open for
-    ///   several seconds.
-    pub fn pause<'a>(
-        &'a self,
-        queue: Option<&'a str>,
-        by: &'a str,
-        reason: &'a str,
-        until: Option<SystemTime>,
-    ) -> OnQueue<'a, PauseOutcome> {
-        let alone = Box::pin(self.pause_alone(queue, by, reason, until));
-        OnQueue { client: self, queue, pause: Some((by, reason, until)), alone }
-    }
-
-    async fn pause_alone(
+    pub(super) async fn pause_alone(
         &self,
         queue: Option<&str>,
         by: &str,
@@ -120,31 +85,11 @@ impl Client {
         Ok(pause)
     }
 
-    /// Resumes a queue, or lifts the pause of all queues if `queue` is `None`, and notifies
-    /// workers. Returns the pause that was lifted, if any. A queue stays paused while the other
-    /// kind of pause applies.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared, or if another transaction that pauses or resumes the
-    /// same queue stays open for several seconds.
-    pub fn resume<'a>(&'a self, queue: Option<&'a str>) -> OnQueue<'a, Option<Pause>> {
-        let alone = Box::pin(self.resume_alone(queue));
-        OnQueue { client: self, queue, pause: None, alone }
-    }
-
-    async fn resume_alone(&self, queue: Option<&str>) -> Result<Option<Pause>, Error> {
+    pub(super) async fn resume_alone(&self, queue: Option<&str>) -> Result<Option<Pause>, Error> {
         let queue = self.declared(queue).await?;
         let ((), ended) = self.run_settled((WaitBriefly, ResumeQueue { queue })).await?;
         self.send(Wake::ALL).await;
         Ok(ended.into_iter().next())
-    }
-
-    /// Lists the pauses currently in effect.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn pauses(&self) -> Result<Vec<Pause>, Error> {
-        self.run_settled(ReadPauses).await
     }
 
     async fn declared(&self, queue: Option<&str>) -> Result<Option<QueueName>, Error> {

@@ -1,16 +1,22 @@
-//! Lists queues.
+//! Declares, counts, pauses and removes queues.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ReadManyCounts, ReadRemovals};
-use awa_driver::core::ops::{RemoveQueue, SurveyQueues};
-use awa_driver::core::{JobId, JobTimes, Pause, QueueCounts, QueueName, UserError, WrongCounts};
+use awa_driver::core::ask::{
+    DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters, MarkRemoved, ReadManyCounts,
+    ReadPauses, ReadRemovals, ReopenQueue,
+};
+use awa_driver::core::ops::{CountQueue, PauseOutcome, RemoveQueue, SurveyQueues};
+use awa_driver::core::{
+    JobId, JobTimes, Lane, Pause, QueueCounts, QueueName, UserError, WrongCounts,
+};
 use tokio::time::Instant;
 
-use crate::client::Client;
+use super::Client;
+use super::pause::OnQueue;
 
 /// Waiting jobs for which counts are kept for a second: counting them takes about a twentieth of that.
 const KEPT_A_SECOND: i64 = 100_000;
@@ -82,7 +88,80 @@ fn keep_for(counts: &QueueCounts) -> Duration {
     Duration::from_secs((waiting / KEPT_A_SECOND).unsigned_abs())
 }
 
+/// # Managing queues
 impl Client {
+    /// Creates a queue with `shards` lanes per priority, or adds shards to an existing queue.
+    /// Idempotent; shards are never removed. Returns the queue's shard count. It also restores a
+    /// [removed](Client::remove_queue) queue.
+    ///
+    /// Jobs of one priority are claimed in order within a shard, but not across shards. Claim order
+    /// is not completion order: concurrency and retries reorder jobs. Running workers discover a
+    /// new lane at its first notification, or otherwise within minutes.
+    ///
+    /// # Errors
+    /// Fails if the name or shard count is out of range. A name with control characters is accepted
+    /// only if that queue already exists.
+    pub async fn declare_queue(&self, name: &str, shards: i64) -> Result<i64, Error> {
+        let queue = QueueName::existing(name)?;
+        if let Err(refused) = QueueName::new(name) {
+            let lanes = self.run_settled(FindLanes { queue: queue.clone() }).await?;
+            if lanes.is_empty() {
+                return Err(refused.into());
+            }
+        }
+        let find = FindOpenLanes { queue: queue.clone() };
+        let (lanes, open) =
+            self.run_settled((DeclareQueue::new(queue.clone(), shards)?, find)).await?;
+        // Only then, because a role that an older program granted may lack the privilege.
+        if open.is_empty() {
+            self.run_settled(MarkRemoved { queue: queue.clone(), finished: None }).await?;
+        }
+        let lanes = self.remember(queue, lanes);
+        Ok(lanes.iter().map(|lane| i64::from(lane.shard.0) + 1).max().unwrap_or(0))
+    }
+
+    /// Removes an unused queue. It disappears from [`Client::queues`], and new producers treat it
+    /// as undeclared. Its settings and [counts](Client::counts) are kept. Idempotent.
+    ///
+    /// The queue reappears when it is declared again or receives a job. A job can still come from
+    /// an open transaction, a client that has already used the queue, or a program of an older
+    /// release, so removal never loses a job.
+    ///
+    /// # Errors
+    /// Fails with [`UserError::QueueInUse`] while the queue has live jobs, retained failures or a
+    /// schedule, and if it was never declared.
+    pub async fn remove_queue(&self, name: &str) -> Result<(), Error> {
+        let queue = QueueName::existing(name)?;
+        self.run_settled(RemoveQueue::new(queue.clone())).await??;
+        self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner).remove(&queue);
+        Ok(())
+    }
+
+    /// Like [`Client::find_lanes`], but rejects a removed queue.
+    pub(crate) async fn find_open_lanes(&self, queue: &QueueName) -> Result<Arc<[Lane]>, Error> {
+        let open = self.run_settled(FindOpenLanes { queue: queue.clone() }).await?;
+        if !open.is_empty() {
+            return Ok(self.remember(queue.clone(), open));
+        }
+        let all = self.run_settled(FindLanes { queue: queue.clone() }).await?;
+        if all.is_empty() || !self.run_settled(ReopenQueue { queue: queue.clone() }).await? {
+            return Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into());
+        }
+        Ok(self.remember(queue.clone(), all))
+    }
+
+    /// Returns a queue's exact job counts, from a single snapshot.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared. If a count is negative, [`Error::as_fault`] returns
+    /// [`Fault::CountsBelowZero`](awa_driver::core::Fault::CountsBelowZero), which contains the
+    /// other counts.
+    pub async fn counts(&self, queue: &str) -> Result<QueueCounts, Error> {
+        let queue = QueueName::existing(queue)?;
+        let counts = self.run_settled(CountQueue { queue: queue.clone() }).await?;
+        counts.ok_or_else(|| UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into())
+    }
+
     /// Lists all queues by name, with their counts, oldest available job, pauses, workers, and
     /// recent run and wait times. [Removed](Client::remove_queue) queues are omitted.
     ///
@@ -168,6 +247,102 @@ impl Client {
             None => Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into()),
         };
         queues.iter().map(of).collect()
+    }
+
+    /// Pauses a queue, or all queues if `queue` is `None`, until `until` or until it is resumed.
+    /// `by` and `reason` are shown to operators.
+    ///
+    /// Workers honour the pause at their next claim. Running jobs continue, and prefetched jobs
+    /// start or are released within a second. Jobs can still be enqueued and become due, but do not
+    /// start.
+    ///
+    /// Returns the pause in effect. An existing pause that lasts at least as long is kept instead
+    /// ([`PauseOutcome::Longer`]). The pause of all queues is independent: a queue is paused while
+    /// either applies. For a named queue, the call waits up to a second for claims in progress.
+    /// When pausing all queues, such claims may still take jobs just after the call returns.
+    ///
+    /// A long pause uses disk space: a slot with more than 1,000 waiting jobs cannot be pruned, and
+    /// retains the history of every queue. Maintenance logs a warning about it. Workers of release
+    /// `3714838` ignore pauses.
+    ///
+    /// # Errors
+    /// Fails if:
+    /// - the queue is not declared;
+    /// - `until` is in the past, by the database clock, or after the year 9999;
+    /// - `by` or `reason` is empty, too long, or contains a control character;
+    /// - another transaction that pauses or resumes the same queue ([`OnQueue::tx`]) stays open for
+    ///   several seconds.
+    pub fn pause<'a>(
+        &'a self,
+        queue: Option<&'a str>,
+        by: &'a str,
+        reason: &'a str,
+        until: Option<SystemTime>,
+    ) -> OnQueue<'a, PauseOutcome> {
+        let alone = Box::pin(self.pause_alone(queue, by, reason, until));
+        OnQueue { client: self, queue, pause: Some((by, reason, until)), alone }
+    }
+
+    /// Resumes a queue, or lifts the pause of all queues if `queue` is `None`, and notifies
+    /// workers. Returns the pause that was lifted, if any. A queue stays paused while the other
+    /// kind of pause applies.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared, or if another transaction that pauses or resumes the
+    /// same queue stays open for several seconds.
+    pub fn resume<'a>(&'a self, queue: Option<&'a str>) -> OnQueue<'a, Option<Pause>> {
+        let alone = Box::pin(self.resume_alone(queue));
+        OnQueue { client: self, queue, pause: None, alone }
+    }
+
+    /// Lists the pauses currently in effect.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn pauses(&self) -> Result<Vec<Pause>, Error> {
+        self.run_settled(ReadPauses).await
+    }
+
+    /// Turns dead-letter storage on or off for `queue`.
+    ///
+    /// When it is on, permanently failed jobs are stored outside the job ring for
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention). They are
+    /// still ordinary `failed` jobs for counting, listing, retrying and discarding.
+    ///
+    /// Use this for queues with many failures, which would otherwise be copied each time their slot
+    /// is pruned. Existing failures, and any that workers of release `3714838` write to the job
+    /// ring, move to dead-letter storage when their slot is pruned.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared.
+    pub async fn keep_dead_letters(&self, queue: &str, on: bool) -> Result<(), Error> {
+        self.keep(queue, on, false).await
+    }
+
+    /// Turns long-term retention of completed jobs on or off for `queue`, for audits or for looking
+    /// up old jobs.
+    ///
+    /// When it is on, completed jobs and their args are retained as long as dead letters, instead
+    /// of for about [`Maintenance::completed_retention`](crate::Maintenance::completed_retention).
+    /// They are counted, listed, loaded and deleted as usual. Turning this on also turns on dead
+    /// letters; turning it off leaves dead letters on.
+    ///
+    /// Each job is copied once, about a day after it completes. Excluding args, that costs about 10
+    /// µs of server time, 320 bytes of WAL and 200 bytes of disk per job. At 100 jobs per second,
+    /// 14 days hold 120 million jobs; for much higher rates, have handlers write to your own table
+    /// ([`Attempt::begin`](crate::Attempt::begin)). A maintenance leader running release `3714838`
+    /// ignores this setting.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared.
+    pub async fn keep_completed(&self, queue: &str, on: bool) -> Result<(), Error> {
+        self.keep(queue, on, true).await
+    }
+
+    async fn keep(&self, queue: &str, on: bool, completed: bool) -> Result<(), Error> {
+        let queue = QueueName::existing(queue)?;
+        self.lanes(&queue).await?;
+        self.run_settled(KeepDeadLetters { queue, on, completed }).await
     }
 }
 

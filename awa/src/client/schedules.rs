@@ -10,8 +10,26 @@ use tokio::sync::watch;
 
 use crate::client::Client;
 
-/// Operate: schedules. Defining and firing them needs the feature `cron`.
+/// # Schedules
+///
+/// Defining and firing schedules needs the `cron` feature.
 impl Client {
+    /// Creates a schedule, or replaces its definition, and returns its next occurrence. Every
+    /// worker with the `cron` feature fires it. An existing schedule keeps its pause and its
+    /// previous job, and also its next occurrence unless the expression or the zone changes.
+    ///
+    /// # Errors
+    /// Rejects what [`Worker::cron`](crate::Worker::cron) rejects, and the name of a schedule that
+    /// a running worker has declared. Nothing changes then.
+    #[cfg(feature = "cron")]
+    pub async fn set_schedule(
+        &self,
+        name: &str,
+        schedule: crate::NewSchedule,
+    ) -> Result<awa_driver::core::Instant, Error> {
+        self.define_schedule(name, schedule).await
+    }
+
     /// Lists all schedules, ordered by name.
     ///
     /// # Errors

@@ -9,32 +9,18 @@ use awa_driver::core::{JobId, JobRow, ListFilter, Operation, UnreadableJob};
 use awa_driver::tokio_postgres::error::SqlState;
 use tokio::time::Instant;
 
-use crate::client::Client;
+use super::Client;
 
 /// An incremental job search, from [`Client::search`]. It holds no connection or lock between
 /// steps.
 #[derive(Clone, Debug)]
 pub struct Search {
-    client: Client,
-    ranges: SearchRanges,
-    found: Vec<Result<JobRow, UnreadableJob>>,
+    pub(super) client: Client,
+    pub(super) ranges: SearchRanges,
+    pub(super) found: Vec<Result<JobRow, UnreadableJob>>,
 }
 
 impl Client {
-    /// Starts an incremental search for the jobs that [`Client::list`] would return. Each step
-    /// takes about `turn`.
-    ///
-    /// Listing by kind, error or time can scan every job of a state in one statement. A search lets
-    /// you show partial results or stop early. Each job is tested when the search reaches its id,
-    /// and jobs enqueued after this call are excluded.
-    ///
-    /// # Errors
-    /// See [`Client::list`].
-    pub async fn search(&self, filter: ListFilter, turn: Duration) -> Result<Search, Error> {
-        let ranges = self.search_ranges(filter, turn).await?;
-        Ok(Search { client: self.clone(), ranges, found: Vec::new() })
-    }
-
     pub(super) async fn search_ranges(
         &self,
         filter: ListFilter,

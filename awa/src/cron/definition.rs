@@ -42,16 +42,12 @@ impl NewSchedule {
     }
 }
 
-/// Define schedules at run time, with the feature `cron`.
 impl Client {
-    /// Creates a schedule, or replaces its definition, and returns its next occurrence. Every
-    /// worker with the `cron` feature fires it. An existing schedule keeps its pause and its
-    /// previous job, and also its next occurrence unless the expression or the zone changes.
-    ///
-    /// # Errors
-    /// Rejects what [`Worker::cron`](crate::Worker::cron) rejects, and the name of a schedule that
-    /// a running worker has declared. Nothing changes then.
-    pub async fn set_schedule(&self, name: &str, schedule: NewSchedule) -> Result<Instant, Error> {
+    pub(crate) async fn define_schedule(
+        &self,
+        name: &str,
+        schedule: NewSchedule,
+    ) -> Result<Instant, Error> {
         check_name(&schedule.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
         let definition = Definition::new(name, schedule)?;
         let job = &definition.status.schedule.job;

@@ -1,6 +1,6 @@
 //! Reads the stored activity of queues, and samples of their errors.
 
-use awa_driver::core::{ActivityRange, Instant, QueueName};
+use awa_driver::core::{Instant, QueueName};
 use awa_driver::{Error, Survey};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -59,47 +59,7 @@ pub struct JobError {
 }
 
 impl Client {
-    /// Returns the stored activity of a queue, or of all queues, with one sample for each period of
-    /// `range`, oldest first. The maintenance leader records it. An undeclared queue has no activity.
-    ///
-    /// # Errors
-    /// Fails on an invalid queue name, on a database error, or after a 3 s timeout.
-    pub async fn activity(
-        &self,
-        queue: Option<&str>,
-        range: ActivityRange,
-    ) -> Result<Vec<ActivitySample>, Error> {
-        self.survey(Survey::Activity(range), queue).await
-    }
-
-    /// Returns the errors of a uniform sample of the failed jobs of a queue, or of all queues.
-    /// `fraction`, from 0 to 1, is the share of jobs to read. The sample is smaller if it would
-    /// take more than about 32 MB of history.
-    ///
-    /// # Errors
-    /// Fails on an invalid queue name or fraction, on a database error, or after a 3 s timeout.
-    pub async fn sample_failed_errors(
-        &self,
-        queue: Option<&str>,
-        fraction: f64,
-    ) -> Result<Vec<JobError>, Error> {
-        self.survey(Survey::Failed(fraction), queue).await
-    }
-
-    /// Like [`Client::sample_failed_errors`], for up to 20,000 retryable jobs. With a `fraction` of
-    /// 1, it returns the retryable jobs among the 50,000 deferred jobs that are due first.
-    ///
-    /// # Errors
-    /// See [`Client::sample_failed_errors`].
-    pub async fn sample_retryable_errors(
-        &self,
-        queue: Option<&str>,
-        fraction: f64,
-    ) -> Result<Vec<JobError>, Error> {
-        self.survey(Survey::Retryable(fraction), queue).await
-    }
-
-    async fn survey<T: DeserializeOwned>(
+    pub(super) async fn survey<T: DeserializeOwned>(
         &self,
         survey: Survey,
         queue: Option<&str>,

@@ -6,14 +6,14 @@ use std::str::FromStr;
 use awa_driver::core::{JobId, UserError};
 
 use super::check_name;
-use crate::{Attempt, Client};
+use crate::Attempt;
 
 /// A job's id with the name of its installation, written as `eu/42`. Ids repeat between
 /// installations. Without a name, it is written as the id alone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobRef {
-    installation: Option<String>,
-    job: JobId,
+    pub(crate) installation: Option<String>,
+    pub(crate) job: JobId,
 }
 
 impl JobRef {
@@ -47,30 +47,6 @@ impl FromStr for JobRef {
         let job = id.parse().map_err(|_| UserError::NotJobRef { text: text.to_owned() })?;
         name.map(check_name).transpose()?;
         Ok(Self { installation: name.map(str::to_owned), job: JobId(job) })
-    }
-}
-
-impl Client {
-    /// The installation's name, if this client comes from [`Installations`](crate::Installations).
-    #[must_use]
-    pub fn installation(&self) -> Option<&str> {
-        self.process().installation()
-    }
-
-    /// A metric's labels, with the installation's name if it has one.
-    #[cfg(feature = "metrics")]
-    pub(crate) fn metric_labels(
-        &self,
-        labels: &[(&'static str, &str)],
-    ) -> Vec<(&'static str, String)> {
-        let named = self.installation().map(|name| ("installation", name));
-        labels.iter().copied().chain(named).map(|(name, value)| (name, value.to_owned())).collect()
-    }
-
-    /// Refers to a job of this installation.
-    #[must_use]
-    pub fn job_ref(&self, job: JobId) -> JobRef {
-        JobRef { installation: self.installation().map(str::to_owned), job }
     }
 }
 

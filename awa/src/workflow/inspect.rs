@@ -1,13 +1,8 @@
 //! Shows operators what a job has recorded and what it waits for.
 
-use awa_driver::Error;
-use awa_driver::core::JobId;
-use awa_driver::core::ask::{CountMembers, ReadAwaited, ReadDependants, ReadJournal, ReadParents};
-use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind};
+use awa_driver::core::promise::{BatchProgress, Handle, Promise};
 
 use super::JobResult;
-use super::relations::first_batch;
-use crate::client::Client;
 
 /// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`].
 ///
@@ -37,34 +32,5 @@ impl Workflow {
     #[must_use]
     pub fn result(&self) -> Option<JobResult> {
         self.own.clone().map(JobResult::of)
-    }
-}
-
-impl Client {
-    /// Reads the promises of a job, or of the batch with this id. All fields are empty for a plain
-    /// job. This needs `reader` privileges.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn workflow(&self, job: JobId) -> Result<Workflow, Error> {
-        let (_, mut steps) = self.run_settled(ReadJournal { job, name: None }).await?;
-        if steps.is_empty() {
-            return Ok(Workflow::default());
-        }
-        let own =
-            steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
-        let limit = Workflow::NEIGHBOURS_MAX as i64;
-        let reads =
-            (ReadAwaited { job }, ReadParents { job, limit }, ReadDependants { job, limit });
-        let ((_, mut awaited), (_, parents), (_, dependants)) = self.run_settled(reads).await?;
-        let itself =
-            own.iter().find(|own| own.kind == PromiseKind::Batch).and_then(|own| own.handle);
-        let related =
-            || [&dependants, &awaited, &parents].into_iter().find_map(|all| first_batch(all));
-        let batch = match itself.or_else(related) {
-            Some(batch) => Some((batch, self.run_settled(CountMembers { batch }).await?)),
-            None => None,
-        };
-        Ok(Workflow { own, steps, awaited: awaited.pop(), parents, dependants, batch })
     }
 }

@@ -3,33 +3,11 @@
 use std::future::IntoFuture;
 
 use awa_driver::core::ops::WAKE_UP_LANE;
-use awa_driver::core::promise::{Handle, SignalOutcome, check_value};
-use awa_driver::core::{Field, UserError, ask};
+use awa_driver::core::promise::{Handle, SignalOutcome};
+use awa_driver::core::{UserError, ask};
 use awa_driver::{BoxFuture, Error, Executor};
-use serde::Serialize;
 
-use super::encode;
 use crate::client::{Client, OwnTransaction};
-
-impl Client {
-    /// Sends a value of up to 64 KiB to the job that created `token` with
-    /// [`Attempt::signal`](crate::Attempt::signal). The job receives it whether it is running,
-    /// suspended or waiting for a retry.
-    ///
-    /// A token accepts one value, so sending again after an unknown outcome is safe. `token` may be
-    /// untrusted input: anything that is not a token yields [`SignalOutcome::UnknownToken`].
-    ///
-    /// # Errors
-    /// Fails on a database error, or if the value is too large or not valid JSON.
-    pub fn signal<T: Serialize + ?Sized>(&self, token: &str, value: &T) -> SendSignal<'_> {
-        SendSignal::new(self, token, encode(Field::Value, value))
-    }
-
-    /// Like [`Client::signal`], with the value as JSON text.
-    pub fn signal_json(&self, token: &str, value: &str) -> SendSignal<'_> {
-        SendSignal::new(self, token, check_value(Field::Value, value).map(|()| value.to_owned()))
-    }
-}
 
 /// A pending [`Client::signal`]. Await it, optionally after attaching your own transaction.
 #[must_use = "nothing is sent until this is awaited"]
@@ -41,7 +19,7 @@ pub struct SendSignal<'a, Tx = OwnTransaction> {
 }
 
 impl<'a> SendSignal<'a> {
-    fn new(client: &'a Client, token: &str, value: Result<String, UserError>) -> Self {
+    pub(super) fn new(client: &'a Client, token: &str, value: Result<String, UserError>) -> Self {
         Self { client, token: token.parse().ok(), value, transaction: None }
     }
 

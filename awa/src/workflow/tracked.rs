@@ -4,13 +4,22 @@ use std::fmt;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{CancelBatch, CountMembers, ReadHandles, ReadMembers};
+use awa_driver::core::ask::{
+    CancelBatch, CountMembers, ReadAwaited, ReadDependants, ReadHandles, ReadJournal, ReadMembers,
+    ReadParents,
+};
 use awa_driver::core::ops::WAKE_UP_LANE;
-use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::promise::{
+    BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, check_value,
+};
 use awa_driver::core::{Field, JobId, UserError, in_range, limits, span_in_range};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::decode;
+use super::inspect::Workflow;
+use super::relations::first_batch;
+use super::signal::SendSignal;
+use super::{decode, encode};
 use crate::client::Client;
 
 /// A job whose outcome is stored. See [`Client::track`].
@@ -30,6 +39,9 @@ pub struct Batch {
     follow_up: Option<Handle>,
 }
 
+/// # Workflows
+///
+/// See also [`Client::track`] and [`Client::batch`].
 impl Client {
     /// The tracked job with this handle. Parse a [`Handle`] from text with [`str::parse`].
     #[must_use]
@@ -41,6 +53,51 @@ impl Client {
     #[must_use]
     pub fn tracked_batch(&self, handle: Handle) -> Batch {
         Batch::new(self.tracked(handle), None)
+    }
+
+    /// Sends a value of up to 64 KiB to the job that created `token` with
+    /// [`Attempt::signal`](crate::Attempt::signal). The job receives it whether it is running,
+    /// suspended or waiting for a retry.
+    ///
+    /// A token accepts one value, so sending again after an unknown outcome is safe. `token` may be
+    /// untrusted input: anything that is not a token yields [`SignalOutcome::UnknownToken`].
+    ///
+    /// # Errors
+    /// Fails on a database error, or if the value is too large or not valid JSON.
+    pub fn signal<T: Serialize + ?Sized>(&self, token: &str, value: &T) -> SendSignal<'_> {
+        SendSignal::new(self, token, encode(Field::Value, value))
+    }
+
+    /// Like [`Client::signal`], with the value as JSON text.
+    pub fn signal_json(&self, token: &str, value: &str) -> SendSignal<'_> {
+        SendSignal::new(self, token, check_value(Field::Value, value).map(|()| value.to_owned()))
+    }
+
+    /// Reads the promises of a job, or of the batch with this id. All fields are empty for a plain
+    /// job. This needs `reader` privileges.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn workflow(&self, job: JobId) -> Result<Workflow, Error> {
+        let (_, mut steps) = self.run_settled(ReadJournal { job, name: None }).await?;
+        if steps.is_empty() {
+            return Ok(Workflow::default());
+        }
+        let own =
+            steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
+        let limit = Workflow::NEIGHBOURS_MAX as i64;
+        let reads =
+            (ReadAwaited { job }, ReadParents { job, limit }, ReadDependants { job, limit });
+        let ((_, mut awaited), (_, parents), (_, dependants)) = self.run_settled(reads).await?;
+        let itself =
+            own.iter().find(|own| own.kind == PromiseKind::Batch).and_then(|own| own.handle);
+        let related =
+            || [&dependants, &awaited, &parents].into_iter().find_map(|all| first_batch(all));
+        let batch = match itself.or_else(related) {
+            Some(batch) => Some((batch, self.run_settled(CountMembers { batch }).await?)),
+            None => None,
+        };
+        Ok(Workflow { own, steps, awaited: awaited.pop(), parents, dependants, batch })
     }
 }
 

@@ -23,29 +23,7 @@ pub struct RunNowOutcome {
 }
 
 impl Client {
-    /// Makes the `retryable` jobs that match `filter` available without waiting for their backoff,
-    /// for example after an outage. Each transaction takes up to 100 jobs, lowest ids first.
-    ///
-    /// Attempt counts and errors are unchanged, and pauses and limits still apply. The call promotes
-    /// each job at most once. A job that becomes due, runs and is deferred again just before its
-    /// turn skips that new delay.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn run_retryable_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
-        self.run_now(JobState::Retryable, filter)
-    }
-
-    /// Like [`Client::run_retryable_now`], for `scheduled` jobs. Jobs that wait for a signal or for
-    /// other jobs are not affected.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn run_scheduled_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
-        self.run_now(JobState::Scheduled, filter)
-    }
-
-    fn run_now(&self, state: JobState, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
+    pub(crate) fn run_now(&self, state: JobState, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
         let counted = self.count_deferred(state, filter.clone());
         Bulk::new(counted, move |extent| Box::pin(self.run_now_within(state, filter, extent)))
     }

@@ -1,0 +1,564 @@
+//! Maintains an installation by hand: retention, rings, counters, copies and activation.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::ask::{
+    Deactivate, ExpectCopies, FindOverdue, MeasureWaiting, ObserveRing, ReadActivation, ReadHome,
+    ReadRetention, Wake,
+};
+use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
+use awa_driver::core::ops::{
+    ChangeRetention, ExplainPrune, FindRollups, KeepCompleted, MeasureRing, PAST_DEADLINE,
+    PreviewPrune, Promote, Promoted, Prune, PruneOutcome, PrunePreview, Rebuild, RebuildOutcome,
+    Rescue, RescueOne, Rescued, ReviewYield, RollupOutcome, RollupPlan, RollupTick, Rotate,
+    RotateOutcome, Yielding,
+};
+use awa_driver::core::rules::Floor;
+use awa_driver::core::{
+    BatchId, Clearance, DeactivateOutcome, Instant, Miscount, Operation, OverdueAttempt, Refusal,
+    Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
+};
+use awa_driver::hold::Hold;
+use tokio::sync::{oneshot, watch};
+
+use super::hold::{PruningHold, keep};
+use super::{Client, TRIES};
+use crate::maintenance::Maintenance;
+
+const FEEDBACK_POLL: Duration = Duration::from_millis(250);
+
+/// The result of [`Client::prune_with_report`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PruneReport {
+    /// What the prune did.
+    pub outcome: PruneOutcome,
+    /// The backup that the prune yielded to. The outcome is then [`PruneOutcome::Blocked`].
+    pub yielded_to: Option<Yield>,
+}
+
+fn warn_overridden(reader: &Yield) {
+    let (hours, gib) = (YIELD_AGE_MAX.whole_secs() / 3600, YIELD_BYTES_MAX >> 30);
+    tracing::warn!(
+        cause = reader.cause(),
+        "pruning no longer yields to {reader}: it has waited {hours} h, or the rings have grown by {gib} GiB. \
+         A dump may now fail or be incomplete; run long dumps under `awa hold-pruning`"
+    );
+}
+
+/// # Storage and maintenance
+///
+/// For operators' tools and for tests. A [`Worker`](crate::Worker) runs all maintenance by itself.
+impl Client {
+    /// Returns the stored retention.
+    ///
+    /// Each process that starts with a non-default [`Maintenance::failed_retention`]
+    /// or [`Maintenance::dead_letter_retention`] raises the stored value to its own. Automatic pruning
+    /// uses the longer of the stored value and the leader's setting.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn retention(&self) -> Result<StoredRetention, Error> {
+        self.run_settled(ReadRetention).await
+    }
+
+    /// Replaces the stored retention of failed jobs, in whole seconds, and returns the new values.
+    /// `None` removes it, and anything from 292,000 years up to `Duration::MAX` means for ever.
+    ///
+    /// A process with a longer setting still applies it while it leads, and raises the stored value
+    /// when it restarts. To shorten the retention, change your workers first.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn set_failed_retention(
+        &self,
+        retention: Option<Duration>,
+    ) -> Result<StoredRetention, Error> {
+        self.run_settled(ChangeRetention::set_failed(retention)).await
+    }
+
+    /// Like [`Client::set_failed_retention`], for dead letters and retained completed jobs.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn set_dead_letter_retention(
+        &self,
+        retention: Option<Duration>,
+    ) -> Result<StoredRetention, Error> {
+        self.run_settled(ChangeRetention::set_dead_letter(retention)).await
+    }
+
+    /// Like [`Client::prune`], with the longer of the stored and the default retention.
+    ///
+    /// # Errors
+    /// See [`Client::prune_oldest`].
+    pub async fn prune_expired(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+    ) -> Result<PruneOutcome, Error> {
+        Ok(self.run_prune(default_prune(ring, slot)).await?.outcome)
+    }
+
+    /// Like [`Client::explain_prune`], for [`Client::prune_expired`].
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn explain_prune_expired(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+    ) -> Result<String, Error> {
+        self.run_settled(ExplainPrune::new(default_prune(ring, slot))).await
+    }
+
+    /// Returns the plan that a prune would execute now, without taking locks. Without a
+    /// `retention`, it uses that of [`Client::prune_expired`].
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn preview_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        retention: Option<Duration>,
+    ) -> Result<PrunePreview, Error> {
+        let prune = match retention {
+            Some(retention) => prune_of(ring, slot, retention),
+            None => default_prune(ring, slot),
+        };
+        self.run_settled(PreviewPrune::new(prune)).await
+    }
+
+    /// Returns the current state of a ring.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn ring(&self, ring: Ring) -> Result<RingView, Error> {
+        self.run_settled(ObserveRing { ring }).await
+    }
+
+    /// Returns the current state of a ring and the contents of its slots.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn measure_ring(
+        &self,
+        ring: Ring,
+        failed_retention: Duration,
+    ) -> Result<(RingView, Vec<SlotLoad>), Error> {
+        self.run_settled(MeasureRing::new(ring, Floor::new(failed_retention.into()))).await
+    }
+
+    /// The jobs of a slot of the queue ring that no worker has claimed, which keep it from being pruned.
+    pub(crate) async fn waiting_in(&self, slot: Slot) -> Result<Option<WaitingJobs>, Error> {
+        self.run_settled(MeasureWaiting { slot }).await
+    }
+
+    /// Returns the time on the database clock, which determines when jobs are due.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn database_time(&self) -> Result<Instant, Error> {
+        Ok(self.ring(Ring::Queue).await?.now)
+    }
+
+    /// Recomputes the counters of finished jobs from the stored rows and marks them as trusted.
+    /// Returns and logs the corrections.
+    ///
+    /// # Errors
+    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent, and with
+    /// [`Error::as_refusal`] if it yields to a backup, as [`Client::prune`] does.
+    pub async fn rebuild_counts(&self) -> Result<RebuildOutcome, Error> {
+        let (done, _) = self.run_yielding(Rebuild).await?;
+        log_corrected(&done.miscounts);
+        Ok(done)
+    }
+
+    /// Makes up to `limit` due `scheduled` or `retryable` jobs `available`, and returns how many.
+    /// If more are due, lanes share the limit equally, and each lane's oldest jobs come first.
+    ///
+    /// # Errors
+    /// Fails if `limit` is out of range.
+    pub async fn promote_due(&self, limit: i64) -> Result<usize, Error> {
+        Ok(self.promote_piece(limit).await?.jobs.len())
+    }
+
+    pub(crate) async fn promote_piece(&self, limit: i64) -> Result<Promoted, Error> {
+        let promoted = self.run_settled(Promote::new(limit)?).await?;
+        self.wake(promoted.jobs.iter().map(|(_, lane)| *lane).collect());
+        Ok(promoted)
+    }
+
+    /// Fails up to `limit` attempts that are past their deadline.
+    ///
+    /// # Errors
+    /// Fails if `limit` is out of range.
+    pub async fn rescue_overdue(&self, limit: i64) -> Result<Rescued, Error> {
+        match self.run_settled(Rescue::new(limit)?).await {
+            Err(error) if error.is_invalid_data() => self.rescue_one_by_one(limit, None).await,
+            done => done,
+        }
+    }
+
+    /// Rescues attempts one by one, after the server refused to rescue them together for their
+    /// data: only the job at fault fails, and the others are rescued (H87). Limited to `ripe`
+    /// claims; `None`: all.
+    pub(crate) async fn rescue_one_by_one(
+        &self,
+        limit: i64,
+        ripe: Option<&BTreeSet<BatchId>>,
+    ) -> Result<Rescued, Error> {
+        let overdue = self.run_settled(FindOverdue { limit, except: Vec::new() }).await?;
+        self.rescue_each(overdue, ripe, PAST_DEADLINE, RescueOne::new).await
+    }
+
+    /// Rescues these attempts one by one, with `error` as the reason.
+    pub(crate) async fn rescue_each(
+        &self,
+        attempts: Vec<OverdueAttempt>,
+        ripe: Option<&BTreeSet<BatchId>>,
+        error: &str,
+        rescue: fn(&OverdueAttempt, &str) -> RescueOne,
+    ) -> Result<Rescued, Error> {
+        let mut all = Rescued::default();
+        for overdue in attempts {
+            let claim = overdue.receipt.batch;
+            if !overdue.fenced {
+                all.held.insert(claim);
+                continue;
+            }
+            all.free.insert(claim);
+            if ripe.is_some_and(|ripe| !ripe.contains(&claim)) {
+                continue;
+            }
+            let one = match self.run_settled(rescue(&overdue, error)).await {
+                Err(refused) if refused.is_invalid_data() => {
+                    let why = format!("{refused:#}");
+                    let for_good = RescueOne::for_good(&overdue, error, &why);
+                    self.run_settled(for_good).await?
+                }
+                done => done?,
+            };
+            all.found += one.found;
+            all.closed.extend(one.closed);
+            all.failed.extend(one.failed);
+        }
+        Ok(all)
+    }
+
+    /// Seals a ring's open slot and opens the next free slot.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn rotate(&self, ring: Ring) -> Result<RotateOutcome, Error> {
+        self.run_settled(Rotate::ring(ring)).await
+    }
+
+    /// Rotates only if `from` is still open: two that decided on one observation rotate once.
+    pub(crate) async fn rotate_away_from(
+        &self,
+        ring: Ring,
+        from: Segment,
+    ) -> Result<RotateOutcome, Error> {
+        self.run_settled(Rotate::away_from(ring, from)).await
+    }
+
+    /// Prunes the oldest sealed slot of the job ring. Failed jobs younger than `failed_retention`
+    /// are carried to the open slot; zero disables the retention floor. The argument is exact: to
+    /// respect the stored retention, use [`Client::prune_expired`].
+    ///
+    /// # Errors
+    /// Fails with [`Error::as_fault`] if the stored rows are inconsistent.
+    pub async fn prune_oldest(&self, failed_retention: Duration) -> Result<PruneOutcome, Error> {
+        self.prune(Ring::Queue, None, failed_retention).await
+    }
+
+    /// Prunes the given slot of a ring, or its oldest sealed slot. Incorrect counters for the slot
+    /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
+    /// first moved to dead-letter storage.
+    ///
+    /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
+    /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
+    /// [`Client::prune_with_report`] gives the reason.
+    ///
+    /// # Errors
+    /// See [`Client::prune_oldest`].
+    pub async fn prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        failed_retention: Duration,
+    ) -> Result<PruneOutcome, Error> {
+        Ok(self.run_prune(prune_of(ring, slot, failed_retention)).await?.outcome)
+    }
+
+    /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
+    pub(crate) async fn prune_by_policy(
+        &self,
+        (ring, slot): (Ring, Slot),
+        own: Duration,
+        takes_waiting: bool,
+    ) -> Result<PruneReport, Error> {
+        let prune = prune_of(ring, Some(slot), own).with_stored_retention();
+        self.run_prune(if takes_waiting { prune.with_waiting().with_receipts() } else { prune })
+            .await
+    }
+
+    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneReport, Error> {
+        let mut report = self.prune_yielding(prune.clone()).await?;
+        if let PruneOutcome::Retained { slot, jobs } = report.outcome
+            && Ring::of_history(slot) == Ring::Queue
+        {
+            match self.move_completed(slot, jobs).await {
+                Ok(()) => report = self.prune_yielding(prune).await?,
+                Err(error) if error.as_refusal().is_some() => {
+                    report.outcome = PruneOutcome::Blocked { slot };
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if let PruneOutcome::Pruned { miscounts, .. } = &report.outcome {
+            log_corrected(miscounts);
+        }
+        Ok(report)
+    }
+
+    /// Moves this many completed jobs that are to be kept out of a slot, some thousand at a time, or all if there are fewer.
+    async fn move_completed(&self, slot: Slot, mut jobs: i64) -> Result<(), Error> {
+        while jobs > 0 {
+            let moved = self.run_settled(KeepCompleted { slot }).await?;
+            jobs = if moved > 0 { jobs - moved } else { 0 };
+        }
+        Ok(())
+    }
+
+    /// Describes the steps that a prune would take now, without running them or taking locks.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn explain_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        failed_retention: Duration,
+    ) -> Result<String, Error> {
+        self.run_settled(ExplainPrune::new(prune_of(ring, slot, failed_retention))).await
+    }
+
+    /// Rolls up a bounded number of pending counter deltas from sealed slots, skipping slots that
+    /// another session has locked. It yields to backups as [`Client::prune`] does.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn rollup(&self) -> Result<Vec<RollupOutcome>, Error> {
+        let slots = match self.run_settled(FindRollups).await? {
+            RollupPlan::Deferred { pinned_by } => {
+                return Ok(vec![RollupOutcome::Deferred { pinned_by }]);
+            }
+            RollupPlan::Slots(slots) => slots,
+        };
+        let mut tick = RollupTick::new(slots);
+        while let Some(rollup) = tick.next_rollup() {
+            let (outcome, yielded_to) = self.run_yielding(rollup).await?;
+            tick.take(outcome);
+            if let Some(reader) = yielded_to {
+                tracing::debug!(cause = reader.cause(), "the rollup yields to {reader}");
+                break;
+            }
+        }
+        Ok(tick.into_outcomes())
+    }
+
+    /// Like [`Client::prune`], or like [`Client::prune_expired`] if `failed_retention` is `None`,
+    /// and also reports whether the prune yielded to a backup.
+    ///
+    /// # Errors
+    /// See [`Client::prune_oldest`].
+    pub async fn prune_with_report(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        failed_retention: Option<Duration>,
+    ) -> Result<PruneReport, Error> {
+        let exact = failed_retention.map(|exact| prune_of(ring, slot, exact));
+        self.run_prune(exact.unwrap_or_else(|| default_prune(ring, slot))).await
+    }
+
+    pub(super) async fn prune_yielding(&self, prune: Prune) -> Result<PruneReport, Error> {
+        let (outcome, yielded_to) = self.run_yielding(prune).await?;
+        Ok(PruneReport { outcome, yielded_to })
+    }
+
+    /// Runs an operation that truncates. If it yields, returns its outcome for a lock timeout with
+    /// the reason, or an error if it has no such outcome.
+    pub(super) async fn run_yielding<O: Operation + Clone>(
+        &self,
+        operation: O,
+    ) -> Result<(O::Outcome, Option<Yield>), Error> {
+        let mut clearance = Clearance::default();
+        for _ in 0..TRIES {
+            let yielding = Yielding::new(operation.clone(), clearance);
+            // Boxed, since it would add many kilobytes to the future of every caller.
+            let blocked = match Box::pin(self.run_settled(yielding)).await? {
+                Ok(outcome) => return Ok((outcome, None)),
+                Err(blocked) => blocked,
+            };
+            clearance = match (self.review_yield().await?, blocked) {
+                (Ok(clearance), _) => clearance,
+                (Err(reason), Some(blocked)) => return Ok((blocked, Some(reason))),
+                (Err(reason), None) => {
+                    let doing = format!("yielded to {reason}");
+                    return Err(Error::refused(doing, Refusal::LockTimeout));
+                }
+            };
+            clearance.overridden().iter().for_each(warn_overridden);
+        }
+        let doing = format!("yielded to short-lived dumps or standbys {TRIES} times");
+        Err(Error::refused(doing, Refusal::LockTimeout))
+    }
+
+    /// Waits for feedback that is due, except in the leader, which has other rings to maintain.
+    async fn review_yield(&self) -> Result<Result<Clearance, Yield>, Error> {
+        loop {
+            let verdict = self.run_settled(ReviewYield::default()).await?;
+            if self.leader.is_some() || !verdict.as_ref().is_err_and(Yield::awaits_feedback) {
+                return Ok(verdict);
+            }
+            tokio::time::sleep(FEEDBACK_POLL).await;
+        }
+    }
+
+    /// Returns the job ring's oldest sealed slot if rolled-back prunes have left twice its size in
+    /// dead rows, beyond what earlier slots' prunes can explain, with their bytes. Each further failure would add to them, so check this before
+    /// pruning unattended, as `awa prune` does. It is an estimate from the server's statistics.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn failed_prunes(&self) -> Result<Option<(Slot, i64)>, Error> {
+        self.checkout().await?.failed_prunes().await
+    }
+
+    /// Prevents all truncation for at most `limit`, so that a dump that starts afterwards is
+    /// complete. Jobs are enqueued and run as usual, and the rings grow meanwhile.
+    ///
+    /// The hold uses one extra connection, and needs only a reader's privileges. To dump a standby,
+    /// first call [`PruningHold::wait_for_standby`].
+    ///
+    /// ```no_run
+    /// # async fn back_up(client: awa::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let hold = client.hold_pruning(std::time::Duration::from_secs(3600)).await?;
+    /// // Run the dump.
+    /// hold.release().await?; // Fails if the hold did not last.
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn hold_pruning(&self, limit: Duration) -> Result<PruningHold, Error> {
+        let hold = Hold::begin(&**self.driver(), self.sql()).await?;
+        let ((held, released), (report, ended)) = (oneshot::channel(), watch::channel(None));
+        self.process()
+            .spawn(async move { report.send_replace(Some(keep(hold, limit, released).await)) });
+        Ok(PruningHold { client: self.clone(), held, ended })
+    }
+
+    /// Allows a copied or restored database to run the jobs that it contains. Connected workers
+    /// start immediately. Returns `false`, and changes nothing, if the database is not an
+    /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
+    ///
+    /// If production's data are restored elsewhere, its waiting jobs must not run there, too: mails would go out twice. So workers of a copy
+    /// claim nothing and its schedules enqueue nothing before somebody accepts it.
+    ///
+    /// A dump that was restored and a database that logical replication has filled are copies. So is one made by `create database .. template`, or that was renamed:
+    /// if it has no unfinished jobs, it is accepted when a program connects. A copy of the server's files or disk can't be told from a failover, and runs all jobs.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn accept_copy(&self) -> Result<bool, Error> {
+        if !self.run_settled(ReadHome).await?.is_copy() {
+            return Ok(false);
+        }
+        self.accept().await?;
+        self.send(Wake::ALL).await;
+        Ok(true)
+    }
+
+    /// Whether this is an unaccepted copy from a dump during which Awa pruned, so that jobs may be
+    /// missing. Prunes by release `618e84e` are not detected.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn is_incomplete_copy(&self) -> Result<bool, Error> {
+        self.is_incomplete().await
+    }
+
+    /// Pre-approves copies of this installation that are made from now on and first used within a
+    /// day. Call it before moving the database to another server. The approval covers every such
+    /// copy, including copies of copies.
+    ///
+    /// Returns when the approval expires, by the database clock, or `None` if this database is
+    /// itself an unaccepted copy.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn accept_copies_in_advance(&self) -> Result<Option<Instant>, Error> {
+        self.run_settled(ExpectCopies).await
+    }
+
+    /// Whether the installation is activated.
+    ///
+    /// The first use of a feature that release `618e84e` would mishandle activates the
+    /// installation. Programs of that release can then still enqueue and read jobs, but cannot claim
+    /// jobs, start a worker or lead. While one of them works or leads, the feature fails with
+    /// [`UserError::OlderPrograms`](crate::UserError::OlderPrograms).
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn is_activated(&self) -> Result<bool, Error> {
+        self.run_settled(ReadActivation).await
+    }
+
+    /// Lets workers of release `618e84e` run again, unless a feature is still in use. First stop
+    /// the code that uses such features: their next use activates the installation again.
+    ///
+    /// # Errors
+    /// Fails on a database error, or if a transaction that uses a feature stays open.
+    pub async fn deactivate(&self) -> Result<DeactivateOutcome, Error> {
+        self.run_settled(Deactivate).await
+    }
+
+    /// Runs one `awa-core` operation in its own transaction.
+    ///
+    /// # Errors
+    /// See [`Checkout::run`].
+    pub async fn run<O: Operation>(
+        &self,
+        operation: O,
+    ) -> Result<Result<O::Outcome, Refusal>, Error> {
+        let mut session = self.checkout().await?;
+        self.run_on(&mut session, operation).await
+    }
+}
+
+pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
+    prune_of(ring, slot, Maintenance::default().retention_of(ring)).with_stored_retention()
+}
+
+/// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.
+fn log_corrected(miscounts: &[Miscount]) {
+    for miscount in miscounts {
+        tracing::error!("corrected: {miscount}");
+    }
+}
+
+fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
+    let floor = Floor::new(failed_retention.into());
+    match slot {
+        Some(slot) => Prune::slot(ring, slot, floor),
+        None => Prune::oldest(ring, floor),
+    }
+}
