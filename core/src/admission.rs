@@ -3,10 +3,11 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use crate::attempt::close::OUT_OF_TURN;
 use crate::ids::JobId;
 use crate::job::{ClaimedJob, Receipt};
-use crate::key::Until;
-use crate::ops::{AWAITS_PRODUCERS, KeyedStart, OUT_OF_TURN, producer_waits};
+use crate::keys::start::{AWAITS_PRODUCERS, KeyedStart, producer_waits};
+use crate::keys::types::Until;
 use crate::reply::Refusal;
 use crate::time::Span;
 

@@ -3,12 +3,18 @@
 //!
 //! This module is internal to Awa's worker, and outside the compatibility guarantee.
 
+pub(crate) mod close;
+pub(crate) mod commit;
 mod decide;
+pub(crate) mod extend;
 mod facts;
+pub(crate) mod identity;
+pub(crate) mod reconcile;
+pub(crate) mod rescue;
 
 pub use decide::{Decision, OutcomeKind, decide};
 pub use facts::{
     Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension,
 };
 
-pub use crate::ops::close::{Effects, Outcome};
+pub use crate::attempt::close::{Effects, Outcome};

@@ -7,8 +7,8 @@ use core::time::Duration;
 
 use crate::damage::{Unreadable, UnreadableJob, WrongCounts};
 use crate::ids::JobId;
-use crate::promise::Handle;
 use crate::words::texts;
+use crate::workflow::promise::Handle;
 
 /// Invalid input that the caller can correct. Nothing was written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -4,6 +4,7 @@
 //! derive from them; [`ClaimLimited`](crate::ops::ClaimLimited) is their only writer.
 
 mod bucket;
+pub(crate) mod claim;
 pub(crate) mod plan;
 mod records;
 mod settings;

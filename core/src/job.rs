@@ -4,20 +4,19 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+#[doc(hidden)]
+pub use crate::admin::filter::{ListFilter, TerminalFilter};
 use crate::damage::Miscount;
 use crate::fault::{Field, UserError};
-#[doc(hidden)]
-pub use crate::filter::{ListFilter, TerminalFilter};
 use crate::ids::{
     Attempt, BatchId, JobId, LaneId, LaneSeq, Place, Priority, ReceiptId, RunLease, Shard, WorkerId,
 };
-use crate::json;
-use crate::limits;
 use crate::names::Kind;
 use crate::ring::Slot;
 use crate::rules::BodyTraits;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
+use crate::{json, limits};
 
 /// A lane with its priority and shard.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,7 +6,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::activation::DeactivateOutcome;
-use crate::cancel_request::CancelRequest;
+use crate::admin::cancel_request::CancelRequest;
+use crate::admin::pause::Pause;
+use crate::admin::queue::ListedQueue;
+use crate::admin::request::Request;
+use crate::attempt::identity::{AttemptId, ClaimId};
 use crate::damage::{Miscount, UnreadableJob};
 use crate::death::Casualty;
 use crate::fault::UserError;
@@ -15,19 +19,15 @@ use crate::flow::{
     OrderRead, ParkedJob, Served,
 };
 use crate::home::Home;
-use crate::identity::{AttemptId, ClaimId};
 use crate::ids::{JobId, LaneId, LaneSeq, ReceiptId, RequestId, Xid};
 use crate::job::{
     ClaimedJob, JobRow, Lane, Location, OverdueAttempt, QueueCounts, ReadyRef, Receipt, SlotLoad,
     TerminalRef, TerminalSurvey, WaitingJobs,
 };
-use crate::key::{JobKey, JobsDigest, RetakenKey, UniqueEnqueue};
+use crate::keys::types::{JobKey, JobsDigest, RetakenKey, UniqueEnqueue};
 use crate::names::QueueName;
-use crate::pause::Pause;
-use crate::promise::{BatchProgress, DuePromise, Promise, SignalOutcome, Tracked, Watch};
-use crate::queue::ListedQueue;
-use crate::request::Request;
-use crate::retention::StoredRetention;
+use crate::ring::retention::StoredRetention;
+use crate::ring::yielding::{Readers, YieldState};
 use crate::ring::{Opening, RingView, Segment, Slot};
 use crate::runtime::leader::Lease;
 use crate::schedule::Schedule;
@@ -37,7 +37,7 @@ use crate::times::KindTimes;
 use crate::visibility::{HistoryId, Snapshot};
 use crate::words::texts;
 use crate::worker::{ListedWorker, SilentWorker};
-use crate::yielding::{Readers, YieldState};
+use crate::workflow::promise::{BatchProgress, DuePromise, Promise, SignalOutcome, Tracked, Watch};
 
 /// One kind of answer: converts a [`Reply`] to a typed value.
 pub trait Answer {

@@ -1,5 +1,17 @@
 //! Slots, segments and the four rings.
 
+pub(crate) mod change_retention;
+pub(crate) mod gates;
+pub(crate) mod keep;
+pub(crate) mod prune;
+pub(crate) mod read;
+pub(crate) mod rebuild;
+pub(crate) mod retention;
+pub(crate) mod rollup;
+pub(crate) mod rotate;
+pub(crate) mod yield_to_backups;
+pub(crate) mod yielding;
+
 use alloc::vec::Vec;
 use core::fmt;
 

@@ -1,5 +1,9 @@
 //! Schedules: jobs that are enqueued again and again, at the times of an expression.
 
+pub(crate) mod fire;
+pub(crate) mod fire_alone;
+pub(crate) mod status;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 

@@ -143,7 +143,7 @@ impl Sql {
             Look::Server => spelled(template!("doctor/Server"), &[]),
             Look::Copy => spelled(template!("doctor/Copy"), &[]),
             Look::Queues(silent_us) => {
-                let queues = spelled(template!("ListQueues"), &[]);
+                let queues = spelled(template!("admin/ListQueues"), &[]);
                 let queues = queues.replace("$1::bigint", &silent_us.to_string());
                 spelled(template!("doctor/Queues"), &[("queues", &queues)])
             }
@@ -156,7 +156,7 @@ impl Sql {
                 spelled(template!("doctor/Failures"), words)
             }
             Look::Workers(us) => {
-                let schemas = spelled(template!("ReadWorkerSchemas"), &[]);
+                let schemas = spelled(template!("worker/ReadWorkerSchemas"), &[]);
                 spelled(template!("doctor/Workers"), &[("silent_us", &us), ("schemas", &schemas)])
             }
             Look::Maintenance => spelled(template!("doctor/Maintenance"), &[]),
@@ -196,7 +196,7 @@ impl Sql {
                 );
             }
             Inspection::Yields => {
-                let readers = template!("FindReaders").spell_with(self.schema(), &[]);
+                let readers = template!("ring/FindReaders").spell_with(self.schema(), &[]);
                 let words: &Words<'_> = &[("readers", &readers)];
                 return Self::wrap_look(
                     &template!("doctor/Yields").spell_with(self.schema(), words),

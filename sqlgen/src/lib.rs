@@ -1,4 +1,4 @@
-//! Renders each [`Step`] as one hand-written SQL statement: `sql/<StepName>.sql`.
+//! Renders each [`Step`] as one hand-written SQL statement: `sql/<feature>/<StepName>.sql`.
 //!
 //! No decisions are made here. A `.sql` file begins with a comment that lists the step's parameters
 //! and result columns; rules that several statements share are written once, in `sql/leaf/`, and

@@ -39,120 +39,131 @@ use values;
 #[allow(clippy::too_many_lines, reason = "one arm a step")]
 pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
     match step {
-        Step::LockRing { ring } => sql.bind(sql!("LockRing").of(*ring), values![]),
-        Step::ObserveRing { ring } => sql.bind(sql!("ObserveRing").of(*ring), values![]),
-        Step::LockSlot { ring, slot } => sql.bind(sql!("LockSlot").of(*ring), values![slot.0]),
-        Step::ExcludeWriters { timeout_ms, .. } => {
-            locks::take(sql, sql!("ExcludeWriters"), step, *timeout_ms)
+        Step::LockRing { ring } => sql.bind(sql!(ring, "LockRing").of(*ring), values![]),
+        Step::ObserveRing { ring } => sql.bind(sql!(ring, "ObserveRing").of(*ring), values![]),
+        Step::LockSlot { ring, slot } => {
+            sql.bind(sql!(ring, "LockSlot").of(*ring), values![slot.0])
         }
-        Step::Exclude { timeout_ms, .. } => locks::take(sql, sql!("Exclude"), step, *timeout_ms),
+        Step::ExcludeWriters { timeout_ms, .. } => {
+            locks::take(sql, sql!(ring, "ExcludeWriters"), step, *timeout_ms)
+        }
+        Step::Exclude { timeout_ms, .. } => {
+            locks::take(sql, sql!(ring, "Exclude"), step, *timeout_ms)
+        }
         Step::Probe { gate } => probe(sql, *gate),
-        Step::CountClaims { slot } => sql.bind(sql!("CountClaims").in_slot(*slot), values![]),
-        Step::MeasureWaiting { slot } => sql
-            .plan_and_bind(sql!("MeasureWaiting").in_slot(*slot), values![WAITING_CARRIED_MAX + 1]),
+        Step::CountClaims { slot } => sql.bind(sql!(ring, "CountClaims").in_slot(*slot), values![]),
+        Step::MeasureWaiting { slot } => sql.plan_and_bind(
+            sql!(ring, "MeasureWaiting").in_slot(*slot),
+            values![WAITING_CARRIED_MAX + 1],
+        ),
         Step::SurveyTerminal { slot, cutoff } => {
-            let texts = [sql!("SurveyTerminal"), sql!("SurveyTerminalDeadLetter")];
+            let texts = [sql!(ring, "SurveyTerminal"), sql!(ring, "SurveyTerminalDeadLetter")];
             sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
         }
         Step::CarryForward { from, to, cutoff } => {
             let values = values![Some(cutoff.0), to.slot.0, to.generation.0];
-            sql.plan_and_bind(sql!("CarryForward").in_slot(*from), values)
+            sql.plan_and_bind(sql!(ring, "CarryForward").in_slot(*from), values)
         }
         Step::CarryWaiting { from, to } => sql.plan_and_bind(
-            sql!("CarryWaiting").in_slot(*from),
+            sql!(ring, "CarryWaiting").in_slot(*from),
             values![to.slot.0, to.generation.0],
         ),
         Step::MoveCompleted { from, limit } => {
-            sql.plan_and_bind(sql!("MoveCompleted").in_slot(*from), values![*limit])
+            sql.plan_and_bind(sql!(ring, "MoveCompleted").in_slot(*from), values![*limit])
         }
         Step::FoldRollup { slot, cutoff } => {
-            let texts = [sql!("FoldRollup"), sql!("FoldRollupDeadLetter")];
+            let texts = [sql!(ring, "FoldRollup"), sql!(ring, "FoldRollupDeadLetter")];
             sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
         }
         Step::Truncate { ring, slot } => locks::truncate(sql, *ring, *slot),
-        Step::MarkPruned { ring, slot } => sql.bind(sql!("MarkPruned").of(*ring), values![slot.0]),
+        Step::MarkPruned { ring, slot } => {
+            sql.bind(sql!(ring, "MarkPruned").of(*ring), values![slot.0])
+        }
         Step::Rotate { ring, seal, open } => {
             let values = values![seal.slot.0, seal.generation.0, open.slot.0, open.generation.0];
-            sql.bind(sql!("Rotate").of(*ring), values)
+            sql.bind(sql!(ring, "Rotate").of(*ring), values)
         }
         Step::ObserveLoads { ring: Ring::Queue, cutoff } => {
-            sql.bind(sql!("ObserveLoads").of(Ring::Queue), values![cutoff.map(|c| c.0)])
+            sql.bind(sql!(ring, "ObserveLoads").of(Ring::Queue), values![cutoff.map(|c| c.0)])
         }
         Step::ObserveLoads { ring: ring @ (Ring::Lease | Ring::Claim), cutoff: _ } => {
-            sql.bind(sql!("ObserveLoadsTransient").of(*ring), values![])
+            sql.bind(sql!(ring, "ObserveLoadsTransient").of(*ring), values![])
         }
         Step::ObserveLoads { ring: Ring::DeadLetter, cutoff: _ } => {
-            sql.bind(sql!("ObserveLoadsDeadLetter").of(Ring::DeadLetter), values![])
+            sql.bind(sql!(ring, "ObserveLoadsDeadLetter").of(Ring::DeadLetter), values![])
         }
-        Step::FindDeltas => sql.bind(sql!("FindDeltas"), values![DEAD_LETTER_DELTAS_MIN]),
+        Step::FindDeltas => sql.bind(sql!(ring, "FindDeltas"), values![DEAD_LETTER_DELTAS_MIN]),
         Step::ExcludeDeltas { timeout_ms, .. } => {
-            locks::take(sql, sql!("ExcludeDeltas"), step, *timeout_ms)
+            locks::take(sql, sql!(ring, "ExcludeDeltas"), step, *timeout_ms)
         }
-        Step::FoldDeltas { slot } => sql.bind(sql!("FoldDeltas").in_slot(*slot), values![]),
+        Step::FoldDeltas { slot } => sql.bind(sql!(ring, "FoldDeltas").in_slot(*slot), values![]),
         Step::TruncateDeltas { slot } => locks::truncate_deltas(sql, *slot),
         Step::ExcludeCounters { timeout_ms } => {
-            locks::take(sql, sql!("ExcludeCounters"), step, *timeout_ms)
+            locks::take(sql, sql!(ring, "ExcludeCounters"), step, *timeout_ms)
         }
-        Step::RebuildCounters => sql.plan_and_bind(sql!("RebuildCounters"), values![]),
-        Step::SetTrust { trusted } => sql.bind(sql!("SetTrust"), values![*trusted]),
-        Step::ReadCounts { queue } => sql.bind(sql!("ReadCounts"), values![queue.as_str()]),
-        Step::ReadManyCounts { queues } => {
-            sql.bind(sql!("ReadManyCounts"), values![].many(queues.iter().map(QueueName::as_str)))
-        }
+        Step::RebuildCounters => sql.plan_and_bind(sql!(ring, "RebuildCounters"), values![]),
+        Step::SetTrust { trusted } => sql.bind(sql!(ring, "SetTrust"), values![*trusted]),
+        Step::ReadCounts { queue } => sql.bind(sql!(ring, "ReadCounts"), values![queue.as_str()]),
+        Step::ReadManyCounts { queues } => sql.bind(
+            sql!(ring, "ReadManyCounts"),
+            values![].many(queues.iter().map(QueueName::as_str)),
+        ),
         Step::ReadPrunedFailed { queue } => {
-            sql.plan_and_bind(sql!("ReadPrunedFailed"), values![queue.as_str()])
+            sql.plan_and_bind(sql!(ring, "ReadPrunedFailed"), values![queue.as_str()])
         }
         Step::DeclareQueue { queue, shards } => {
-            sql.bind(sql!("DeclareQueue"), values![queue.as_str(), *shards, PRIORITY_MAX])
+            sql.bind(sql!(enqueue, "DeclareQueue"), values![queue.as_str(), *shards, PRIORITY_MAX])
         }
-        Step::FindLanes { queue } => sql.bind(sql!("FindLanes"), values![queue.as_str()]),
+        Step::FindLanes { queue } => sql.bind(sql!(enqueue, "FindLanes"), values![queue.as_str()]),
         Step::EnqueueReady { jobs } => jobs::enqueue_ready(sql, jobs),
-        Step::ReadCursor => sql.bind(sql!("ReadCursor"), values![]),
+        Step::ReadCursor => sql.bind(sql!(enqueue, "ReadCursor"), values![]),
         Step::CopyReady { to, jobs } => jobs::copy_ready(sql, *to, jobs),
         Step::EnqueueDeferred { jobs } => jobs::enqueue_deferred(sql, jobs),
         Step::EnqueueScheduled { jobs } => jobs::enqueue_scheduled(sql, jobs),
-        Step::PromoteDue { limit } => sql.plan_and_bind(sql!("PromoteDue"), values![*limit]),
-        Step::ReadNextDue => sql.plan_and_bind(sql!("ReadNextDue"), values![]),
+        Step::PromoteDue { limit } => {
+            sql.plan_and_bind(sql!(enqueue, "PromoteDue"), values![*limit])
+        }
+        Step::ReadNextDue => sql.plan_and_bind(sql!(enqueue, "ReadNextDue"), values![]),
         Step::Wake { lanes } => jobs::wake(sql, lanes),
         Step::WakeCommitted { waiting } => jobs::wake_committed(sql, waiting),
         Step::FindHolders { keys } => {
-            sql.bind(sql!("FindHolders"), values![].many(keys.iter().copied()))
+            sql.bind(sql!(keys, "FindHolders"), values![].many(keys.iter().copied()))
         }
         Step::TakeKeys { keys, wait_ms } => {
             let values = values![].many(keys.iter().copied());
-            sql.bind(sql!("TakeKeys"), values.one(i64::from(*wait_ms)))
+            sql.bind(sql!(keys, "TakeKeys"), values.one(i64::from(*wait_ms)))
         }
         Step::EnqueueKeyed { jobs, token } => keys::enqueue_keyed(sql, jobs, token.as_ref()),
-        Step::ReadToken { token } => sql.bind(sql!("ReadToken"), values![*token]),
+        Step::ReadToken { token } => sql.bind(sql!(keys, "ReadToken"), values![*token]),
         Step::EnqueueUnique { jobs, token, wait_ms, shares } => {
             keys::enqueue_unique(sql, jobs, token.as_ref(), (*wait_ms, *shares))
         }
         Step::AwaitProducers { key, job, wait_ms } => {
-            sql.bind(sql!("AwaitProducers"), values![*key, job.0, i64::from(*wait_ms)])
+            sql.bind(sql!(keys, "AwaitProducers"), values![*key, job.0, i64::from(*wait_ms)])
         }
         Step::TakeTurn { key, of, replaced, wait_ms } => {
             let (slot, receipt) = (of.claim_slot.0, of.id().0);
             let values = values![*key, of.job.0, slot, receipt, *replaced, i64::from(*wait_ms)];
-            sql.bind(sql!("TakeTurn"), values)
+            sql.bind(sql!(keys, "TakeTurn"), values)
         }
         Step::FreeKeys { keys } => {
-            sql.bind(sql!("FreeKeys"), Values::default().many(keys.iter().copied()))
+            sql.bind(sql!(keys, "FreeKeys"), Values::default().many(keys.iter().copied()))
         }
         Step::ForgetKeys { after, limit } => {
-            sql.plan_and_bind(sql!("ForgetKeys"), values![*after, *limit])
+            sql.plan_and_bind(sql!(keys, "ForgetKeys"), values![*after, *limit])
         }
-        Step::LockLane { lane } => sql.bind(sql!("LockLane"), values![lane.0]),
-        Step::TryLane { lane } => sql.bind(sql!("TryLane"), values![lane.0]),
-        Step::ReadPosition { lane } => sql.bind(sql!("ReadPosition"), values![lane.0]),
+        Step::LockLane { lane } => sql.bind(sql!(claim, "LockLane"), values![lane.0]),
+        Step::TryLane { lane } => sql.bind(sql!(claim, "TryLane"), values![lane.0]),
+        Step::ReadPosition { lane } => sql.bind(sql!(claim, "ReadPosition"), values![lane.0]),
         Step::ClaimReady { lane, window, limit, bytes_max, deadline, worker } => {
             attempts::claim_ready(sql, *lane, window, (*limit, *bytes_max), *deadline, *worker)
         }
-        Step::ReadOwnXid => sql.bind(sql!("ReadOwnXid"), values![]),
-        Step::ReadHistory { creates } => sql.bind(sql!("ReadHistory"), values![*creates]),
+        Step::ReadOwnXid => sql.bind(sql!(claim, "ReadOwnXid"), values![]),
+        Step::ReadHistory { creates } => sql.bind(sql!(claim, "ReadHistory"), values![*creates]),
         Step::PollLanes { lanes } => attempts::poll_lanes(sql, lanes),
         Step::FailUnclaimable { lane, limit } => {
             let values = values![lane.0, i64::from(*limit), ERRORS_KEPT_MAX as i64];
-            sql.bind(sql!("FailUnclaimable"), values)
+            sql.bind(sql!(claim, "FailUnclaimable"), values)
         }
         Step::Fence { batches } => attempts::fence(sql, batches),
         Step::FenceAttempt { receipt, worker } => attempts::fence_attempt(sql, receipt, *worker),
@@ -163,21 +174,22 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::SaveClaimedProgress { worker, of } => identity::save_progress(sql, *worker, of),
         Step::FindLostClaims { claims } => identity::find_lost_claims(sql, claims),
         Step::FindOpenAttempts { worker } => {
-            sql.plan_and_bind(sql!("FindOpenAttempts"), values![worker.0])
+            sql.plan_and_bind(sql!(attempt, "FindOpenAttempts"), values![worker.0])
         }
         Step::FindWorkerCancels { worker } => {
-            sql.plan_and_bind(sql!("FindWorkerCancels"), values![worker.0])
+            sql.plan_and_bind(sql!(admin, "FindWorkerCancels"), values![worker.0])
         }
-        Step::LeaveProgress { of } => {
-            sql.plan_and_bind(sql!("LeaveProgress"), workers::progress(Values::default(), of))
-        }
-        Step::WaitBriefly => sql.bind(sql!("WaitBriefly"), values![]),
+        Step::LeaveProgress { of } => sql.plan_and_bind(
+            sql!(attempt, "LeaveProgress"),
+            workers::progress(Values::default(), of),
+        ),
+        Step::WaitBriefly => sql.bind(sql!(installation, "WaitBriefly"), values![]),
         Step::CompleteCompact { receipts } => attempts::complete_compact(sql, receipts),
         Step::CloseAttempts { exits } => attempts::close_attempts(sql, exits),
         Step::HandBack { receipts } => attempts::hand_back(sql, receipts),
         Step::FindOverdue { limit, except } => {
             let except = except.iter().map(|claim| claim.0);
-            sql.plan_and_bind(sql!("FindOverdue"), values![*limit].many(except))
+            sql.plan_and_bind(sql!(attempt, "FindOverdue"), values![*limit].many(except))
         }
         Step::MaterializeLease { receipt, span, state } => {
             leases::materialize(sql, receipt, *span, *state)
@@ -186,9 +198,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FenceOpenReceipts { slot } => carry::fence_open(sql, *slot),
         Step::CarryReceipts { from, to, receipts } => carry::receipts(sql, *from, *to, receipts),
         Step::Beat { process } => workers::beat(sql, process),
-        Step::SaveProgress { worker, of } => {
-            sql.plan_and_bind(sql!("SaveProgress"), workers::progress(values![worker.0], of))
-        }
+        Step::SaveProgress { worker, of } => sql.plan_and_bind(
+            sql!(superseded, "SaveProgress"),
+            workers::progress(values![worker.0], of),
+        ),
         Step::ReportTimes { worker, report, of } => {
             workers::report_times(sql, *worker, *report, of)
         }
@@ -196,209 +209,243 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             workers::report_attempts(sql, (*worker, *report), *span, of)
         }
         Step::SampleActivity { idle } => workers::sample_activity(sql, *idle),
-        Step::ReadTimes { within } => sql.plan_and_bind(sql!("ReadTimes"), values![within.us()]),
-        // Not prepared: that would come before `WaitBriefly`, and wait for a locked table for ever.
-        Step::FindSilent { after } => sql.plan_and_bind(sql!("FindSilent"), values![after.us()]),
-        Step::DeclareLease { worker, lease } => {
-            sql.bind(sql!("DeclareLease"), values![worker.0, lease.us()])
+        Step::ReadTimes { within } => {
+            sql.plan_and_bind(sql!(worker, "ReadTimes"), values![within.us()])
         }
-        Step::ReadDeclaredLeases => sql.plan_and_bind(sql!("ReadDeclaredLeases"), values![]),
-        Step::ReadWorkerSchemas => sql.plan_and_bind(sql!("ReadWorkerSchemas"), values![]),
-        Step::ListWorkers => sql.bind(sql!("ListWorkers"), values![]),
+        // Not prepared: that would come before `WaitBriefly`, and wait for a locked table for ever.
+        Step::FindSilent { after } => {
+            sql.plan_and_bind(sql!(worker, "FindSilent"), values![after.us()])
+        }
+        Step::DeclareLease { worker, lease } => {
+            sql.bind(sql!(worker, "DeclareLease"), values![worker.0, lease.us()])
+        }
+        Step::ReadDeclaredLeases => {
+            sql.plan_and_bind(sql!(worker, "ReadDeclaredLeases"), values![])
+        }
+        Step::ReadWorkerSchemas => sql.plan_and_bind(sql!(worker, "ReadWorkerSchemas"), values![]),
+        Step::ListWorkers => sql.bind(sql!(worker, "ListWorkers"), values![]),
         Step::FindAbandoned { worker, limit, except } => {
             workers::find_abandoned(sql, *worker, *limit, except)
         }
         Step::LockSilent { worker, beat_at } => {
-            sql.bind(sql!("LockSilent"), values![worker.0, *beat_at])
+            sql.bind(sql!(worker, "LockSilent"), values![worker.0, *beat_at])
         }
-        Step::RemoveWorker { worker } => sql.bind(sql!("RemoveWorker"), values![worker.0]),
+        Step::RemoveWorker { worker } => sql.bind(sql!(worker, "RemoveWorker"), values![worker.0]),
         Step::MarkStarted { worker, receipt } => deaths::mark_started(sql, *worker, receipt),
         Step::ClearStarted { worker, receipt } => deaths::clear_started(sql, *worker, receipt),
         Step::ReadDeaths { receipts } => deaths::read(sql, receipts),
         Step::RecordDeaths { of } => deaths::record(sql, of),
-        Step::FindAttempt { job } => sql.bind(sql!("FindAttempt"), values![job.0]),
+        Step::FindAttempt { job } => sql.bind(sql!(attempt, "FindAttempt"), values![job.0]),
         Step::RequestCancel { receipts, grace } => attempts::request_cancel(sql, receipts, *grace),
         // Not prepared, as `FindSilent`.
         Step::FindDueCancels { limit } => {
-            sql.plan_and_bind(sql!("FindDueCancels"), values![*limit])
+            sql.plan_and_bind(sql!(admin, "FindDueCancels"), values![*limit])
         }
         Step::RemoveCancels { receipts } => attempts::remove_cancels(sql, receipts),
         Step::FindCancels { receipts } => {
-            sql.plan_and_bind(sql!("FindCancels"), attempts::runs(receipts))
+            sql.plan_and_bind(sql!(admin, "FindCancels"), attempts::runs(receipts))
         }
         Step::AppendRequests { asked } => requests::append(sql, asked),
         Step::FindRequests { of, after, limit } => requests::find(sql, of, *after, *limit),
         Step::SettleRequests { outcomes } => requests::settle(sql, outcomes),
         Step::ForgetRequests { after, limit } => {
-            sql.plan_and_bind(sql!("ForgetRequests"), values![after.us(), *limit])
+            sql.plan_and_bind(sql!(admin, "ForgetRequests"), values![after.us(), *limit])
         }
-        Step::ReadSchedules => sql.bind(sql!("ReadSchedules"), values![]),
+        Step::ReadSchedules => sql.bind(sql!(schedule, "ReadSchedules"), values![]),
         Step::StoreSchedule { schedule } => schedules::store(sql, schedule),
-        Step::ReadScheduleStatuses => sql.bind(sql!("ReadScheduleStatuses"), values![]),
+        Step::ReadScheduleStatuses => sql.bind(sql!(schedule, "ReadScheduleStatuses"), values![]),
         Step::StoreScheduleStatus { status } => schedules::store_status(sql, status),
-        Step::MarkFiring { worker } => sql.bind(sql!("MarkFiring"), values![worker.0]),
-        Step::FindOpenLanes { queue } => sql.bind(sql!("FindOpenLanes"), values![queue.as_str()]),
-        Step::ReopenQueue { queue } => sql.bind(sql!("ReopenQueue"), values![queue.as_str()]),
+        Step::MarkFiring { worker } => sql.bind(sql!(schedule, "MarkFiring"), values![worker.0]),
+        Step::FindOpenLanes { queue } => {
+            sql.bind(sql!(enqueue, "FindOpenLanes"), values![queue.as_str()])
+        }
+        Step::ReopenQueue { queue } => {
+            sql.bind(sql!(admin, "ReopenQueue"), values![queue.as_str()])
+        }
         Step::MarkRemoved { queue, finished } => schedules::mark_removed(sql, queue, *finished),
-        Step::ReadRemovals => sql.bind(sql!("ReadRemovals"), values![]),
-        Step::RemoveSchedule { name } => sql.bind(sql!("RemoveSchedule"), values![name.as_str()]),
+        Step::ReadRemovals => sql.bind(sql!(admin, "ReadRemovals"), values![]),
+        Step::RemoveSchedule { name } => {
+            sql.bind(sql!(schedule, "RemoveSchedule"), values![name.as_str()])
+        }
         Step::PauseQueue { queue, until, by, reason } => {
             let values = values![paused(queue.as_ref()), *until, by.as_str(), reason.as_str()];
-            sql.bind(sql!("PauseQueue"), values)
+            sql.bind(sql!(admin, "PauseQueue"), values)
         }
         Step::ResumeQueue { queue } => {
-            sql.bind(sql!("ResumeQueue"), values![paused(queue.as_ref())])
+            sql.bind(sql!(admin, "ResumeQueue"), values![paused(queue.as_ref())])
         }
-        Step::ReadPauses => sql.bind(sql!("ReadPauses"), values![]),
+        Step::ReadPauses => sql.bind(sql!(admin, "ReadPauses"), values![]),
         Step::ListQueues { silent_after } => {
-            sql.bind(sql!("ListQueues"), values![silent_after.us()])
+            sql.bind(sql!(admin, "ListQueues"), values![silent_after.us()])
         }
         Step::KeepDeadLetters { queue, on, completed } => {
-            sql.bind(sql!("KeepDeadLetters"), values![queue.as_str(), *on, *completed])
+            sql.bind(sql!(admin, "KeepDeadLetters"), values![queue.as_str(), *on, *completed])
         }
-        Step::ReadRetention => sql.bind(sql!("ReadRetention"), values![]),
+        Step::ReadRetention => sql.bind(sql!(ring, "ReadRetention"), values![]),
         Step::LockRetention { timeout_ms } => {
-            locks::take(sql, sql!("LockRetention"), step, *timeout_ms)
+            locks::take(sql, sql!(ring, "LockRetention"), step, *timeout_ms)
         }
         Step::StoreRetention { dead_letters, span, only_raises } => {
             let jobs = if *dead_letters { "dead_letter" } else { "failed" };
-            sql.bind(sql!("StoreRetention"), values![jobs, span.map(|s| s.us()), *only_raises])
+            sql.bind(
+                sql!(ring, "StoreRetention"),
+                values![jobs, span.map(|s| s.us()), *only_raises],
+            )
         }
-        Step::RefreshActivity => sql.bind(sql!("RefreshActivity"), values![]),
-        Step::FindReaders => sql.bind(sql!("FindReaders"), values![]),
-        Step::ReadYields => sql.bind(sql!("ReadYields"), values![]),
+        Step::RefreshActivity => sql.bind(sql!(worker, "RefreshActivity"), values![]),
+        Step::FindReaders => sql.bind(sql!(ring, "FindReaders"), values![]),
+        Step::ReadYields => sql.bind(sql!(ring, "ReadYields"), values![]),
         Step::StoreYields { state } => yielding::store(sql, state),
-        Step::CountTruncation => sql.bind(sql!("CountTruncation"), values![]),
-        Step::LocateJob { job } => sql.bind(sql!("LocateJob"), values![job.0]),
-        Step::LocateReady { jobs } => {
-            sql.plan_and_bind(sql!("LocateReady"), values![].many(jobs.iter().map(|job| job.0)))
-        }
+        Step::CountTruncation => sql.bind(sql!(ring, "CountTruncation"), values![]),
+        Step::LocateJob { job } => sql.bind(sql!(admin, "LocateJob"), values![job.0]),
+        Step::LocateReady { jobs } => sql.plan_and_bind(
+            sql!(admin, "LocateReady"),
+            values![].many(jobs.iter().map(|job| job.0)),
+        ),
         Step::TombstoneReady { slot, lane, positions } => {
             let values = values![lane.0].many(positions.iter().map(|at| at.0));
-            sql.bind(sql!("TombstoneReady").in_slot(*slot), values)
+            sql.bind(sql!(admin, "TombstoneReady").in_slot(*slot), values)
         }
-        Step::CancelDeferred { job } => sql.bind(sql!("CancelDeferred"), values![job.0]),
-        Step::PromoteJob { job } => sql.bind(sql!("PromoteJob"), values![job.0]),
+        Step::CancelDeferred { job } => sql.bind(sql!(admin, "CancelDeferred"), values![job.0]),
+        Step::PromoteJob { job } => sql.bind(sql!(admin, "PromoteJob"), values![job.0]),
         Step::ChangeDeferred { job, run_at, to } => {
-            sql.bind(sql!("ChangeDeferred"), values![job.0, *run_at, to.map(|to| to.0)])
+            sql.bind(sql!(admin, "ChangeDeferred"), values![job.0, *run_at, to.map(|to| to.0)])
         }
         Step::MoveReady { from, to, first, last, limit } => {
-            sql.bind(sql!("MoveReady"), values![from.0, to.0, first.0, last.0, *limit])
+            sql.bind(sql!(admin, "MoveReady"), values![from.0, to.0, first.0, last.0, *limit])
         }
         Step::MatchTerminal { filter, after, limit } => {
             jobs::match_terminal(sql, filter, *after, *limit)
         }
         Step::RetryTerminal { rows, args, keyed } => {
             let values = jobs::references(rows).one(args.as_deref().map(Json)).one(*keyed);
-            sql.plan_and_bind(sql!("RetryTerminal"), values)
+            sql.plan_and_bind(sql!(admin, "RetryTerminal"), values)
         }
         Step::MatchFailed { jobs, filter, after, limit } => {
             jobs::match_failed(sql, (jobs.as_deref(), filter), *after, *limit)
         }
         Step::MoveFailed { rows } => jobs::move_failed(sql, rows),
-        Step::RetakeKeys { rows } => sql.plan_and_bind(sql!("RetakeKeys"), jobs::references(rows)),
+        Step::RetakeKeys { rows } => {
+            sql.plan_and_bind(sql!(keys, "RetakeKeys"), jobs::references(rows))
+        }
         Step::DiscardTerminal { rows } => {
-            sql.plan_and_bind(sql!("DiscardTerminal"), jobs::references(rows))
+            sql.plan_and_bind(sql!(admin, "DiscardTerminal"), jobs::references(rows))
         }
         Step::HideCompleted { slot, lane, lane_seq } => {
-            sql.bind(sql!("HideCompleted").in_slot(*slot), values![lane.0, lane_seq.0])
+            sql.bind(sql!(admin, "HideCompleted").in_slot(*slot), values![lane.0, lane_seq.0])
         }
-        Step::LoadJob { job } => sql.bind(sql!("LoadJob"), values![job.0]),
+        Step::LoadJob { job } => sql.bind(sql!(admin, "LoadJob"), values![job.0]),
         Step::ListJobs { filter } => jobs::list_jobs(sql, filter),
         Step::SearchJobs { filter, content } => jobs::search_jobs(sql, filter, content),
-        Step::ReadLastId => sql.bind(sql!("ReadLastId"), values![]),
-        Step::LimitTime { limit } => sql.bind(sql!("LimitTime"), values![limit.us()]),
-        Step::PrepareLease => sql.script(sql!("PrepareLease"), &[]),
+        Step::ReadLastId => sql.bind(sql!(admin, "ReadLastId"), values![]),
+        Step::LimitTime { limit } => sql.bind(sql!(installation, "LimitTime"), values![limit.us()]),
+        Step::PrepareLease => sql.script(sql!(attempt, "PrepareLease"), &[]),
         // Not prepared: that would come before `PrepareLease`, and wait for a locked table without a timeout.
         Step::TakeLease { holder, lease } => {
-            sql.plan_and_bind(sql!("TakeLease"), values![*holder, lease.us()])
+            sql.plan_and_bind(sql!(worker, "TakeLease"), values![*holder, lease.us()])
         }
-        Step::CheckLease { holder } => sql.plan_and_bind(sql!("CheckLease"), values![*holder]),
-        Step::ReadHome => sql.plan_and_bind(sql!("ReadHome"), values![]),
-        Step::AcceptCopy => sql.plan_and_bind(sql!("AcceptCopy"), values![]),
-        Step::ExpectCopies => sql.plan_and_bind(sql!("ExpectCopies"), values![]),
-        Step::PrepareRepair => sql.script(sql!("PrepareRepair"), &[]),
-        Step::FindBehind => sql.plan_and_bind(sql!("FindBehind"), values![]),
-        Step::RestoreOpenSegment => sql.plan_and_bind(sql!("RestoreOpenSegment"), values![]),
-        Step::AdvanceSequences => sql.plan_and_bind(sql!("AdvanceSequences"), values![]),
-        Step::DrawWitness => sql.plan_and_bind(sql!("DrawWitness"), values![]),
-        Step::CheckWitness { witness } => {
-            sql.plan_and_bind(sql!("CheckWitness"), values![witness.xid().0.cast_signed()])
+        Step::CheckLease { holder } => {
+            sql.plan_and_bind(sql!(worker, "CheckLease"), values![*holder])
         }
-        Step::FindPassedOver { slot } => sql.across_slots(sql!("FindPassedOver"), *slot, values![]),
+        Step::ReadHome => sql.plan_and_bind(sql!(installation, "ReadHome"), values![]),
+        Step::AcceptCopy => sql.plan_and_bind(sql!(installation, "AcceptCopy"), values![]),
+        Step::ExpectCopies => sql.plan_and_bind(sql!(installation, "ExpectCopies"), values![]),
+        Step::PrepareRepair => sql.script(sql!(installation, "PrepareRepair"), &[]),
+        Step::FindBehind => sql.plan_and_bind(sql!(installation, "FindBehind"), values![]),
+        Step::RestoreOpenSegment => {
+            sql.plan_and_bind(sql!(installation, "RestoreOpenSegment"), values![])
+        }
+        Step::AdvanceSequences => {
+            sql.plan_and_bind(sql!(installation, "AdvanceSequences"), values![])
+        }
+        Step::DrawWitness => sql.plan_and_bind(sql!(installation, "DrawWitness"), values![]),
+        Step::CheckWitness { witness } => sql.plan_and_bind(
+            sql!(installation, "CheckWitness"),
+            values![witness.xid().0.cast_signed()],
+        ),
+        Step::FindPassedOver { slot } => {
+            sql.across_slots(sql!(installation, "FindPassedOver"), *slot, values![])
+        }
         Step::CheckPassedOver { slot, position } => {
-            sql.across_slots(sql!("CheckPassedOver"), *slot, values![position.0])
+            sql.across_slots(sql!(installation, "CheckPassedOver"), *slot, values![position.0])
         }
         Step::RequeuePassedOver { slot, lane } => {
-            sql.across_slots(sql!("RequeuePassedOver"), *slot, values![lane.0])
+            sql.across_slots(sql!(installation, "RequeuePassedOver"), *slot, values![lane.0])
         }
-        Step::Activate => sql.bind(sql!("Activate"), values![]),
-        Step::ReadActivation => sql.bind(sql!("ReadActivation"), values![]),
-        Step::Deactivate => sql.bind(sql!("Deactivate"), values![]),
+        Step::Activate => sql.bind(sql!(installation, "Activate"), values![]),
+        Step::ReadActivation => sql.bind(sql!(installation, "ReadActivation"), values![]),
+        Step::Deactivate => sql.bind(sql!(installation, "Deactivate"), values![]),
         Step::TrackJobs { tracking } => promises::track(sql, tracking),
         Step::SendSignal { token, value } => {
-            sql.bind(sql!("SendSignal"), handle(*token).one(Json(value)))
+            sql.bind(sql!(workflow, "SendSignal"), handle(*token).one(Json(value)))
         }
         Step::HoldAttempt { receipt } => promises::hold(sql, receipt),
         Step::WritePromise { attempt, entry } => promises::write(sql, attempt, entry),
         Step::SettleJobs { settlements } => promises::settle(sql, settlements),
         Step::CancelBatch { batch, grace } => {
-            sql.bind(sql!("CancelBatch"), handle(*batch).one(grace.us()))
+            sql.bind(sql!(workflow, "CancelBatch"), handle(*batch).one(grace.us()))
         }
         Step::StoreWatches { watches } => promises::store_watches(sql, watches),
-        Step::AppendWakeUp { jobs } => sql.bind(sql!("AppendWakeUp"), ids(jobs)),
-        Step::TakeWakeUps { limit } => sql.plan_and_bind(sql!("TakeWakeUps"), values![*limit]),
+        Step::AppendWakeUp { jobs } => sql.bind(sql!(workflow, "AppendWakeUp"), ids(jobs)),
+        Step::TakeWakeUps { limit } => {
+            sql.plan_and_bind(sql!(workflow, "TakeWakeUps"), values![*limit])
+        }
         Step::LockWatches { on, limit } => {
-            sql.plan_and_bind(sql!("LockWatches"), ids(on).one(*limit))
+            sql.plan_and_bind(sql!(workflow, "LockWatches"), ids(on).one(*limit))
         }
         Step::FindOpenNeeds { after } => promises::find_open_needs(sql, after),
         Step::ResumeJobs { jobs } => promises::resume(sql, jobs),
-        Step::DropWatches { jobs } => sql.plan_and_bind(sql!("DropWatches"), ids(jobs)),
+        Step::DropWatches { jobs } => sql.plan_and_bind(sql!(workflow, "DropWatches"), ids(jobs)),
         Step::ReadHandles { handles } => {
-            sql.bind(sql!("ReadHandles"), promises::handles(values![], handles))
+            sql.bind(sql!(workflow, "ReadHandles"), promises::handles(values![], handles))
         }
         Step::ReadMembers { batch, after, limit } => {
-            sql.bind(sql!("ReadMembers"), handle(*batch).one(after.0).one(*limit))
+            sql.bind(sql!(workflow, "ReadMembers"), handle(*batch).one(after.0).one(*limit))
         }
-        Step::CountMembers { batch } => sql.bind(sql!("CountMembers"), handle(*batch)),
+        Step::CountMembers { batch } => sql.bind(sql!(workflow, "CountMembers"), handle(*batch)),
         Step::ReadJournal { job, name } => promises::read_journal(sql, *job, name.as_deref()),
         Step::ReadParents { job, limit } => {
-            sql.plan_and_bind(sql!("ReadParents"), values![job.0, *limit])
+            sql.plan_and_bind(sql!(workflow, "ReadParents"), values![job.0, *limit])
         }
         Step::ReadDependants { job, limit } => {
-            sql.plan_and_bind(sql!("ReadDependants"), values![job.0, *limit])
+            sql.plan_and_bind(sql!(workflow, "ReadDependants"), values![job.0, *limit])
         }
-        Step::ReadAwaited { job } => sql.plan_and_bind(sql!("ReadAwaited"), values![job.0]),
+        Step::ReadAwaited { job } => {
+            sql.plan_and_bind(sql!(workflow, "ReadAwaited"), values![job.0])
+        }
         Step::LockDuePromises { limit } => {
-            sql.plan_and_bind(sql!("LockDuePromises"), values![*limit])
+            sql.plan_and_bind(sql!(workflow, "LockDuePromises"), values![*limit])
         }
-        Step::ExpirePromises { jobs } => sql.plan_and_bind(sql!("ExpirePromises"), ids(jobs)),
+        Step::ExpirePromises { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "ExpirePromises"), ids(jobs))
+        }
         Step::PostponeReviews { until } => promises::postpone(sql, until),
         Step::SetLimits { queue, limits } => limits::set(sql, queue, limits.as_ref()),
         Step::SetGroupLimit { queue, group, limit } => limits::set_group(sql, queue, group, *limit),
         Step::PauseGroup { queue, group, span } => sql.plan_and_bind(
-            sql!("PauseGroup"),
+            sql!(flow, "PauseGroup"),
             values![queue.as_str(), group.as_str(), span.map(Span::us)],
         ),
         Step::ResumeGroup { queue, group } => {
-            sql.plan_and_bind(sql!("ResumeGroup"), values![queue.as_str(), group.as_str()])
+            sql.plan_and_bind(sql!(flow, "ResumeGroup"), values![queue.as_str(), group.as_str()])
         }
         Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
-        Step::LockLanes { queue } => sql.bind(sql!("LockLanes"), values![queue.as_str()]),
-        Step::ReadFlow { queue } => sql.bind(sql!("ReadFlow"), values![queue.as_str()]),
+        Step::LockLanes { queue } => sql.bind(sql!(claim, "LockLanes"), values![queue.as_str()]),
+        Step::ReadFlow { queue } => sql.bind(sql!(flow, "ReadFlow"), values![queue.as_str()]),
         Step::FindArrivals { queue, window } => limits::find_arrivals(sql, queue, window),
         Step::CheckAttempts { queue, receipts, from } => limits::check(sql, queue, receipts, *from),
         Step::FindRunning { queue, keys } => limits::find_running(sql, queue, keys),
         Step::FindParked { queue, keys, after } => limits::find_parked(sql, queue, keys, *after),
         Step::ListGroups { queue, from, limit } => {
-            sql.bind(sql!("ListGroups"), values![queue.as_str(), from.as_str(), *limit])
+            sql.bind(sql!(flow, "ListGroups"), values![queue.as_str(), from.as_str(), *limit])
         }
         Step::ListIdleGroups { queue, from, to, limit } => {
-            sql.bind(sql!("ListIdleGroups"), values![queue.as_str(), *from, *to, *limit])
+            sql.bind(sql!(flow, "ListIdleGroups"), values![queue.as_str(), *from, *to, *limit])
         }
-        Step::ListOrders { queue, from, limit } => {
-            sql.bind(sql!("ListOrders"), values![queue.as_str(), &*from.group, &*from.name, *limit])
-        }
+        Step::ListOrders { queue, from, limit } => sql.bind(
+            sql!(flow, "ListOrders"),
+            values![queue.as_str(), &*from.group, &*from.name, *limit],
+        ),
         Step::ReadGroups { queue, names, due, listed } => {
             limits::read_groups(sql, queue, names, (*due, *listed))
         }
@@ -410,14 +457,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::StoreFlow { changes } => limits::store(sql, changes),
         Step::ClearFlow { queue, removed_at } => {
-            sql.plan_and_bind(sql!("ClearFlow"), values![queue.as_str(), *removed_at])
+            sql.plan_and_bind(sql!(flow, "ClearFlow"), values![queue.as_str(), *removed_at])
         }
         Step::MoveParked { jobs } => limits::move_parked(sql, jobs),
-        Step::ReadLimits => sql.plan_and_bind(sql!("ReadLimits"), values![]),
+        Step::ReadLimits => sql.plan_and_bind(sql!(flow, "ReadLimits"), values![]),
         Step::CountGroups { queue, limit } => {
-            sql.plan_and_bind(sql!("CountGroups"), values![queue.as_str(), *limit])
+            sql.plan_and_bind(sql!(flow, "CountGroups"), values![queue.as_str(), *limit])
         }
-        Step::ReadParked { job } => sql.plan_and_bind(sql!("ReadParked"), values![job.0]),
+        Step::ReadParked { job } => sql.plan_and_bind(sql!(flow, "ReadParked"), values![job.0]),
     }
 }
 
@@ -434,12 +481,12 @@ fn paused(queue: Option<&QueueName>) -> &str {
 
 fn probe(sql: &Texts, gate: Gate) -> Statement {
     let (text, values) = match gate {
-        Gate::PendingReady(slot) => (sql!("ProbePendingReady").in_slot(slot), values![]),
-        Gate::OpenReceipts(slot) => (sql!("ProbeOpenReceipts"), values![slot.0]),
-        Gate::ActiveLeases(slot) => (sql!("ProbeActiveLeases"), values![slot.0]),
-        Gate::OpenClaims(slot) => (sql!("ProbeOpenClaims").in_slot(slot), values![]),
-        Gate::HeldLeases(slot) => (sql!("ProbeHeldLeases").in_slot(slot), values![]),
-        Gate::PinnedHorizon => (sql!("ProbePinnedHorizon"), values![]),
+        Gate::PendingReady(slot) => (sql!(ring, "ProbePendingReady").in_slot(slot), values![]),
+        Gate::OpenReceipts(slot) => (sql!(ring, "ProbeOpenReceipts"), values![slot.0]),
+        Gate::ActiveLeases(slot) => (sql!(ring, "ProbeActiveLeases"), values![slot.0]),
+        Gate::OpenClaims(slot) => (sql!(ring, "ProbeOpenClaims").in_slot(slot), values![]),
+        Gate::HeldLeases(slot) => (sql!(ring, "ProbeHeldLeases").in_slot(slot), values![]),
+        Gate::PinnedHorizon => (sql!(ring, "ProbePinnedHorizon"), values![]),
     };
     sql.plan_and_bind(text, values)
 }

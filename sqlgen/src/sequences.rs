@@ -11,7 +11,8 @@ impl Sql {
     fn repair(&self, steps: &[Template], slot: Slot, number: i64) -> String {
         // Evidence of every slot counts, whatever slot the rows are in.
         let words: &Words<'_> = &[("ring", &Ring::Queue), ("slot", &slot.0), ("in_slot", &"")];
-        let steps = [template!("PrepareRepair")].into_iter().chain(steps.iter().copied());
+        let steps =
+            [template!("installation/PrepareRepair")].into_iter().chain(steps.iter().copied());
         let texts: Vec<String> =
             steps.map(|step| step.spell_inline(self.schema(), words, &[number.into()])).collect();
         transaction(&texts.iter().map(String::as_str).collect::<Vec<_>>())
@@ -27,40 +28,47 @@ impl Sql {
     /// has.
     #[must_use]
     pub fn sequences_behind(&self) -> String {
-        self.repair(&[template!("FindBehind")], Slot(0), 0)
+        self.repair(&[template!("installation/FindBehind")], Slot(0), 0)
     }
 
     /// Moves sequences that are behind forwards. A row of four columns for each: as
     /// [`Sql::sequences_behind`], and its last value now.
     #[must_use]
     pub fn advance_sequences(&self) -> String {
-        let steps =
-            [template!("LockRing"), template!("RestoreOpenSegment"), template!("AdvanceSequences")];
+        let steps = [
+            template!("ring/LockRing"),
+            template!("installation/RestoreOpenSegment"),
+            template!("installation/AdvanceSequences"),
+        ];
         self.repair(&steps, Slot(0), 0)
     }
 
     /// Draws a transaction id: one row, one number.
     #[must_use]
     pub fn witness() -> String {
-        question(include_str!("../sql/DrawWitness.sql"))
+        question(include_str!("../sql/installation/DrawWitness.sql"))
     }
 
     /// Asks whether all transactions before `witness` have ended: one row, one boolean.
     #[must_use]
     pub fn is_settled(witness: u64) -> String {
-        question(&template!("CheckWitness").spell_alone(&[]).replace("$1", &witness.to_string()))
+        question(
+            &template!("installation/CheckWitness")
+                .spell_alone(&[])
+                .replace("$1", &witness.to_string()),
+        )
     }
 
     /// Asks which lanes have jobs in the slot that no claim would find. A row for each: the lane, and how many jobs.
     #[must_use]
     pub fn passed_over(&self, slot: Slot) -> String {
-        self.repair(&[template!("FindPassedOver")], slot, 0)
+        self.repair(&[template!("installation/FindPassedOver")], slot, 0)
     }
 
     /// Asks whether no claim would find the unclaimed row of the slot at `position`: one row, one boolean.
     #[must_use]
     pub fn is_passed_over(&self, slot: Slot, position: i64) -> String {
-        self.repair(&[template!("CheckPassedOver")], slot, position)
+        self.repair(&[template!("installation/CheckPassedOver")], slot, position)
     }
 
     /// Appends jobs that no claim would find to their lane again. A row of two columns for each:
@@ -68,10 +76,10 @@ impl Sql {
     #[must_use]
     pub fn requeue_passed_over(&self, slot: Slot, lane: LaneId) -> String {
         let steps = [
-            template!("LockRing"),
-            template!("LockLane"),
-            template!("PrepareRepair"),
-            template!("RequeuePassedOver"),
+            template!("ring/LockRing"),
+            template!("claim/LockLane"),
+            template!("installation/PrepareRepair"),
+            template!("installation/RequeuePassedOver"),
         ];
         self.repair(&steps, slot, lane.0)
     }

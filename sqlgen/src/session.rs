@@ -140,7 +140,8 @@ impl Sql {
     /// As [`Sql::begin`], and asks whether `holder` leads: one row, one boolean.
     #[must_use]
     pub fn begin_leading(&self, holder: i64) -> String {
-        let leads = template!("CheckLease").spell_inline(self.schema(), &[], &[holder.into()]);
+        let leads =
+            template!("worker/CheckLease").spell_inline(self.schema(), &[], &[holder.into()]);
         format!("{};\n{leads}", Self::begin(0))
     }
 
@@ -155,8 +156,8 @@ impl Sql {
     #[must_use]
     pub fn lead(&self, holder: i64, lease_ms: u64) -> String {
         let numbers = [holder.into(), i128::from(lease_ms) * 1000];
-        let take = template!("TakeLease").spell_inline(self.schema(), &[], &numbers);
-        transaction(&[&template!("PrepareLease").spell_alone(&[]), &take])
+        let take = template!("worker/TakeLease").spell_inline(self.schema(), &[], &numbers);
+        transaction(&[&template!("attempt/PrepareLease").spell_alone(&[]), &take])
     }
 
     /// Locks the schema's name for the session, without waiting. One row: whether the session has

@@ -17,8 +17,7 @@ use awa_driver::core::{
 };
 use serde::Serialize;
 
-use super::bulk::RunNowOutcome;
-use super::bulk::{Bulk, Extent, rows};
+use super::bulk::{Bulk, Extent, RunNowOutcome, rows};
 use super::moves::destination;
 use super::{Client, OnJobs};
 use crate::attempt::Attempt;

@@ -18,8 +18,7 @@ use awa_driver::core::{
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::attempt::Attempt;
-use crate::attempt::WorkerContext;
+use crate::attempt::{Attempt, WorkerContext};
 use crate::client::Client;
 use crate::handler::states::States;
 use crate::job::held::HeldJob;

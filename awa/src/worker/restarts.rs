@@ -8,8 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use awa_driver::core::JobId;
 
-use crate::attempt::Attempt;
-use crate::attempt::StopReason;
+use crate::attempt::{Attempt, StopReason};
 use crate::failure::Failure;
 
 /// How often one worker releases a job for a lost lease. Further losses count as failed attempts.

@@ -4,12 +4,12 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use super::facts::{Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension};
+use crate::attempt::close::{Effects, Finished, Outcome};
 use crate::job::{ClaimedJob, Ending};
 use crate::limits::DELAY_MAX;
-use crate::ops::close::{Effects, Finished, Outcome};
-use crate::promise::Watch;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
+use crate::workflow::promise::Watch;
 
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,10 +3,11 @@
 use alloc::string::String;
 use core::time::Duration;
 
+use crate::attempt::close::OUT_OF_TURN;
 use crate::ids::JobId;
-use crate::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
-use crate::promise::{PromiseKind, PromiseOutcome, Settlement, Watch};
+use crate::keys::start::AWAITS_PRODUCERS;
 use crate::time::Span;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome, Settlement, Watch};
 
 /// Begins the error of a job that a newer job replaced. It is part of the stored format.
 pub const REPLACED: &str = "replaced by a newer job with the same key";

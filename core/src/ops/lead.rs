@@ -1,6 +1,6 @@
 //! The lease of leadership (law 17). `runtime::leader` decides when to ask for it.
 
-use super::{End, Ended, Operation, Transaction};
+use crate::operation::{End, Ended, Operation, Transaction};
 use crate::runtime::leader::Lease;
 use crate::step::ask::{CheckLease, PrepareLease, TakeLease};
 use crate::time::Span;

@@ -4,10 +4,11 @@
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use super::{Ended, Operation, PruneOutcome, Stop, Transaction};
 use crate::fault::Fault;
 use crate::ids::{LaneId, LaneSeq};
 use crate::limits::QUEUE_SLOTS;
+use crate::operation::{Ended, Operation, Stop, Transaction};
+use crate::ring::prune::PruneOutcome;
 use crate::ring::{Ring, Slot};
 use crate::sequences::{Behind, Repaired, Undecided, Witness};
 use crate::step::Gate;

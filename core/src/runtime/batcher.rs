@@ -20,11 +20,11 @@ use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroUsize};
 
 use super::{Backoff, Tick, earlier};
+use crate::attempt::close::{Close, Closed, Finish, FinishOutcome, Finished, Path};
+use crate::attempt::identity::ClaimId;
 use crate::attempt::{Effects, Outcome};
-use crate::identity::ClaimId;
 use crate::ids::BatchId;
 use crate::limits::CLAIM_ROWS_MAX;
-use crate::ops::{Close, Closed, Finish, FinishOutcome, Finished, Path};
 use crate::time::{Instant, Span};
 
 /// Default number of items in one flush: `AWA_COMPLETION_BATCH_SIZE` (`R026-31`).

@@ -8,8 +8,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::Tick;
+use crate::attempt::rescue::Rescued;
 use crate::ids::BatchId;
-use crate::ops::Rescued;
 use crate::time::Span;
 
 /// The time between the two looks. A worker tries again several times within it.

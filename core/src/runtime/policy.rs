@@ -28,9 +28,9 @@ use alloc::vec::Vec;
 
 use crate::fault::Fault;
 use crate::job::SlotLoad;
+use crate::ring::yielding::Yield;
 use crate::ring::{Ring, RingView, Segment, SlotView};
 use crate::time::{Instant, Span};
-use crate::yielding::Yield;
 
 mod blocked;
 mod config;

@@ -18,9 +18,9 @@ use core::mem;
 
 use super::Tick;
 use super::heartbeat::HeartbeatTimes;
-use crate::identity::{AttemptId, ClaimId};
+use crate::attempt::identity::{AttemptId, ClaimId};
+use crate::attempt::reconcile::Compared;
 use crate::job::Receipt;
-use crate::ops::Compared;
 use crate::time::Span;
 
 /// The next action for the host.

@@ -16,10 +16,10 @@ use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use super::{Backoff, Pace, Tick, earlier};
+use crate::claim::lane::LaneLock;
 use crate::fault::Fault;
 use crate::ids::{LaneId, Priority, Shard};
 use crate::limits::CLAIM_ROWS_DEFAULT;
-use crate::ops::LaneLock;
 use crate::time::Span;
 use contention::Contention;
 

@@ -4,7 +4,7 @@
 //! of the state lie in it, so ranges widen until reading one takes a third of a turn. One that turns out too wide is ended by the
 //! server, and asked again in parts.
 
-use crate::filter::ListFilter;
+use crate::admin::filter::ListFilter;
 use crate::ids::JobId;
 use crate::time::Span;
 

@@ -7,8 +7,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::claim::lane::ClaimOutcome;
 use crate::ids::LaneId;
-use crate::ops::ClaimOutcome;
 use crate::reply::{Polled, Refusal};
 use crate::visibility::Window;
 

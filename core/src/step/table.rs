@@ -57,7 +57,7 @@ macro_rules! steps {
         pub mod ask {
             #[allow(clippy::wildcard_imports, reason = "the types of all fields")]
             use super::*;
-            use crate::ops::question;
+            use crate::operation::question;
 
             $(question! {
                 #[doc = concat!("Asks for [`Step::", stringify!($name), "`].")]

@@ -1,4 +1,4 @@
--- Generated from sqlgen/sql/LocateJob.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
+-- Generated from sqlgen/sql/admin/LocateJob.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
     with newest as materialized (
       select r.*
         from (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease

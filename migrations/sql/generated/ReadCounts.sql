@@ -1,4 +1,4 @@
--- Generated from sqlgen/sql/ReadCounts.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
+-- Generated from sqlgen/sql/ring/ReadCounts.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
     with lanes as materialized (
       select l.lane_id from {schema}.queue_lanes l where l.queue = $1
     ),

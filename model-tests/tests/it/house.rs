@@ -288,7 +288,7 @@ fn core_awaits_nothing_but_replies() {
             "future::ready",
             "impl Future for",
         ] {
-            let may = file.ends_with("core/src/ops/replay.rs");
+            let may = file.ends_with("core/src/operation/replay.rs");
             assert!(may || !text.contains(word), "{} has {word}", file.display());
         }
     }
@@ -314,13 +314,15 @@ fn step_names() -> BTreeSet<String> {
 fn a_step_has_one_name_in_all_its_homes() {
     let steps = step_names();
     assert!(steps.len() > 40, "{steps:?}");
+    let not_steps = ["doctor", "hold", "leaf", "mend", "sequences", "session"]
+        .map(|dir| root().join("sqlgen/sql").join(dir));
     let files: BTreeSet<_> = sources(&root().join("sqlgen/sql"), "sql")
         .iter()
-        .filter(|p| p.parent().is_some_and(|dir| dir.ends_with("sql")))
+        .filter(|p| !not_steps.iter().any(|dir| p.starts_with(dir)))
         .map(|p| p.file_stem().unwrap().to_string_lossy().into_owned())
         .collect();
     for step in &steps {
-        assert!(files.contains(step), "no sqlgen/sql/{step}.sql");
+        assert!(files.contains(step), "sqlgen/sql has no {step}.sql");
     }
     for file in &files {
         // A step may have a second spelling: for one row, for rings that carry nothing, for the open segment, or for dead letters.
@@ -328,7 +330,7 @@ fn a_step_has_one_name_in_all_its_homes() {
         let known = steps
             .iter()
             .any(|s| file.strip_prefix(s.as_str()).is_some_and(|rest| spellings.contains(&rest)));
-        assert!(known, "sqlgen/sql/{file}.sql belongs to no step");
+        assert!(known, "{file}.sql belongs to no step");
     }
     let world: String = sources(&root().join("model-tests/src/world"), "rs")
         .iter()

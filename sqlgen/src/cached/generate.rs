@@ -64,9 +64,28 @@ fn settings(function: &Function) -> &'static str {
     }
 }
 
+/// The path below `sql/` of a step's file, or of a leaf such as `leaf/is_suspended`.
+fn located(file: &str) -> String {
+    let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/sql"));
+    let folders = [
+        "",
+        "enqueue/",
+        "claim/",
+        "attempt/",
+        "keys/",
+        "workflow/",
+        "flow/",
+        "ring/",
+        "admin/",
+        "worker/",
+    ];
+    let mut paths = folders.iter().map(|folder| format!("{folder}{file}.sql"));
+    paths.find(|path| root.join(path).exists()).expect(file)
+}
+
 /// The statement in `file`, with its leaves and `words` filled in.
 fn expand(file: &str, words: &Words<'_>) -> String {
-    let path = format!("{}/sql/{file}.sql", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/sql/{}", env!("CARGO_MANIFEST_DIR"), located(file));
     let template = Template(fs::read_to_string(path).unwrap().leak());
     let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), words);
     assert!(!text.contains("not_a_parameter"), "{file} has a placeholder without a value");
@@ -143,8 +162,9 @@ fn the_embedded_statements_are_current() {
             &[("schema", &"{schema}"), ("schema_name", &"{schema_name}"), ("in_slot", &"")],
         );
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
+        let path = located(file);
         let head = format!(
-            "-- Generated from sqlgen/sql/{file}.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
+            "-- Generated from sqlgen/sql/{path} by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
         );
         let file = file.trim_start_matches("leaf/");
         assert_is_current(&format!("generated/{file}.sql"), &(head + &indented));

@@ -29,8 +29,8 @@ pub(super) fn claim_ready(
         .one(only.map(|open| open.strays))
         .one(worker.map(|worker| worker.0));
     let text = match only {
-        Some(_) if window.is_near() => sql!("ClaimReadyOpen"),
-        Some(_) | None => sql!("ClaimReady"),
+        Some(_) if window.is_near() => sql!(claim, "ClaimReadyOpen"),
+        Some(_) | None => sql!(claim, "ClaimReady"),
     };
     sql.bind(text.in_slot(only.map(|open| open.segment.slot)), values)
 }
@@ -54,7 +54,7 @@ pub(super) fn poll_lanes(sql: &Texts, lanes: &[(LaneId, Window)]) -> Statement {
         .many(ends)
         .many(samples().map(|s| s.position.0))
         .many(samples().map(xid));
-    sql.bind(sql!("PollLanes"), values)
+    sql.bind(sql!(claim, "PollLanes"), values)
 }
 
 fn seen(window: &Window) -> Option<String> {
@@ -67,7 +67,7 @@ fn xid(sample: &Sample) -> i64 {
 }
 
 pub(super) fn fence(sql: &Texts, batches: &[BatchId]) -> Statement {
-    sql.bind(sql!("Fence"), fence_keys(batches))
+    sql.bind(sql!(attempt, "Fence"), fence_keys(batches))
 }
 
 /// The parameter of `leaf/fence.sql`.
@@ -79,7 +79,10 @@ pub(super) fn fence_keys(batches: &[BatchId]) -> Values {
 }
 
 pub(super) fn fence_attempt(sql: &Texts, receipt: &Receipt, worker: Option<WorkerId>) -> Statement {
-    sql.bind(sql!("FenceAttempt").in_slot(receipt.claim_slot), attempt_keys(receipt, worker))
+    sql.bind(
+        sql!(attempt, "FenceAttempt").in_slot(receipt.claim_slot),
+        attempt_keys(receipt, worker),
+    )
 }
 
 /// The parameters of `leaf/fence_attempt.sql`.
@@ -102,14 +105,14 @@ pub(super) fn complete_compact(sql: &Texts, receipts: &[Receipt]) -> Statement {
     if let [one] = receipts {
         let place = i32::from(one.index.get());
         let values = values![one.batch.0, place, one.job.0, one.run_lease.0];
-        return sql.bind(sql!("CompleteCompactOne").in_slot(one.claim_slot), values);
+        return sql.bind(sql!(attempt, "CompleteCompactOne").in_slot(one.claim_slot), values);
     }
-    let text = sql!("CompleteCompact").in_slot(only_slot(receipts));
+    let text = sql!(attempt, "CompleteCompact").in_slot(only_slot(receipts));
     sql.bind(text, named_claims(&each_once(receipts)))
 }
 
 pub(super) fn hand_back(sql: &Texts, receipts: &[Receipt]) -> Statement {
-    let text = sql!("HandBack").in_slot(only_slot(receipts));
+    let text = sql!(attempt, "HandBack").in_slot(only_slot(receipts));
     sql.bind(text, named_claims(&each_once(receipts)))
 }
 
@@ -141,7 +144,7 @@ pub(super) fn close_attempts(sql: &Texts, exits: &[Exit]) -> Statement {
             | Ending::Cancelled { .. }
             | Ending::Retry { .. } => None,
         }));
-    sql.bind(sql!("CloseAttempts").in_slot(only_slot(&receipts)), values)
+    sql.bind(sql!(attempt, "CloseAttempts").in_slot(only_slot(&receipts)), values)
 }
 
 /// Requests that attempts are cancelled.
@@ -149,11 +152,11 @@ pub(super) fn request_cancel(sql: &Texts, receipts: &[Receipt], grace: Span) -> 
     let (force_after, channel) =
         (CancelRequest::force_after(grace), crate::names::channel(sql.schema.as_str()));
     let values = named_claims(&each_once(receipts)).one(grace.us()).one(force_after.us());
-    sql.bind(sql!("RequestCancel").in_slot(only_slot(receipts)), values.one(&*channel))
+    sql.bind(sql!(admin, "RequestCancel").in_slot(only_slot(receipts)), values.one(&*channel))
 }
 
 pub(super) fn remove_cancels(sql: &Texts, receipts: &[Receipt]) -> Statement {
-    sql.plan_and_bind(sql!("RemoveCancels"), runs(receipts))
+    sql.plan_and_bind(sql!(admin, "RemoveCancels"), runs(receipts))
 }
 
 /// The job and the run lease of each attempt.

@@ -12,11 +12,11 @@ fn marker(worker: WorkerId, receipt: &Receipt) -> Values {
 }
 
 pub(super) fn mark_started(sql: &Texts, worker: WorkerId, receipt: &Receipt) -> Statement {
-    sql.plan_and_bind(sql!("MarkStarted"), marker(worker, receipt))
+    sql.plan_and_bind(sql!(attempt, "MarkStarted"), marker(worker, receipt))
 }
 
 pub(super) fn clear_started(sql: &Texts, worker: WorkerId, receipt: &Receipt) -> Statement {
-    sql.plan_and_bind(sql!("ClearStarted"), marker(worker, receipt))
+    sql.plan_and_bind(sql!(attempt, "ClearStarted"), marker(worker, receipt))
 }
 
 pub(super) fn read(sql: &Texts, receipts: &[Receipt]) -> Statement {
@@ -26,7 +26,7 @@ pub(super) fn read(sql: &Texts, receipts: &[Receipt]) -> Statement {
         .many(receipts.iter().map(|receipt| i32::from(receipt.index.get())))
         .many(receipts.iter().map(|receipt| receipt.job.0))
         .many(receipts.iter().map(|receipt| receipt.run_lease.0));
-    sql.plan_and_bind(sql!("ReadDeaths"), values)
+    sql.plan_and_bind(sql!(attempt, "ReadDeaths"), values)
 }
 
 pub(super) fn record(sql: &Texts, of: &[(Receipt, Deaths)]) -> Statement {
@@ -37,5 +37,5 @@ pub(super) fn record(sql: &Texts, of: &[(Receipt, Deaths)]) -> Statement {
         .many(of.iter().map(|(_, deaths)| i64::from(deaths.blamed)))
         .many(of.iter().map(|(_, deaths)| i64::from(deaths.unexplained)))
         .many(of.iter().map(|(_, deaths)| deaths.is_suspect));
-    sql.plan_and_bind(sql!("RecordDeaths"), values)
+    sql.plan_and_bind(sql!(attempt, "RecordDeaths"), values)
 }

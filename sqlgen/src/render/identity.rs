@@ -9,7 +9,7 @@ use crate::Statement;
 pub(super) fn fence_claims(sql: &Texts, batches: &[BatchId], claims: &[ClaimId]) -> Statement {
     let member = |claim: &ClaimId| format!("\"{}\":{}", claim.batch.0, claim.claimed_at.unix_us());
     let times = format!("{{{}}}", claims.iter().map(member).collect::<Vec<_>>().join(","));
-    sql.bind(sql!("FenceClaims"), fence_keys(batches).one(times.as_str()))
+    sql.bind(sql!(attempt, "FenceClaims"), fence_keys(batches).one(times.as_str()))
 }
 
 pub(super) fn fence_attempt(
@@ -18,7 +18,7 @@ pub(super) fn fence_attempt(
     worker: Option<WorkerId>,
 ) -> Statement {
     let values = attempt_keys(&attempt.receipt, worker).one(attempt.claimed_at);
-    sql.bind(sql!("FenceClaimedAttempt").in_slot(attempt.receipt.claim_slot), values)
+    sql.bind(sql!(attempt, "FenceClaimedAttempt").in_slot(attempt.receipt.claim_slot), values)
 }
 
 /// Planned each time, as `SaveProgress` is.
@@ -34,12 +34,12 @@ pub(super) fn save_progress(
         .many(of.iter().map(|(_, value)| value.as_deref()))
         .many(attempts().map(|attempt| attempt.receipt.batch.0))
         .many(attempts().map(|attempt| attempt.claimed_at));
-    sql.plan_and_bind(sql!("SaveClaimedProgress"), values)
+    sql.plan_and_bind(sql!(attempt, "SaveClaimedProgress"), values)
 }
 
 pub(super) fn find_lost_claims(sql: &Texts, claims: &[ClaimId]) -> Statement {
     let values = values![]
         .many(claims.iter().map(|claim| claim.batch.0))
         .many(claims.iter().map(|claim| claim.claimed_at));
-    sql.plan_and_bind(sql!("FindLostClaims"), values)
+    sql.plan_and_bind(sql!(attempt, "FindLostClaims"), values)
 }

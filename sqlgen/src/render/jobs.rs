@@ -17,21 +17,21 @@ pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
     if let [job] = jobs {
         let (args, payload) = (Json(&job.args), job.payload.as_deref().map(Json));
         let values = values![job.lane.0, job.kind.as_str(), args, job.max_attempts, payload];
-        return sql.bind(sql!("EnqueueReadyOne"), values);
+        return sql.bind(sql!(enqueue, "EnqueueReadyOne"), values);
     }
-    sql.bind(sql!("EnqueueReady"), columns(jobs.iter()))
+    sql.bind(sql!(enqueue, "EnqueueReady"), columns(jobs.iter()))
 }
 
 pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> Statement {
     let values = columns(jobs.iter().map(|(job, _)| job)).many(jobs.iter().map(|(_, at)| *at));
-    sql.bind(sql!("EnqueueDeferred"), values)
+    sql.bind(sql!(enqueue, "EnqueueDeferred"), values)
 }
 
 pub(super) fn enqueue_scheduled(sql: &Texts, jobs: &[(NewJob, DueTime)]) -> Statement {
     let values = columns(jobs.iter().map(|(job, _)| job))
         .many(jobs.iter().map(|(_, due)| due.fixed()))
         .many(jobs.iter().map(|(_, due)| due.delay().us()));
-    sql.bind(sql!("EnqueueScheduled"), values)
+    sql.bind(sql!(enqueue, "EnqueueScheduled"), values)
 }
 
 pub(crate) fn enqueue_mixed(
@@ -42,7 +42,7 @@ pub(crate) fn enqueue_mixed(
     let jobs = ready.iter().map(|job| (job, None));
     let jobs: Vec<_> = jobs.chain(deferred.iter().map(|(job, at)| (job, Some(*at)))).collect();
     let values = columns(jobs.iter().map(|(job, _)| *job)).many(jobs.iter().map(|(_, at)| *at));
-    sql.bind(sql!("session/EnqueueMixed"), values)
+    sql.bind(sql!(session, "EnqueueMixed"), values)
 }
 
 /// Jobs by column: lanes, kinds, args, attempts given, payloads.
@@ -76,7 +76,7 @@ pub(super) fn copy_ready(sql: &Texts, to: Segment, jobs: &[NewJob]) -> Statement
         put_field(&mut rows, job.payload.as_deref().map(Json));
     }
     rows.put_i16(COPY_TRAILER);
-    Statement { sql: sql.spelled(sql!("CopyReady")), mode: Mode::CopyIn(rows.freeze()) }
+    Statement { sql: sql.spelled(sql!(enqueue, "CopyReady")), mode: Mode::CopyIn(rows.freeze()) }
 }
 
 /// Approximate maximum size of a notification's payload; PostgreSQL allows 8,000 bytes.
@@ -84,7 +84,7 @@ const PAYLOAD_BYTES: usize = 7_000;
 
 pub(super) fn wake(sql: &Texts, lanes: &[LaneId]) -> Statement {
     let (channel, payloads) = (crate::names::channel(sql.schema.as_str()), payloads(lanes));
-    sql.bind(sql!("Wake"), values![&*channel].many(payloads.iter().map(String::as_str)))
+    sql.bind(sql!(enqueue, "Wake"), values![&*channel].many(payloads.iter().map(String::as_str)))
 }
 
 pub(super) fn wake_committed(sql: &Texts, waiting: &[(Xid, Vec<LaneId>)]) -> Statement {
@@ -94,7 +94,10 @@ pub(super) fn wake_committed(sql: &Texts, waiting: &[(Xid, Vec<LaneId>)]) -> Sta
     });
     let rows: Vec<_> = rows.collect();
     let values = values![&*channel].many(rows.iter().map(|(xid, _)| *xid));
-    sql.bind(sql!("WakeCommitted"), values.many(rows.iter().map(|(_, payload)| payload.as_str())))
+    sql.bind(
+        sql!(enqueue, "WakeCommitted"),
+        values.many(rows.iter().map(|(_, payload)| payload.as_str())),
+    )
 }
 
 /// The numbers of the lanes, in as many payloads as they need.
@@ -124,14 +127,15 @@ pub(super) fn match_terminal(
     let (state, jobs) = match filter {
         TerminalFilter::Jobs(jobs) => {
             let values = values![].many(jobs.iter().map(|job| job.0));
-            return sql.bind(sql!("MatchTerminal").part("jobs"), values.one(after).one(limit));
+            return sql
+                .bind(sql!(admin, "MatchTerminal").part("jobs"), values.one(after).one(limit));
         }
         TerminalFilter::Failed(jobs) => (JobState::Failed, jobs),
         TerminalFilter::Cancelled(jobs) => (JobState::Cancelled, jobs),
     };
     let values = conditions(jobs).one(after).one(limit).one(state.as_str());
     // Planned each time: a plan for every filter would read all history for one queue.
-    sql.plan_and_bind(sql!("MatchTerminal").part("filter"), values)
+    sql.plan_and_bind(sql!(admin, "MatchTerminal").part("filter"), values)
 }
 
 /// Planned each time, as `MatchTerminal` is.
@@ -143,11 +147,11 @@ pub(super) fn match_failed(
 ) -> Statement {
     let values = conditions(filter).one(after.map_or(0, |job| job.0)).one(limit);
     let values = values.one(jobs.is_some()).many(jobs.unwrap_or_default().iter().map(|job| job.0));
-    sql.plan_and_bind(sql!("MatchFailed"), values.one(DEAD_LETTER_FIRST_SLOT))
+    sql.plan_and_bind(sql!(admin, "MatchFailed"), values.one(DEAD_LETTER_FIRST_SLOT))
 }
 
 pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
-    sql.plan_and_bind(sql!("MoveFailed"), references(rows).one(DEAD_LETTER_FIRST_SLOT))
+    sql.plan_and_bind(sql!(admin, "MoveFailed"), references(rows).one(DEAD_LETTER_FIRST_SLOT))
 }
 
 /// The first five values of the statements that take a filter.
@@ -199,9 +203,9 @@ pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFil
         ("wanted_args", &"$11::text"),
         ("wanted_tag", &"$12::text"),
     ];
-    let listed = sql!("ListJobs").part(part).template.spell_with(&sql.schema, words);
+    let listed = sql!(admin, "ListJobs").part(part).template.spell_with(&sql.schema, words);
     let words: &Words<'_> = &[("listed", &listed.trim_end()), ("order", &order)];
-    let text = sql!("SearchJobs").template.spell_with(&sql.schema, words);
+    let text = sql!(admin, "SearchJobs").template.spell_with(&sql.schema, words);
     Statement { sql: text.into(), mode: Mode::PlanAndBind(values) }
 }
 
@@ -210,5 +214,5 @@ pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
     let serves_one_state = matches!(filter.state, JobState::Available | JobState::Completed);
     let values = if serves_one_state { values } else { values.one(filter.state.as_str()) };
     // Planned each time: a plan made for little history would read all of a long one.
-    sql.plan_and_bind(sql!("ListJobs").part(part).ordered(filter.oldest_first), values)
+    sql.plan_and_bind(sql!(admin, "ListJobs").part(part).ordered(filter.oldest_first), values)
 }

@@ -46,7 +46,7 @@ pub(super) fn enqueue_unique(
         .one(token.map(|kept| kept.of))
         .one(Span::from(TOKEN_LASTS).us())
         .many(places);
-    sql.bind(sql!("EnqueueUnique"), values.one(i64::from(wait_ms)).one(shares))
+    sql.bind(sql!(keys, "EnqueueUnique"), values.one(i64::from(wait_ms)).one(shares))
 }
 
 pub(super) fn enqueue_keyed(
@@ -56,7 +56,7 @@ pub(super) fn enqueue_keyed(
 ) -> Statement {
     let values = keyed_columns(jobs);
     let Some(KeptToken { token, of, told }) = token else {
-        return sql.bind(sql!("EnqueueKeyed").part("keyed"), values);
+        return sql.bind(sql!(keys, "EnqueueKeyed").part("keyed"), values);
     };
     let told = told.iter().map(|told| match told {
         ToldJob::New(place) => (None, Some(*place as i64 + 1)),
@@ -64,5 +64,5 @@ pub(super) fn enqueue_keyed(
     });
     let (ids, places): (Vec<_>, Vec<_>) = told.unzip();
     let values = values.one(*token).one(*of).one(Span::from(TOKEN_LASTS).us());
-    sql.bind(sql!("EnqueueKeyed").part("once"), values.many(ids).many(places))
+    sql.bind(sql!(keys, "EnqueueKeyed").part("once"), values.many(ids).many(places))
 }

@@ -13,7 +13,7 @@ pub(super) fn materialize(
     state: Option<LeaseState>,
 ) -> Statement {
     let values = named_claims(&[*receipt]).one(span.us()).one(state.map(LeaseState::as_str));
-    sql.bind(sql!("MaterializeLease").in_slot(receipt.claim_slot), values)
+    sql.bind(sql!(attempt, "MaterializeLease").in_slot(receipt.claim_slot), values)
 }
 
 /// Planned each time, as `LeaveProgress` is.
@@ -21,5 +21,5 @@ pub(super) fn confirm_overdue(sql: &Texts, receipts: &[Receipt]) -> Statement {
     let values = runs(receipts)
         .many(receipts.iter().map(|_| None::<&str>))
         .many(receipts.iter().map(|receipt| receipt.id().0));
-    sql.plan_and_bind(sql!("ConfirmOverdue"), values)
+    sql.plan_and_bind(sql!(attempt, "ConfirmOverdue"), values)
 }

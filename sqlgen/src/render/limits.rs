@@ -23,21 +23,21 @@ fn limit(values: Values, limit: Limit) -> Values {
 pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {
     let values = values![queue.as_str()];
     let Some(limits) = limits else {
-        return sql.plan_and_bind(sql!("SetLimits").part("remove"), values);
+        return sql.plan_and_bind(sql!(flow, "SetLimits").part("remove"), values);
     };
     let values =
         limit(limit(values, limits.queue_limit()).one(limits.group_arg()), limits.group_limit());
-    sql.plan_and_bind(sql!("SetLimits").part("set"), values.one(limits.order_arg()))
+    sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), values.one(limits.order_arg()))
 }
 
 pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit) -> Statement {
-    sql.plan_and_bind(sql!("SetGroupLimit"), limit(values![queue.as_str(), group], own))
+    sql.plan_and_bind(sql!(flow, "SetGroupLimit"), limit(values![queue.as_str(), group], own))
 }
 
 pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> Statement {
     let values = values![].many(attempts.iter().map(|(receipt, _)| receipt.0));
     sql.plan_and_bind(
-        sql!("PauseGroupsOf"),
+        sql!(flow, "PauseGroupsOf"),
         values.many(attempts.iter().map(|(_, span)| span.us())),
     )
 }
@@ -48,7 +48,7 @@ pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> 
         values![queue.as_str(), seen.as_deref(), window.frontier.map(|frontier| frontier.0)]
             .many(window.samples.iter().map(|sample| sample.position.0))
             .many(window.samples.iter().map(|sample| sample.xid.0.cast_signed()));
-    sql.bind(sql!("FindArrivals"), values.one(PAGE).one(PARKED_BYTES_MAX))
+    sql.bind(sql!(flow, "FindArrivals"), values.one(PAGE).one(PARKED_BYTES_MAX))
 }
 
 pub(super) fn check(
@@ -58,12 +58,12 @@ pub(super) fn check(
     from: Option<ReceiptId>,
 ) -> Statement {
     let values = values![queue.as_str()].many(receipts.iter().map(|receipt| receipt.0));
-    sql.bind(sql!("CheckAttempts"), values.one(from.map(|receipt| receipt.0)))
+    sql.bind(sql!(flow, "CheckAttempts"), values.one(from.map(|receipt| receipt.0)))
 }
 
 pub(super) fn find_running(sql: &Texts, queue: &QueueName, keys: &Limits) -> Statement {
     sql.plan_and_bind(
-        sql!("FindRunning"),
+        sql!(flow, "FindRunning"),
         values![queue.as_str(), keys.group_arg(), keys.order_arg()],
     )
 }
@@ -82,7 +82,7 @@ pub(super) fn find_parked(
         PAGE,
         PARKED_BYTES_MAX
     ];
-    sql.plan_and_bind(sql!("FindParked"), values)
+    sql.plan_and_bind(sql!(flow, "FindParked"), values)
 }
 
 pub(super) fn read_groups(
@@ -92,7 +92,7 @@ pub(super) fn read_groups(
     ((from, to), listed): ((i64, i64), i64),
 ) -> Statement {
     let values = values![queue.as_str()].many(names.iter().map(String::as_str));
-    sql.bind(sql!("ReadGroups"), values.one(from).one(listed).one(to))
+    sql.bind(sql!(flow, "ReadGroups"), values.one(from).one(listed).one(to))
 }
 
 fn keys<'a>(values: Values, keys: impl Iterator<Item = &'a OrderKey> + Clone) -> Values {
@@ -101,7 +101,7 @@ fn keys<'a>(values: Values, keys: impl Iterator<Item = &'a OrderKey> + Clone) ->
 
 pub(super) fn read_orders(sql: &Texts, queue: &QueueName, asked: &[(OrderKey, bool)]) -> Statement {
     let values = keys(values![queue.as_str()], asked.iter().map(|(key, _)| key));
-    sql.bind(sql!("ReadOrders"), values.many(asked.iter().map(|(_, searches)| *searches)))
+    sql.bind(sql!(flow, "ReadOrders"), values.many(asked.iter().map(|(_, searches)| *searches)))
 }
 
 fn places(values: Values, jobs: &[Placement]) -> Values {
@@ -122,18 +122,18 @@ pub(super) fn park(
         .many(jobs.iter().map(|job| job.arrival.position.map(|at| at.slot.0)))
         .many(jobs.iter().map(|job| job.arrival.lane.0))
         .many(jobs.iter().map(|job| job.arrival.position.map(|at| at.lane_seq.0)));
-    sql.bind(sql!("ParkJobs"), places(values, jobs))
+    sql.bind(sql!(flow, "ParkJobs"), places(values, jobs))
 }
 
 pub(super) fn repark(sql: &Texts, jobs: &[Placement]) -> Statement {
     let values = values![].many(jobs.iter().map(|job| job.arrival.job.0)).many::<i64>([]);
-    sql.bind(sql!("ReparkJobs"), places(values, jobs))
+    sql.bind(sql!(flow, "ReparkJobs"), places(values, jobs))
 }
 
 pub(super) fn move_parked(sql: &Texts, jobs: &[(JobId, LaneId)]) -> Statement {
     let values =
         values![].many(jobs.iter().map(|(job, _)| job.0)).many(jobs.iter().map(|(_, lane)| lane.0));
-    sql.plan_and_bind(sql!("MoveParked"), values)
+    sql.plan_and_bind(sql!(flow, "MoveParked"), values)
 }
 
 pub(super) fn serve(
@@ -151,7 +151,7 @@ pub(super) fn serve(
         .one(at)
         .one(deadline.map(|span| at.after(span)))
         .one(worker.map(|worker| worker.0));
-    sql.bind(sql!("ServeJobs"), values)
+    sql.bind(sql!(flow, "ServeJobs"), values)
 }
 
 pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
@@ -195,5 +195,5 @@ pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
             .many(attempts.iter().map(|attempt| attempt.order.as_deref()))
             .one(flow.expires_from)
             .many(groups.iter().map(|group| group.expires));
-    sql.bind(sql!("StoreFlow"), values)
+    sql.bind(sql!(flow, "StoreFlow"), values)
 }

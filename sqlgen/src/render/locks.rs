@@ -19,11 +19,14 @@ pub(super) fn take(sql: &Texts, text: Text, step: &Step, timeout_ms: u32) -> Sta
 
 pub(super) fn truncate(sql: &Texts, ring: Ring, slot: Slot) -> Statement {
     let emptied = listed(Relation::of_ring(ring), slot);
-    sql.script(sql!("Truncate"), &[("ring", &ring), ("slot", &slot.0), ("children", &emptied)])
+    sql.script(
+        sql!(ring, "Truncate"),
+        &[("ring", &ring), ("slot", &slot.0), ("children", &emptied)],
+    )
 }
 
 pub(super) fn truncate_deltas(sql: &Texts, slot: Slot) -> Statement {
-    sql.script(sql!("TruncateDeltas"), &[("children", &listed(&[Relation::Deltas], slot))])
+    sql.script(sql!(ring, "TruncateDeltas"), &[("children", &listed(&[Relation::Deltas], slot))])
 }
 
 const fn mode(mode: LockMode) -> &'static str {

@@ -37,7 +37,7 @@ pub(super) fn track(sql: &Texts, tracking: &Tracking) -> Statement {
         .one(until)
         .one(period)
         .one(key.map(|(.., wait_ms)| i64::from(wait_ms)));
-    sql.bind(sql!("TrackJobs"), values)
+    sql.bind(sql!(workflow, "TrackJobs"), values)
 }
 
 pub(super) fn handles(values: Values, handles: &[Handle]) -> Values {
@@ -54,7 +54,10 @@ pub(super) fn ids(jobs: &[JobId]) -> Values {
 }
 
 pub(super) fn hold(sql: &Texts, receipt: &Receipt) -> Statement {
-    sql.bind(sql!("HoldAttempt"), values![fence_key(&receipt.batch), receipt.id().0 as i32])
+    sql.bind(
+        sql!(workflow, "HoldAttempt"),
+        values![fence_key(&receipt.batch), receipt.id().0 as i32],
+    )
 }
 
 pub(super) fn write(sql: &Texts, attempt: &AttemptId, entry: &Entry) -> Statement {
@@ -65,7 +68,7 @@ pub(super) fn write(sql: &Texts, attempt: &AttemptId, entry: &Entry) -> Statemen
         .one(entry.value.as_deref().map(Json))
         .one(entry.timeout.map(|timeout| timeout.us()))
         .one(awaits.as_deref());
-    sql.bind(sql!("WritePromise"), values)
+    sql.bind(sql!(workflow, "WritePromise"), values)
 }
 
 pub(super) fn settle(sql: &Texts, settlements: &[Settlement]) -> Statement {
@@ -74,7 +77,7 @@ pub(super) fn settle(sql: &Texts, settlements: &[Settlement]) -> Statement {
         .many(settlements.iter().map(|s| s.run_lease.0))
         .many(settlements.iter().map(|s| s.outcome.as_str()))
         .many(settlements.iter().map(|s| s.value.as_deref().map(Json)));
-    sql.bind(sql!("SettleJobs"), values)
+    sql.bind(sql!(workflow, "SettleJobs"), values)
 }
 
 pub(super) fn store_watches(sql: &Texts, watches: &[Watch]) -> Statement {
@@ -83,7 +86,7 @@ pub(super) fn store_watches(sql: &Texts, watches: &[Watch]) -> Statement {
         .many(watches.iter().map(|w| w.run_lease.map(|lease| lease.0)))
         .many(watches.iter().map(|w| w.on_job.0))
         .many(watches.iter().map(|w| w.on_name.as_str()));
-    sql.bind(sql!("StoreWatches"), values)
+    sql.bind(sql!(workflow, "StoreWatches"), values)
 }
 
 /// A statement about jobs, each with one more value.
@@ -97,20 +100,22 @@ fn by_job<T: crate::encode::Encode>(
 }
 
 pub(super) fn find_open_needs(sql: &Texts, after: &[(JobId, JobId)]) -> Statement {
-    by_job(sql, sql!("FindOpenNeeds"), after.iter().map(|(job, need)| (*job, need.0)))
+    by_job(sql, sql!(workflow, "FindOpenNeeds"), after.iter().map(|(job, need)| (*job, need.0)))
 }
 
 pub(super) fn resume(sql: &Texts, jobs: &[(JobId, RunLease)]) -> Statement {
-    by_job(sql, sql!("ResumeJobs"), jobs.iter().map(|(job, lease)| (*job, lease.0)))
+    by_job(sql, sql!(workflow, "ResumeJobs"), jobs.iter().map(|(job, lease)| (*job, lease.0)))
 }
 
 pub(super) fn postpone(sql: &Texts, until: &[(JobId, Instant)]) -> Statement {
-    by_job(sql, sql!("PostponeReviews"), until.iter().copied())
+    by_job(sql, sql!(workflow, "PostponeReviews"), until.iter().copied())
 }
 
 pub(super) fn read_journal(sql: &Texts, job: JobId, name: Option<&str>) -> Statement {
     match name {
-        Some(name) => sql.plan_and_bind(sql!("ReadJournal").part("one"), values![job.0, name]),
-        None => sql.plan_and_bind(sql!("ReadJournal").part("all"), values![job.0]),
+        Some(name) => {
+            sql.plan_and_bind(sql!(workflow, "ReadJournal").part("one"), values![job.0, name])
+        }
+        None => sql.plan_and_bind(sql!(workflow, "ReadJournal").part("all"), values![job.0]),
     }
 }

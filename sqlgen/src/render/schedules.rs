@@ -7,16 +7,19 @@ use crate::Statement;
 use crate::encode::{Json, Values};
 
 pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
-    sql.bind(sql!("StoreSchedule"), columns(schedule))
+    sql.bind(sql!(schedule, "StoreSchedule"), columns(schedule))
 }
 
 pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
     let values = columns(&status.schedule).one(status.skip_overlap).one(status.skipped);
-    sql.bind(sql!("StoreScheduleStatus"), values.one(status.last_skipped_at).one(status.error()))
+    sql.bind(
+        sql!(schedule, "StoreScheduleStatus"),
+        values.one(status.last_skipped_at).one(status.error()),
+    )
 }
 
 pub(super) fn mark_removed(sql: &Texts, queue: &QueueName, finished: Option<i64>) -> Statement {
-    sql.bind(sql!("MarkRemoved"), values![queue.as_str(), finished])
+    sql.bind(sql!(admin, "MarkRemoved"), values![queue.as_str(), finished])
 }
 
 fn columns(schedule: &Schedule) -> Values {

@@ -20,10 +20,13 @@ pub(crate) struct Text {
 /// All that a text depends on besides the schema: the file, a part of it, a ring, a slot, and whether it lists the oldest first.
 type Key = (&'static str, &'static str, Option<Ring>, Option<Slot>, bool);
 
-/// The `.sql` file of a step, by the step's name.
+/// The `.sql` file of a step, by its folder and the step's name.
 macro_rules! sql {
-    ($name:literal) => {
-        $crate::render::Text::new($name, $crate::template::template!($name))
+    ($feature:ident, $name:literal) => {
+        $crate::render::Text::new(
+            $name,
+            $crate::template::template!(concat!(stringify!($feature), "/", $name)),
+        )
     };
 }
 pub(super) use sql;

@@ -14,7 +14,7 @@ pub(super) fn beat(sql: &Texts, process: &WorkerProcess) -> Statement {
     let values = values![worker.0, host.as_str(), *process, version.as_str()]
         .many(queues.iter().map(String::as_str))
         .many(kinds.iter().map(String::as_str));
-    sql.bind(sql!("Beat"), values)
+    sql.bind(sql!(worker, "Beat"), values)
 }
 
 /// The jobs, run leases and values of attempts' progress. Statements with them are planned each time: the table is now empty,
@@ -33,7 +33,7 @@ pub(super) fn report_times(
     report: i64,
     of: &[KindTimes],
 ) -> Statement {
-    sql.plan_and_bind(sql!("ReportTimes"), times(worker, report, of.iter()))
+    sql.plan_and_bind(sql!(superseded, "ReportTimes"), times(worker, report, of.iter()))
 }
 
 /// Planned each time, as `ReportTimes` is.
@@ -56,7 +56,7 @@ pub(super) fn report_attempts(
         .many(errors().map(|(place, _)| place))
         .many(errors().map(|(_, (error, _))| error.as_str()))
         .many(errors().map(|(_, (_, count))| *count));
-    sql.plan_and_bind(sql!("ReportAttempts"), values)
+    sql.plan_and_bind(sql!(worker, "ReportAttempts"), values)
 }
 
 /// Not prepared: that would come before `WaitBriefly`, and wait for a locked table without a timeout.
@@ -64,7 +64,7 @@ pub(super) fn sample_activity(sql: &Texts, idle: Span) -> Statement {
     let values = values![idle.us()]
         .many(ActivityRange::ALL.iter().map(|range| range.period().as_secs() as i64))
         .many(ActivityRange::ALL.iter().map(|range| i64::from(range.periods())));
-    sql.plan_and_bind(sql!("SampleActivity"), values)
+    sql.plan_and_bind(sql!(worker, "SampleActivity"), values)
 }
 
 /// The parameters of `ReportTimes`.
@@ -95,5 +95,5 @@ pub(super) fn find_abandoned(
     except: &[BatchId],
 ) -> Statement {
     let except = except.iter().map(|claim| claim.0);
-    sql.plan_and_bind(sql!("FindAbandoned"), values![limit].many(except).one(worker.0))
+    sql.plan_and_bind(sql!(attempt, "FindAbandoned"), values![limit].many(except).one(worker.0))
 }

@@ -13,5 +13,5 @@ pub(super) fn store(sql: &Texts, state: &YieldState) -> Statement {
     };
     let values = [state.dump, state.standby].into_iter().fold(Values::default(), with_delay);
     let values = values.one(state.mark.map(|mark| mark.xmin.0.cast_signed()));
-    sql.bind(sql!("StoreYields"), values.one(state.mark.map(|mark| mark.at)))
+    sql.bind(sql!(ring, "StoreYields"), values.one(state.mark.map(|mark| mark.at)))
 }

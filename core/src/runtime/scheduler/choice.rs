@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{Lane, Queue, QueueNo, RunTimes, Scheduler, SchedulerAction, Span, Tick, earlier};
-use crate::ops::LaneLock;
+use crate::claim::lane::LaneLock;
 
 impl Scheduler {
     /// The next action. Call until `None`.

@@ -6,7 +6,7 @@
 //! goes on claiming, because the first is full, slow or gone.
 
 use super::{Backoff, Span};
-use crate::ops::LaneLock;
+use crate::claim::lane::LaneLock;
 
 /// Penalty from which a worker stands by, and how claims change it. A worker that is alone doesn't come to it; of two, each of
 /// which finds jobs half of the time, one does within a second or two.

@@ -280,7 +280,7 @@ mod tests {
 
     use super::super::{QueueSpec, SchedulerAction, SchedulerConfig};
     use super::*;
-    use crate::ops::LaneLock;
+    use crate::claim::lane::LaneLock;
     use crate::{Priority, Shard};
 
     /// H51: while a queue is paused, notifications of its new jobs cause no claim, and polls go on at their pace. Jobs are

@@ -1,0 +1,18 @@
+//! Operator actions: cancel, retry, move, reschedule, pause and remove.
+
+pub(crate) mod cancel;
+pub(crate) mod cancel_request;
+pub(crate) mod cancel_running;
+pub(crate) mod content;
+pub(crate) mod dead_letter;
+pub(crate) mod delete;
+pub(crate) mod filter;
+pub(crate) mod move_job;
+pub(crate) mod pause;
+pub(crate) mod pause_queue;
+pub(crate) mod queue;
+pub(crate) mod remove_queue;
+pub(crate) mod request;
+pub(crate) mod reschedule;
+pub(crate) mod retry;
+pub(crate) mod run_requests;

@@ -1,0 +1,471 @@
+//! Retries or discards failed jobs for an operator: those that match a filter, or named ones.
+//!
+//! The scan goes through retryable history by job id, a piece a transaction, so that no lock is
+//! held over a million rows (law 13, H34). [`RetryFailed`] and [`DiscardFailed`] hand out the
+//! pieces and add up their outcomes.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::admin::filter::TerminalFilter;
+use crate::damage::BelowZero;
+use crate::enqueue::append::lanes_of;
+use crate::fault::{Fault, Field, UserError};
+use crate::ids::{JobId, LaneId};
+use crate::job::{TerminalRef, in_range};
+use crate::json;
+use crate::keys::types::KeyHolder;
+use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
+use crate::operation::books::{balance, len, within};
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::step::ask::{
+    DiscardTerminal, MatchTerminal, ReadPrunedFailed, RetakeKeys, RetryTerminal,
+};
+
+/// The action on matching rows.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Verb {
+    /// With the args as JSON text that replace those of the jobs.
+    Retry(Option<String>),
+    Discard,
+}
+
+/// One piece of a scan: a transaction that moves jobs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct MovePiece(Piece);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Piece {
+    /// Moves the next jobs that match.
+    Next { verb: Verb, filter: TerminalFilter, after: Option<JobId>, limit: i64 },
+    /// Retries jobs that an earlier piece has left, perhaps because of their unique keys.
+    Left { rows: Vec<TerminalRef>, args: Option<String> },
+}
+
+/// A job that was not retried because another job now holds its unique key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct KeyConflict {
+    /// The job that was not retried.
+    pub job: JobId,
+    /// The job that holds the key. `None` if that is not yet decided, because another transaction
+    /// may be taking the key or its holder is being cancelled; retry later.
+    pub holder: Option<JobId>,
+}
+
+/// The result of a piece, for [`RetryFailed::take`] or [`DiscardFailed::take`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PieceOutcome {
+    /// The piece is committed.
+    Moved {
+        /// Jobs that matched, each counted once.
+        matched: i64,
+        /// Jobs that were moved, with their lanes.
+        moved: Vec<(JobId, LaneId)>,
+        /// Jobs that a retry has left: they raced (`R032-09`), lack a body, or have unique keys.
+        left: Vec<TerminalRef>,
+        /// The job after which the next piece starts; `None`: this was the last.
+        next: Option<JobId>,
+        /// Failures of the queue that left the ring past the floor, ever; for a queue only.
+        pruned_failed: Option<i64>,
+    },
+    /// The piece had jobs that were left, and is committed.
+    KeysTaken(KeysTaken),
+    /// The queue was never declared.
+    UnknownQueue {
+        /// Its name.
+        queue: String,
+    },
+}
+
+/// The result of a retry of jobs that may have unique keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct KeysTaken {
+    /// Those that wait in their lanes again, with their keys.
+    pub moved: Vec<(JobId, LaneId)>,
+    /// Those whose keys others have.
+    pub conflicts: Vec<KeyConflict>,
+    /// How many are still there, and can't be retried because their args are lost.
+    pub lost: i64,
+}
+
+impl Operation for MovePiece {
+    type Outcome = PieceOutcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PieceOutcome> {
+        let (verb, filter, after, limit) = match self.0 {
+            Piece::Next { verb, filter, after, limit } => (verb, filter, after, limit),
+            Piece::Left { rows, args } => {
+                let done = retry_left(tx, rows, args).await?;
+                let has_moved = !done.moved.is_empty();
+                let done = PieceOutcome::KeysTaken(done);
+                return if has_moved { Ok(done) } else { Err(End::With(done)) };
+            }
+        };
+        let queue = filter.conditions().and_then(|jobs| jobs.queue.clone());
+        let count = queue.clone().map(|queue| ReadPrunedFailed { queue });
+        let (mut rows, counted) = tx.ask((MatchTerminal { filter, after, limit }, count)).await?;
+        let pruned_failed = counted.flatten();
+        if let (Some(queue), None) = (&queue, pruned_failed) {
+            let queue = queue.to_string();
+            return Err(End::With(PieceOutcome::UnknownQueue { queue }));
+        }
+        let Some(last) = rows.last().map(|row| row.job) else {
+            let (moved, left) = (Vec::new(), Vec::new());
+            let done = PieceOutcome::Moved { matched: 0, moved, left, next: None, pruned_failed };
+            return Err(End::With(done));
+        };
+        check(&rows, after, limit)?;
+        let next = (len(&rows) == limit).then_some(last);
+        rows.dedup_by_key(|row| row.job);
+        let matched = len(&rows);
+        let (moved, left) = match verb {
+            Verb::Retry(args) => {
+                let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
+                let moved = tx.last(retry).await?;
+                let left = without(rows, &moved);
+                (moved, left)
+            }
+            Verb::Discard => (tx.last(DiscardTerminal { rows }).await?, Vec::new()),
+        };
+        within("jobs moved beyond those that fit", matched, len(&moved))?;
+        Ok(PieceOutcome::Moved { matched, moved, left, next, pruned_failed })
+    }
+}
+
+/// Checks that pages go up by job id, so that the scan ends and counts no job in two pieces.
+pub(crate) fn check(rows: &[TerminalRef], after: Option<JobId>, limit: i64) -> Result<(), Fault> {
+    let falls = rows.windows(2).filter(|pair| pair[1].job < pair[0].job).count() as i64;
+    let repeated = rows.iter().filter(|row| after >= Some(row.job)).count() as i64;
+    balance("rows matched out of the order of their jobs", 0, falls + repeated)?;
+    within("rows matched beyond the limit", limit, len(rows))
+}
+
+fn without(mut rows: Vec<TerminalRef>, moved: &[(JobId, LaneId)]) -> Vec<TerminalRef> {
+    let moved: BTreeSet<JobId> = moved.iter().map(|(job, _)| *job).collect();
+    rows.retain(|row| !moved.contains(&row.job));
+    rows
+}
+
+/// Retries those of the jobs that have unique keys, but for those whose key another job has by now, or one before them in `rows`
+/// (H49). The keys are locked to the end of the transaction, so `rows` should be few.
+async fn retry_keyed<T: Transaction>(
+    tx: &mut T,
+    mut rows: Vec<TerminalRef>,
+    args: Option<String>,
+) -> Result<KeysTaken, Stop> {
+    let keys = tx.ask(RetakeKeys { rows: rows.clone() }).await?;
+    let (mut first, mut free) = (BTreeMap::new(), BTreeSet::new());
+    let mut conflicts = Vec::new();
+    for of in keys {
+        let holder = match of.holder {
+            KeyHolder::Nobody => Some(*first.entry(of.key).or_insert(of.job)),
+            KeyHolder::Job(holder) => Some(holder),
+            KeyHolder::Undecided => None,
+        };
+        if holder != Some(of.job) {
+            conflicts.push(KeyConflict { job: of.job, holder });
+        } else if of.holder == KeyHolder::Nobody {
+            free.insert(of.job);
+        }
+        // One that holds its own key was retried meanwhile.
+    }
+    rows.retain(|row| free.contains(&row.job));
+    if rows.is_empty() {
+        return Ok(KeysTaken { conflicts, ..KeysTaken::default() });
+    }
+    let moved = tx.ask(RetryTerminal { rows: rows.clone(), args, keyed: true }).await?;
+    within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
+    // The key of a job that raced is not the reason why another one was left.
+    let raced: BTreeSet<JobId> = without(rows, &moved).iter().map(|row| row.job).collect();
+    for of in &mut conflicts {
+        of.holder = of.holder.filter(|job| !raced.contains(job));
+    }
+    Ok(KeysTaken { moved, conflicts, lost: 0 })
+}
+
+/// Retries rows that a first `RetryTerminal` has left. A statement misses a row that is moved to the dead letters while it runs,
+/// so rows that are still stored get a second try. A row moves only once: those that remain have lost their args.
+async fn retry_left<T: Transaction>(
+    tx: &mut T,
+    rows: Vec<TerminalRef>,
+    args: Option<String>,
+) -> Result<KeysTaken, Stop> {
+    let mut done = retry_keyed(tx, rows.clone(), args.clone()).await?;
+    let missed = still_stored(tx, rows, &done).await?;
+    if missed.is_empty() {
+        return Ok(done);
+    }
+    let retry = RetryTerminal { rows: missed.clone(), args: args.clone(), keyed: false };
+    let moved = tx.ask(retry).await?;
+    within("jobs moved beyond those that fit", len(&missed), len(&moved))?;
+    let left = without(missed, &moved);
+    done.moved.extend(moved);
+    if !left.is_empty() {
+        let keyed = retry_keyed(tx, left.clone(), args).await?;
+        done.lost = len(&still_stored(tx, left, &keyed).await?);
+        done.moved.extend(keyed.moved);
+        done.conflicts.extend(keyed.conflicts);
+    }
+    Ok(done)
+}
+
+/// The rows that a retry has left without a key conflict, and that no other session has taken.
+async fn still_stored<T: Transaction>(
+    tx: &mut T,
+    rows: Vec<TerminalRef>,
+    done: &KeysTaken,
+) -> Result<Vec<TerminalRef>, Stop> {
+    let conflicts: BTreeSet<JobId> = done.conflicts.iter().map(|of| of.job).collect();
+    let mut left = without(rows, &done.moved);
+    left.retain(|row| !conflicts.contains(&row.job));
+    if left.is_empty() {
+        return Ok(left);
+    }
+    let filter = TerminalFilter::Jobs(left.iter().map(|row| row.job).collect());
+    let found = tx.ask(MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX }).await?;
+    left.retain(|row| found.contains(row));
+    Ok(left)
+}
+
+/// Retries those of the jobs that failed or were cancelled, as a part of a larger transaction. `jobs` ascend.
+pub(crate) async fn retry_jobs<T: Transaction>(
+    tx: &mut T,
+    jobs: impl Iterator<Item = JobId>,
+) -> Result<KeysTaken, Stop> {
+    let jobs: Vec<JobId> = jobs.collect();
+    if jobs.is_empty() {
+        return Ok(KeysTaken::default());
+    }
+    let filter = TerminalFilter::Jobs(jobs);
+    let mut rows = tx.ask(MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX }).await?;
+    rows.dedup_by_key(|row| row.job);
+    if rows.is_empty() {
+        return Ok(KeysTaken::default());
+    }
+    let retry = RetryTerminal { rows: rows.clone(), args: None, keyed: false };
+    let mut moved = tx.ask(retry).await?;
+    within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
+    let left = without(rows, &moved);
+    if left.is_empty() {
+        return Ok(KeysTaken { moved, ..KeysTaken::default() });
+    }
+    let keyed = retry_left(tx, left, None).await?;
+    moved.extend(keyed.moved);
+    Ok(KeysTaken { moved, ..keyed })
+}
+
+/// A scan in progress, with its results so far.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Scan {
+    verb: Verb,
+    filter: TerminalFilter,
+    after: Option<JobId>,
+    left: i64,
+    matched: i64,
+    moved: Vec<(JobId, LaneId)>,
+    /// Jobs that pieces have left, and that may have unique keys.
+    keyed: Vec<TerminalRef>,
+    conflicts: Vec<KeyConflict>,
+    lost: i64,
+    pruned_failed: Option<i64>,
+}
+
+impl Scan {
+    fn new(verb: Verb, filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
+        let left = in_range(Field::Limit, limit, 1, i64::MAX)?;
+        if let Some(jobs) = filter.conditions() {
+            jobs.check()?;
+        }
+        let (after, matched, lost, pruned_failed) = (None, 0, 0, None);
+        let (moved, keyed, conflicts) = (Vec::new(), Vec::new(), Vec::new());
+        Ok(Self {
+            verb,
+            filter,
+            after,
+            left,
+            matched,
+            moved,
+            keyed,
+            conflicts,
+            lost,
+            pruned_failed,
+        })
+    }
+
+    fn next(&self) -> Option<MovePiece> {
+        if let (Verb::Retry(args), [_, ..]) = (&self.verb, &self.keyed[..]) {
+            let rows = self.keyed.iter().take(RETRY_KEYED_MAX as usize).copied().collect();
+            return Some(MovePiece(Piece::Left { rows, args: args.clone() }));
+        }
+        (self.left > 0).then(|| {
+            MovePiece(Piece::Next {
+                verb: self.verb.clone(),
+                filter: self.filter.clone(),
+                after: self.after,
+                limit: self.left.min(MOVE_ROWS_MAX),
+            })
+        })
+    }
+
+    fn take(&mut self, did: PieceOutcome) -> Result<(), UserError> {
+        match did {
+            PieceOutcome::Moved { matched, moved, left, next, pruned_failed } => {
+                self.matched += matched;
+                self.moved.extend(moved);
+                self.keyed = left;
+                self.pruned_failed = pruned_failed;
+                self.after = next.or(self.after);
+                self.left = if next.is_some() { self.left - matched } else { 0 };
+                Ok(())
+            }
+            PieceOutcome::KeysTaken(KeysTaken { moved, conflicts, lost }) => {
+                self.keyed.drain(..self.keyed.len().min(RETRY_KEYED_MAX as usize));
+                self.moved.extend(moved);
+                self.conflicts.extend(conflicts);
+                self.lost += lost;
+                Ok(())
+            }
+            PieceOutcome::UnknownQueue { queue } => {
+                self.left = 0;
+                Err(UserError::UnknownQueue { queue })
+            }
+        }
+    }
+
+    fn jobs(&self) -> Vec<JobId> {
+        self.moved.iter().map(|(job, _)| *job).collect()
+    }
+}
+
+/// The result of retrying jobs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct RetryFailedOutcome {
+    /// The jobs that are `available` again.
+    pub retried: Vec<JobId>,
+    /// The jobs that were skipped because other jobs hold their unique keys.
+    pub conflicts: Vec<KeyConflict>,
+    /// The number of distinct jobs that matched.
+    pub matched: i64,
+    /// The number of jobs that cannot be retried because their args are missing. They can be
+    /// discarded.
+    pub lost: i64,
+    /// The total number of the queue's failed jobs that have been pruned and can no longer be
+    /// retried. `None` unless the filter is by queue, because this is not counted per kind.
+    pub pruned_failed_count: Option<i64>,
+    /// The stored pruned count, if manual edits made it negative. `pruned_failed_count` is then
+    /// `None`.
+    pub pruned_failed_wrong: Option<BelowZero>,
+}
+
+impl RetryFailedOutcome {
+    /// The number of matching jobs that another session retried, discarded or pruned first.
+    /// `matched` equals retried + conflicts + lost + raced.
+    #[must_use]
+    pub fn raced(&self) -> i64 {
+        self.matched - len(&self.retried) - len(&self.conflicts) - self.lost
+    }
+}
+
+/// The result of discarding jobs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct DiscardOutcome {
+    /// The jobs that were discarded.
+    pub discarded: Vec<JobId>,
+    /// The number of distinct jobs that matched. Any not in `discarded` were changed by another
+    /// session first.
+    pub matched: i64,
+}
+
+macro_rules! scan {
+    ($(#[$doc:meta])* $name:ident, $verb:expr) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        pub struct $name(Scan);
+
+        impl $name {
+            /// Selects up to `limit` jobs that match `filter`, smallest id first.
+            ///
+            /// # Errors
+            /// `limit` is less than 1; the filter's text can't be searched for.
+            pub fn new(filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
+                Scan::new($verb, filter, limit).map(Self)
+            }
+
+            /// The next transaction, if anything is left to look at. One that was refused or lost
+            /// is given again.
+            #[must_use]
+            pub fn next(&self) -> Option<MovePiece> {
+                self.0.next()
+            }
+
+            /// How many jobs were found so far, each once.
+            #[must_use]
+            pub const fn matched(&self) -> i64 {
+                self.0.matched
+            }
+
+            /// Records the outcome of the machine that `next` gave.
+            ///
+            /// # Errors
+            /// The queue was never declared.
+            pub fn take(&mut self, did: PieceOutcome) -> Result<(), UserError> {
+                self.0.take(did)
+            }
+        }
+    };
+}
+
+scan! {
+    /// Puts failed jobs back into their lanes, with all their attempts available again. Run each
+    /// machine that [`RetryFailed::next`] gives and pass its outcome to [`RetryFailed::take`].
+    RetryFailed, Verb::Retry(None)
+}
+
+scan! {
+    /// Deletes failed jobs from history, also those whose body is lost (H30). Run each machine that
+    /// [`DiscardFailed::next`] gives and pass its outcome to [`DiscardFailed::take`].
+    DiscardFailed, Verb::Discard
+}
+
+impl RetryFailed {
+    /// Selects one failed or cancelled job, and gives it other args. `args` is JSON text.
+    ///
+    /// # Errors
+    /// `args` is no JSON, or too big.
+    pub fn with_args(job: JobId, args: String) -> Result<Self, UserError> {
+        json::check(&args)?;
+        Scan::new(Verb::Retry(Some(args)), TerminalFilter::Jobs([job].into()), 1).map(Self)
+    }
+
+    /// The lanes that have jobs again, ascending: the input of
+    /// [`Wake::lanes`](crate::step::ask::Wake::lanes).
+    #[must_use]
+    pub fn lanes(&self) -> Vec<LaneId> {
+        lanes_of(&self.0.moved)
+    }
+
+    /// The result so far.
+    #[must_use]
+    pub fn outcome(&self) -> RetryFailedOutcome {
+        let wrong = self.0.pruned_failed.filter(|count| *count < 0);
+        RetryFailedOutcome {
+            retried: self.0.jobs(),
+            conflicts: self.0.conflicts.clone(),
+            matched: self.0.matched,
+            lost: self.0.lost,
+            pruned_failed_count: self.0.pruned_failed.filter(|_| wrong.is_none()),
+            pruned_failed_wrong: wrong.map(BelowZero),
+        }
+    }
+}
+
+impl DiscardFailed {
+    /// The result so far.
+    #[must_use]
+    pub fn outcome(&self) -> DiscardOutcome {
+        DiscardOutcome { discarded: self.0.jobs(), matched: self.0.matched }
+    }
+}

@@ -1,0 +1,247 @@
+//! Runs requests that callers made in their own transactions.
+//!
+//! A request is removed by the transaction that does what it asks for. So it takes effect once, whatever
+//! happens to the process that runs it, and however many look. Each run finds only the first request for a job: they
+//! are run in their order.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::cancel_running::{NEVER_BEGUN, close_cancelled};
+use super::retry::{KeysTaken, retry_jobs};
+use crate::admin::cancel::CancelReady;
+use crate::admin::cancel_running::RequestCancels;
+use crate::admin::request::{Asked, Request, RequestOutcome};
+use crate::fault::{Field, UserError};
+use crate::ids::{JobId, LaneId, RequestId};
+use crate::job::{Location, Receipt, in_range};
+use crate::limits::REQUESTS_AT_ONCE;
+use crate::operation::books::{len, within};
+use crate::operation::{End, Ended, Lost, Operation, Stop, Transaction};
+use crate::reply::Reply;
+use crate::state::JobState;
+use crate::step::Step;
+use crate::step::ask::{
+    CancelDeferred, FindCancels, FindRequests, LocateJob, SettleRequests, WaitBriefly,
+};
+use crate::time::Span;
+
+/// Runs requests that wait, oldest first, in one transaction.
+///
+/// It is the only operation that has several lanes' locks. It takes them only where they are free, and no fence beside them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RunRequests {
+    after: RequestId,
+    limit: i64,
+}
+
+/// The result of running requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct RequestsRun {
+    /// The last request that was looked at: go on after it. `None`: no more wait.
+    pub last: Option<RequestId>,
+    /// Those that are done. The others have to be looked at again: a lane was busy, the job moved meanwhile, or jobs that run came first.
+    pub done: Vec<(Request, RequestOutcome)>,
+    /// The lanes that have jobs again, because these were retried.
+    pub lanes: Vec<LaneId>,
+}
+
+impl RunRequests {
+    /// Runs up to `limit` requests beyond `after`.
+    ///
+    /// # Errors
+    /// `limit` lies outside 1 to [`REQUESTS_AT_ONCE`].
+    pub fn new(after: RequestId, limit: i64) -> Result<Self, UserError> {
+        Ok(Self { after, limit: in_range(Field::Limit, limit, 1, REQUESTS_AT_ONCE)? })
+    }
+}
+
+impl Operation for RunRequests {
+    type Outcome = RequestsRun;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<RequestsRun> {
+        let Self { after, limit } = self;
+        let find = FindRequests { of: Vec::new(), after, limit };
+        let ((), mut found) = tx.ask((WaitBriefly, find)).await?;
+        within("requests beyond the limit", limit, len(&found))?;
+        let last = found.last().map(|request| request.id);
+        let nothing = RequestsRun { last, ..RequestsRun::default() };
+        // Jobs are locked in this order by all.
+        found.sort_by_key(|request| request.job);
+        let (mut retries, mut cancels) = (Vec::new(), Vec::new());
+        for request in found {
+            match request.asked {
+                Asked::Retry => retries.push(request),
+                Asked::Cancel { grace } => cancels.push((request, grace)),
+            }
+        }
+        let mut outcomes = Outcomes::default();
+        let lanes = retry(tx, retries, &mut outcomes).await?;
+        cancel(tx, cancels, &mut outcomes).await?;
+        let Outcomes { changed, unchanged } = outcomes;
+        let settle = |done: &[(Request, RequestOutcome)]| SettleRequests {
+            outcomes: done.iter().map(|(request, outcome)| (request.id, *outcome)).collect(),
+        };
+        if changed.is_empty() && unchanged.is_empty() {
+            return Err(End::With(nothing));
+        }
+        let (settled, _) = tx.ask((settle(&changed), settle(&unchanged))).await?;
+        if settled < len(&changed) {
+            // Another process has run some of them.
+            return Err(End::With(nothing));
+        }
+        Ok(RequestsRun { done: [changed, unchanged].concat(), lanes, ..nothing })
+    }
+}
+
+/// Requests with what became of them.
+#[derive(Default)]
+struct Outcomes {
+    /// This transaction has changed the job.
+    changed: Vec<(Request, RequestOutcome)>,
+    /// There was nothing to do. Others may have settled the request meanwhile.
+    unchanged: Vec<(Request, RequestOutcome)>,
+}
+
+impl Outcomes {
+    fn left(&mut self, request: Request, at: Option<Location>) {
+        let state = |at: Location| RequestOutcome::Left(at.state());
+        self.unchanged.push((request, at.map_or(RequestOutcome::NotFound, state)));
+    }
+}
+
+/// Retries jobs, and tells in which lanes they wait. Those that can't be retried are located, to say why.
+async fn retry<T: Transaction>(
+    tx: &mut T,
+    retries: Vec<Request>,
+    outcomes: &mut Outcomes,
+) -> Result<Vec<LaneId>, Stop> {
+    let KeysTaken { moved, conflicts, lost: _ } =
+        retry_jobs(tx, retries.iter().map(|request| request.job)).await?;
+    let conflict = |of: &Request| conflicts.iter().find(|conflict| conflict.job == of.job);
+    let (taken, retries) = retries.into_iter().partition::<Vec<_>, _>(|r| conflict(r).is_some());
+    // While it isn't decided who has the key, the request waits.
+    let is_held = |of: &Request| conflict(of).is_some_and(|conflict| conflict.holder.is_some());
+    let taken = taken.into_iter().filter(is_held);
+    outcomes.unchanged.extend(taken.map(|request| (request, RequestOutcome::KeyTaken)));
+    let retried: BTreeSet<JobId> = moved.iter().map(|(job, _)| *job).collect();
+    let lanes: BTreeSet<LaneId> = moved.into_iter().map(|(_, lane)| lane).collect();
+    let (done, left) = retries.into_iter().partition::<Vec<_>, _>(|r| retried.contains(&r.job));
+    outcomes.changed.extend(done.into_iter().map(|request| (request, RequestOutcome::Retried)));
+    let located = tx.ask(left.iter().map(|r| LocateJob { job: r.job }).collect::<Vec<_>>()).await?;
+    left.into_iter().zip(located).for_each(|(request, at)| outcomes.left(request, at));
+    Ok(lanes.into_iter().collect())
+}
+
+/// Cancels jobs wherever they are. Those that moved meanwhile have no outcome, and are looked at again. While there are jobs that run, the
+/// others have to wait: so no transaction has locks of lanes and fences.
+async fn cancel<T: Transaction>(
+    tx: &mut T,
+    cancels: Vec<(Request, Span)>,
+    outcomes: &mut Outcomes,
+) -> Result<(), Stop> {
+    let look: Vec<_> = cancels.iter().map(|(request, _)| LocateJob { job: request.job }).collect();
+    let (mut ready, mut deferred, mut running) = (Vec::new(), Vec::new(), Vec::new());
+    for ((request, grace), at) in cancels.iter().zip(tx.ask(look).await?) {
+        match at {
+            Some(at @ Location::Ready(_)) => ready.push(at),
+            Some(Location::Deferred { .. }) => deferred.push(CancelDeferred { job: request.job }),
+            Some(Location::Running(_)) => running.push((request.job, *grace)),
+            None | Some(Location::Compact(_) | Location::Terminal { .. }) => {
+                outcomes.left(*request, at);
+            }
+        }
+    }
+    let mut ends = BTreeMap::new();
+    if let Some((_, grace)) = running.first().copied() {
+        let alike = running.iter().filter(|(_, other)| *other == grace);
+        let request = RequestCancels { jobs: alike.map(|(job, _)| *job).collect(), grace };
+        let asked = within_another(tx, request).await?;
+        ends.extend(asked.iter().map(|asked| (asked.receipt.job, RequestOutcome::Stopping)));
+    } else {
+        let cancelled = RequestOutcome::Left(JobState::Cancelled);
+        for lane in CancelReady::in_each_lane(ready) {
+            let jobs = within_another(tx, lane.unless_busy()).await?;
+            ends.extend(jobs.into_iter().map(|job| (job, cancelled)));
+        }
+        let moved = tx.ask(deferred).await?;
+        ends.extend(moved.into_iter().flatten().map(|(job, _)| (job, cancelled)));
+    }
+    let ended = |(request, _): (Request, Span)| Some((request, *ends.get(&request.job)?));
+    outcomes.changed.extend(cancels.into_iter().filter_map(ended));
+    Ok(())
+}
+
+/// Runs an operation as a part of another one's transaction, which commits later. One that ends early has changed nothing.
+async fn within_another<T: Transaction, O: Operation>(
+    tx: &mut T,
+    operation: O,
+) -> Result<O::Outcome, Stop> {
+    match operation.run(&mut Part(tx)).await {
+        Ok(outcome) | Err(End::With(outcome)) => Ok(outcome),
+        Err(End::Stop(stop)) => Err(stop),
+    }
+}
+
+/// A transaction that goes on after the operation that runs in it.
+struct Part<'a, T>(&'a mut T);
+
+impl<T: Transaction> Transaction for Part<'_, T> {
+    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
+        self.0.flush(steps, false).await
+    }
+}
+
+/// Ends those of a worker's new attempts whose jobs are to be cancelled, before their handlers begin. For a claim that found
+/// requests waiting. The outcome has these attempts.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CancelClaimed {
+    /// The attempts of the claim.
+    pub receipts: Vec<Receipt>,
+}
+
+impl Operation for CancelClaimed {
+    type Outcome = Vec<Receipt>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Vec<Receipt>> {
+        let Self { receipts } = self;
+        let of = receipts.iter().map(|receipt| receipt.job).collect();
+        let find = FindRequests { of, after: RequestId(0), limit: i64::MAX };
+        // In this order: the leader makes a request to cancel an attempt of one that waits, in one transaction. One that is no
+        // longer found by the first step is found by the second.
+        let find = (WaitBriefly, find, FindCancels { receipts: receipts.clone() });
+        let ((), waiting, requested) = tx.ask(find).await?;
+        let cancels = waiting.iter().filter(|request| request.asked != Asked::Retry);
+        let asked = requested.iter().map(|request| request.receipt.job);
+        let jobs: BTreeSet<JobId> = cancels.map(|request| request.job).chain(asked).collect();
+        let cancelled: Vec<Receipt> =
+            receipts.into_iter().filter(|receipt| jobs.contains(&receipt.job)).collect();
+        if cancelled.is_empty() {
+            return Err(End::With(cancelled));
+        }
+        let ((), _, closed, _) = tx.ask(close_cancelled(&cancelled, NEVER_BEGUN)).await?;
+        within("attempts ended beyond those named", len(&cancelled), len(&closed))?;
+        // An attempt that others have ended may be followed by another, which the request must still prevent.
+        let of = |request: &Request| {
+            cancelled.iter().any(|at| at.job == request.job && closed.contains(&at.id()))
+        };
+        let waiting = waiting.into_iter().filter(of).collect();
+        tx.last(SettleRequests { outcomes: up_to_cancel(waiting) }).await?;
+        Ok(cancelled)
+    }
+}
+
+/// The outcomes of the requests for jobs that are cancelled now: of each job its first cancel, and the retries before, which
+/// found nothing to do. Later ones are run as usual.
+fn up_to_cancel(waiting: Vec<Request>) -> Vec<(RequestId, RequestOutcome)> {
+    let mut first = BTreeMap::new();
+    for request in waiting.iter().filter(|request| request.asked != Asked::Retry) {
+        first.entry(request.job).or_insert(request.id);
+    }
+    let outcome = |request: Request| {
+        let cancel = *first.get(&request.job)?;
+        let state = if request.id == cancel { JobState::Cancelled } else { JobState::Running };
+        (request.id <= cancel).then_some((request.id, RequestOutcome::Left(state)))
+    };
+    waiting.into_iter().filter_map(outcome).collect()
+}

@@ -1,0 +1,487 @@
+//! Closes attempts as a worker does: success, failure, retry, and back into the lane.
+//!
+//! [`Finish`] closes a batch of finished attempts in at most three transactions: the compact path
+//! for the successes that it may store, one for the attempts that are handed back, and the general
+//! path for everything else and for what those two left. One job that isn't eligible takes only
+//! itself off the compact path (`R026-15`, H45).
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
+
+use crate::attempt::identity::ClaimId;
+use crate::ids::{BatchId, ReceiptId};
+use crate::job::{ClaimedJob, Ending, Exit, Receipt};
+use crate::json::keep_error_text;
+use crate::limits::ATTEMPTS_MAX;
+use crate::operation::books::{balance, len};
+use crate::operation::{Ended, Operation, Transaction, exchange};
+use crate::rules::{
+    AfterFailure, BodyTraits, after_failure, is_compact_eligible, jittered_backoff, turn_pause,
+    unsupported_pause,
+};
+use crate::step::ask::{
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress, PauseGroupsOf,
+};
+use crate::time::{Instant, Span};
+use crate::workflow::operations::{settle, watch};
+use crate::workflow::promise::{Settlement, Watch};
+
+/// An attempt whose handler has returned.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Finished {
+    /// The attempt.
+    pub receipt: Receipt,
+    /// Traits of its job's body, which decide the path.
+    pub traits: BodyTraits,
+    /// How it ended.
+    pub ending: Ending,
+    /// Whether its worker stopped it: the attempt is not counted, and `ending` is only for a job
+    /// that can't go back to its lane because its body is gone.
+    pub interrupted: bool,
+    /// Its progress as JSON text, for the next attempt if there is one.
+    pub progress: Option<String>,
+}
+
+/// Everything that one transaction stores when an attempt ends.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Outcome {
+    /// The attempt's ending.
+    pub end: Finished,
+    /// The time of its claim, which identifies the attempt across a failover.
+    pub claimed_at: Instant,
+    /// `None` for a job that uses neither promises nor group pauses.
+    pub effects: Option<Box<Effects>>,
+}
+
+/// What an outcome changes besides its own job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Effects {
+    /// The result of a success.
+    pub settlement: Option<Settlement>,
+    /// The promise that a suspended job waits for.
+    pub watch: Option<Watch>,
+    /// Whether a tracked job has failed or was cancelled, which the database settles by itself.
+    pub settles_failure: bool,
+    /// How long the job's group is paused.
+    pub pause: Option<Span>,
+}
+
+impl Outcome {
+    /// The plan that stores this outcome alone.
+    #[must_use]
+    pub fn into_finish(self) -> Finish {
+        let receipt = self.end.receipt;
+        Finish::new(alloc::vec![self.end])
+            .of_claims([ClaimId::new(receipt.batch, self.claimed_at)])
+            .with_effects(Vec::from_iter(self.effects.map(|effects| (receipt, *effects))))
+    }
+}
+
+impl Effects {
+    pub(crate) const fn appends_wake_up(&self) -> bool {
+        self.settlement.is_some() || self.watch.is_some() || self.settles_failure
+    }
+}
+
+/// Why a job is put off that waits until another one with its unique key has ended.
+pub const OUT_OF_TURN: &str = "another job with its unique key runs";
+
+impl Finished {
+    /// The first path to try (`R026-15`).
+    #[must_use]
+    pub fn path(&self) -> Path {
+        if self.interrupted {
+            Path::HandBack
+        } else if self.ending == Ending::Completed && is_compact_eligible(self.traits) {
+            Path::Compact
+        } else {
+            Path::General
+        }
+    }
+
+    const fn ended(job: &ClaimedJob, ending: Ending) -> Self {
+        let (receipt, traits) = (job.receipt, job.traits);
+        Self { receipt, traits, ending, interrupted: false, progress: None }
+    }
+
+    /// A success.
+    #[must_use]
+    pub const fn completed(job: &ClaimedJob) -> Self {
+        Self::ended(job, Ending::Completed)
+    }
+
+    /// A failure: retried after `delay`, or after the jittered backoff if there is none, until the
+    /// job's attempts are used up (H18, H20). `error` may be any bytes: it is made storable.
+    #[must_use]
+    pub fn failed(job: &ClaimedJob, error: &[u8], delay: Option<Span>) -> Self {
+        let error = keep_error_text(error);
+        let delay = delay.unwrap_or_else(|| jittered_backoff(job.receipt.job, job.attempt));
+        let ending = match after_failure(job.attempt, job.max_attempts, Some(delay)) {
+            AfterFailure::Retry(delay) => Ending::Retry { error, delay },
+            AfterFailure::Terminal => Ending::Failed { error },
+        };
+        Self::ended(job, ending)
+    }
+
+    /// A failure that is not retried.
+    #[must_use]
+    pub fn failed_for_good(job: &ClaimedJob, error: &[u8]) -> Self {
+        Self::ended(job, Ending::Failed { error: keep_error_text(error) })
+    }
+
+    /// An attempt of a job that was cancelled meanwhile. `error` may be any bytes: it says how the
+    /// attempt ended.
+    #[must_use]
+    pub fn cancelled(job: &ClaimedJob, error: &[u8]) -> Self {
+        Self::ended(job, Ending::Cancelled { error: keep_error_text(error) })
+    }
+
+    /// A job that its handler puts off.
+    #[must_use]
+    pub const fn snoozed(job: &ClaimedJob, delay: Span) -> Self {
+        Self::ended(job, Ending::Snooze { why: None, times: 1, delay })
+    }
+
+    /// A job that waits until another one with its unique key has ended, for the `times`-th time in a row.
+    #[must_use]
+    pub fn out_of_turn(job: &ClaimedJob, times: u32) -> Self {
+        let (why, delay) = (Some(OUT_OF_TURN.into()), turn_pause(times));
+        Self::ended(job, Ending::Snooze { why, times, delay })
+    }
+
+    /// A job that waits for the producers of its unique key to commit, for the `times`-th time in a row.
+    #[must_use]
+    pub fn awaits_producers(job: &ClaimedJob, times: u32) -> Self {
+        let (why, delay) = (Some(crate::ops::AWAITS_PRODUCERS.into()), turn_pause(1));
+        Self::ended(job, Ending::Snooze { why, times, delay })
+    }
+
+    /// A job that its worker process can't run because of `why`, for the `times`-th time in a row:
+    /// it is put off, or fails once this has lasted for `limit` (`rules::unsupported_pause`).
+    #[must_use]
+    pub fn unsupported(job: &ClaimedJob, why: &str, times: u32, limit: Span) -> Self {
+        let ending = match unsupported_pause(times, limit) {
+            Some(delay) => {
+                Ending::Snooze { why: Some(keep_error_text(why.as_bytes())), times, delay }
+            }
+            None => {
+                let error =
+                    format!("no worker could run it for {} h: {why}", limit.whole_secs() / 3600);
+                Ending::Failed { error: keep_error_text(error.as_bytes()) }
+            }
+        };
+        Self::ended(job, ending)
+    }
+
+    /// An attempt that its worker hands back because it shuts down (H60). The job is back in its
+    /// lane at once; the attempt is not counted and leaves no error, so that shutdowns can't use up
+    /// a job's attempts. Only the job's run lease, which counts every claim, shows the attempt.
+    /// `why` is kept only for a job whose body is gone and which therefore can't go on.
+    #[must_use]
+    pub fn handed_back(job: &ClaimedJob, why: &str) -> Self {
+        let error = keep_error_text(why.as_bytes());
+        let ending = if job.attempt.0 < ATTEMPTS_MAX {
+            Ending::Retry { error, delay: Span::ZERO }
+        } else {
+            Ending::Failed { error }
+        };
+        Self { interrupted: true, ..Self::ended(job, ending) }
+    }
+}
+
+/// The path on which an attempt is closed (`R026-27`, `R026-29`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Path {
+    /// Successes, stored as one row for a group.
+    Compact,
+    /// Back into the lane, with nothing stored.
+    HandBack,
+    /// Any ending, stored as one row for each job.
+    General,
+}
+
+/// Closes attempts on one path, in one transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Close {
+    path: Path,
+    exits: Vec<Exit>,
+    receipts: Vec<Receipt>,
+    progress: Vec<(Receipt, Option<String>)>,
+    claims: Vec<ClaimId>,
+    settlements: Vec<(Receipt, Settlement)>,
+    watches: Vec<(Receipt, Watch)>,
+    pauses: Vec<(Receipt, Span)>,
+}
+
+/// The result of closing attempts.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Closed {
+    /// The path that was taken.
+    pub path: Path,
+    /// The attempts that were closed, ascending.
+    pub closed: Vec<ReceiptId>,
+    /// The other attempts, ascending: on the general path the stale ones (H15), on the two other
+    /// paths those that the general path must handle (`R026-28`, `R026-29`).
+    pub left: Vec<Receipt>,
+}
+
+impl Close {
+    /// Closes these attempts as successes on the compact path. An attempt named twice is closed
+    /// once (H14).
+    #[must_use]
+    pub fn compact(receipts: Vec<Receipt>) -> Self {
+        Self::all_alike(Path::Compact, receipts)
+    }
+
+    /// Gives the jobs of these attempts back to their lanes, the attempts not counted. An attempt
+    /// named twice is closed once.
+    #[must_use]
+    pub(crate) fn hand_back(receipts: Vec<Receipt>) -> Self {
+        Self::all_alike(Path::HandBack, receipts)
+    }
+
+    fn all_alike(path: Path, mut receipts: Vec<Receipt>) -> Self {
+        receipts.sort_by_key(Receipt::id);
+        receipts.dedup_by_key(|r| r.id());
+        Self::of(path, Vec::new(), receipts)
+    }
+
+    fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
+        let (progress, claims, settlements, watches, pauses) = Default::default();
+        Self { path, exits, receipts, progress, claims, settlements, watches, pauses }
+    }
+
+    /// Whether this closes the attempt.
+    #[must_use]
+    pub fn names(&self, receipt: &Receipt) -> bool {
+        self.receipts.binary_search_by_key(&receipt.id(), Receipt::id).is_ok()
+    }
+
+    /// Also stores the results of successes and the watches of suspensions, for those attempts that it closes. If there
+    /// are any, this takes a second flush.
+    #[must_use]
+    pub fn with_promises(
+        self,
+        settlements: Vec<(Receipt, Settlement)>,
+        watches: Vec<(Receipt, Watch)>,
+    ) -> Self {
+        Self { settlements, watches, ..self }
+    }
+
+    /// Also pauses the groups of those of these attempts that it closes. If there are any, this takes a second flush.
+    #[must_use]
+    pub fn pausing_groups(self, pauses: Vec<(Receipt, Span)>) -> Self {
+        Self { pauses, ..self }
+    }
+
+    /// The path that these attempts take.
+    #[must_use]
+    pub const fn path(&self) -> Path {
+        self.path
+    }
+
+    /// Closes these attempts on the general path. Of an attempt named twice, the first ending holds.
+    #[must_use]
+    pub fn general(mut exits: Vec<Exit>) -> Self {
+        exits.sort_by_key(|e| e.receipt.id());
+        exits.dedup_by_key(|e| e.receipt.id());
+        let receipts = exits.iter().map(|e| e.receipt).collect();
+        Self::of(Path::General, exits, receipts)
+    }
+
+    /// Leaves this progress to the next attempts.
+    fn leaving(self, progress: &[(Receipt, Option<String>)]) -> Self {
+        Self { progress: progress.to_vec(), ..self }
+    }
+}
+
+fn of_closed<T>(closed: &BTreeSet<ReceiptId>, all: Vec<(Receipt, T)>) -> Vec<T> {
+    all.into_iter()
+        .filter(|(receipt, _)| closed.contains(&receipt.id()))
+        .map(|(_, it)| it)
+        .collect()
+}
+
+impl Operation for Close {
+    type Outcome = Closed;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
+        let Self { path, exits, receipts, progress, claims, settlements, watches, pauses } = self;
+        let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
+        if batches.is_empty() {
+            return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
+        }
+        let batches = Vec::from_iter(batches);
+        let fence = if claims.is_empty() {
+            (Some(Fence { batches }), None)
+        } else {
+            (None, Some(FenceClaims { batches, claims }))
+        };
+        let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
+        let commits = settlements.is_empty() && watches.is_empty() && pauses.is_empty();
+        let closed = match path {
+            Path::Compact => {
+                let complete = CompleteCompact { receipts: receipts.clone() };
+                exchange(tx, (fence, complete), commits).await?.1
+            }
+            Path::HandBack => {
+                let hand_back = HandBack { receipts: receipts.clone() };
+                exchange(tx, (fence, leave, hand_back), commits).await?.2
+            }
+            Path::General => {
+                exchange(tx, (fence, leave, CloseAttempts { exits }), commits).await?.2
+            }
+        };
+        let ids: BTreeSet<ReceiptId> = closed.iter().copied().collect();
+        let left: Vec<_> = receipts.iter().filter(|r| !ids.contains(&r.id())).copied().collect();
+        let both = len(&closed) + len(&left);
+        balance("attempts closed and left, of those named", len(&receipts), both)?;
+        if !commits {
+            let pauses = pauses.into_iter().map(|(receipt, span)| (receipt.id(), span));
+            let attempts: Vec<_> = pauses.filter(|(id, _)| ids.contains(id)).collect();
+            let pause = (!attempts.is_empty()).then_some(PauseGroupsOf { attempts });
+            tx.last((settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)), pause))
+                .await?;
+        }
+        Ok(Closed { path, closed, left })
+    }
+}
+
+/// Closes a batch of finished attempts, a transaction at a time. Run each machine that
+/// [`Finish::next`] gives and pass its outcome to [`Finish::take`]; a machine that was refused or
+/// lost is given again.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Finish {
+    compact: Vec<Receipt>,
+    /// Attempts to hand back; each with its ending in case that isn't possible.
+    interrupted: Vec<Exit>,
+    general: Vec<Exit>,
+    progress: Vec<(Receipt, Option<String>)>,
+    claims: Vec<ClaimId>,
+    effects: Vec<(Receipt, Effects)>,
+    outcome: FinishOutcome,
+}
+
+/// The result of closing a batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct FinishOutcome {
+    /// Attempts that were closed as requested, including those that were handed back.
+    pub closed: Vec<ReceiptId>,
+    /// Attempts that were no longer open: rescued, cancelled, or closed before (H15). An attempt
+    /// that the batch named twice is here for its second ending (H14).
+    pub stale: Vec<ReceiptId>,
+    /// Attempts that the compact or the hand-back path left to the general one, which was not
+    /// taken.
+    pub left: Vec<ReceiptId>,
+}
+
+impl Finish {
+    /// Gives each attempt its path (`R026-15`). Of an attempt named twice, the first ending holds.
+    #[must_use]
+    pub fn new(batch: Vec<Finished>) -> Self {
+        Self::on_paths(batch.into_iter().map(|attempt| (attempt.path(), attempt)).collect())
+    }
+
+    /// As [`Finish::new`], with a path for each attempt: [`Finished::path`], or the general one for
+    /// attempts left to it.
+    #[must_use]
+    pub fn on_paths(batch: Vec<(Path, Finished)>) -> Self {
+        let mut plan = Self {
+            compact: Vec::with_capacity(batch.len()),
+            interrupted: Vec::new(),
+            general: Vec::new(),
+            progress: Vec::new(),
+            claims: Vec::new(),
+            effects: Vec::new(),
+            outcome: FinishOutcome::default(),
+        };
+        let mut seen = BTreeSet::new();
+        for (path, Finished { receipt, ending, progress, .. }) in batch {
+            if !seen.insert(receipt.id()) {
+                plan.outcome.stale.push(receipt.id());
+                continue;
+            }
+            if progress.is_some() && ending != Ending::Completed {
+                plan.progress.push((receipt, progress));
+            }
+            match path {
+                Path::Compact => plan.compact.push(receipt),
+                Path::HandBack => plan.interrupted.push(Exit { receipt, ending }),
+                Path::General => plan.general.push(Exit { receipt, ending }),
+            }
+        }
+        plan
+    }
+
+    /// Names the attempts' claims, one for each batch id. An outcome is then stale if a failover lost
+    /// its claim, even if another attempt has the same receipt. Without this, it ends that attempt.
+    #[must_use]
+    pub fn of_claims(self, claims: impl IntoIterator<Item = ClaimId>) -> Self {
+        Self { claims: claims.into_iter().collect(), ..self }
+    }
+
+    pub(crate) fn with_effects(self, effects: Vec<(Receipt, Effects)>) -> Self {
+        Self { effects, ..self }
+    }
+
+    /// The next transaction, if anything is left to do.
+    #[must_use]
+    pub fn next(&self) -> Option<Close> {
+        let mut close = Close { claims: self.claims.clone(), ..self.next_path()? };
+        for (receipt, effects) in &self.effects {
+            if close.names(receipt) {
+                close.settlements.extend(effects.settlement.clone().map(|it| (*receipt, it)));
+                close.watches.extend(effects.watch.clone().map(|it| (*receipt, it)));
+                close.pauses.extend(effects.pause.map(|it| (*receipt, it)));
+            }
+        }
+        Some(close)
+    }
+
+    fn next_path(&self) -> Option<Close> {
+        if !self.compact.is_empty() {
+            Some(Close::compact(self.compact.clone()))
+        } else if !self.interrupted.is_empty() {
+            let receipts = self.interrupted.iter().map(|exit| exit.receipt).collect();
+            Some(Close::hand_back(receipts).leaving(&self.progress))
+        } else if !self.general.is_empty() {
+            Some(Close::general(self.general.clone()).leaving(&self.progress))
+        } else {
+            None
+        }
+    }
+
+    /// Records the outcome of the machine that [`Finish::next`] gave.
+    pub fn take(&mut self, did: Closed) {
+        self.outcome.closed.extend(did.closed);
+        match did.path {
+            Path::Compact => {
+                self.compact.clear();
+                let success = |receipt| Exit { receipt, ending: Ending::Completed };
+                self.general.extend(did.left.into_iter().map(success));
+            }
+            Path::HandBack => {
+                let left = |exit: &Exit| did.left.contains(&exit.receipt);
+                self.general.extend(mem::take(&mut self.interrupted).into_iter().filter(left));
+            }
+            Path::General => {
+                self.general.clear();
+                self.outcome.stale.extend(did.left.iter().map(Receipt::id));
+            }
+        }
+    }
+
+    /// The result so far; complete once [`Finish::next`] has nothing more.
+    #[must_use]
+    pub fn into_outcome(mut self) -> FinishOutcome {
+        let only_general_left = self.compact.is_empty() && self.interrupted.is_empty();
+        if only_general_left {
+            self.outcome.left = self.general.iter().map(|exit| exit.receipt.id()).collect();
+        }
+        self.outcome
+    }
+}

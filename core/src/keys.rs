@@ -1,0 +1,5 @@
+//! Unique keys and idempotency tokens.
+
+pub(crate) mod enqueue;
+pub(crate) mod start;
+pub(crate) mod types;

@@ -1,0 +1,97 @@
+//! Changes the stored retention, and makes prunes respect it (`R032-18`).
+//!
+//! A prune reads the retention when it begins, and can then run for minutes. A change does not wait
+//! for that. Instead the prune locks the retention shortly before it truncates, reads it again, and
+//! rolls back if it has grown. So once a change has committed, no prune commits on a shorter value.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::job::SlotLoad;
+use crate::operation::{End, Ended, Operation, Transaction};
+use crate::ring::read::MeasureRings;
+use crate::ring::retention::StoredRetention;
+use crate::ring::{Ring, RingView};
+use crate::rules::Floor;
+use crate::step::ask::{LockRetention, ReadRetention, StoreRetention};
+
+/// How long a change waits for a prune that is truncating.
+const CHANGE_WAITS_MS: u32 = 2_000;
+
+/// Changes the stored retention, in whole seconds, and returns the new values.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ChangeRetention {
+    to: StoredRetention,
+    /// The ring whose value is replaced. `None`: values are only raised.
+    replaces: Option<Ring>,
+}
+
+impl ChangeRetention {
+    /// Stores each value of `to`, unless a longer one is stored.
+    #[must_use]
+    pub const fn raise(to: StoredRetention) -> Self {
+        Self { to, replaces: None }
+    }
+
+    /// Replaces the retention of failed jobs; `None` removes it.
+    #[must_use]
+    pub const fn set_failed(failed: Option<Duration>) -> Self {
+        Self { to: StoredRetention { failed, dead_letter: None }, replaces: Some(Ring::Queue) }
+    }
+
+    /// Replaces the retention of dead letters; `None` removes it.
+    #[must_use]
+    pub const fn set_dead_letter(dead_letter: Option<Duration>) -> Self {
+        Self { to: StoredRetention { failed: None, dead_letter }, replaces: Some(Ring::DeadLetter) }
+    }
+
+    fn step(&self, ring: Ring) -> Option<StoreRetention> {
+        let span = self.to.of(ring).map(|to| Floor::new(to.into()).span());
+        let only_raises = self.replaces != Some(ring);
+        let dead_letters = ring == Ring::DeadLetter;
+        (span.is_some() || !only_raises).then_some(StoreRetention {
+            dead_letters,
+            span,
+            only_raises,
+        })
+    }
+}
+
+impl Operation for ChangeRetention {
+    type Outcome = StoredRetention;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<StoredRetention> {
+        let lock = LockRetention { timeout_ms: CHANGE_WAITS_MS };
+        let (failed, dead_letter) = (self.step(Ring::Queue), self.step(Ring::DeadLetter));
+        let (_, _, _, stored) = tx.last((lock, failed, dead_letter, ReadRetention)).await?;
+        Ok(stored)
+    }
+}
+
+/// Runs [`MeasureRings`] with floors that are at least the stored retention, and also returns that.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct MeasureRetained(MeasureRings);
+
+impl MeasureRetained {
+    /// Measures as `own` does where no longer retention is stored.
+    #[must_use]
+    pub const fn new(own: MeasureRings) -> Self {
+        Self(own)
+    }
+}
+
+impl Operation for MeasureRetained {
+    type Outcome = (StoredRetention, Vec<(RingView, Vec<SlotLoad>)>);
+
+    async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<Self::Outcome> {
+        let stored = tx.ask(ReadRetention).await?;
+        for (ring, floor) in &mut self.0.rings {
+            *floor = stored.floor(*ring, *floor);
+        }
+        match self.0.run(tx).await {
+            Ok(rings) => Ok((stored, rings)),
+            Err(End::With(rings)) => Err(End::With((stored, rings))),
+            Err(End::Stop(stop)) => Err(End::Stop(stop)),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! A request to prune: its options, the slot that it chooses, and the locks that it takes.
+
+use alloc::vec;
+use alloc::vec::Vec;
+use core::num::NonZeroU32;
+
+use super::outcome::{PruneOutcome, held_by_waiting};
+use crate::job::WaitingJobs;
+use crate::limits::LOCK_TIMEOUT_MS;
+use crate::ring::retention::StoredRetention;
+use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
+use crate::rules::{Cutoff, Floor};
+use crate::step::Gate;
+use crate::step::ask::{
+    Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureWaiting, ReadRetention,
+};
+
+/// The default wait for an exclusive lock; never zero, which PostgreSQL takes for "for ever".
+const LOCK_TIMEOUT_DEFAULT: NonZeroU32 = NonZeroU32::new(LOCK_TIMEOUT_MS).expect("not zero");
+
+/// Prunes one slot of one ring.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Prune {
+    pub(super) ring: Ring,
+    slot: Option<Slot>,
+    pub(super) floor: Floor,
+    timeout_ms: NonZeroU32,
+    takes_waiting: bool,
+    pub(super) takes_receipts: bool,
+    pub(super) uses_stored: bool,
+}
+
+/// The slot to prune, and the state of the ring when its lock was taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Victim {
+    pub(super) segment: Segment,
+    pub(super) to: Segment,
+    pub(super) cutoff: Option<Cutoff>,
+}
+
+/// The locks that follow the ring's, in lock order.
+pub(super) struct Locks {
+    pub(super) slot: LockSlot,
+    pub(super) writers: ExcludeWriters,
+    pub(super) retention: LockRetention,
+    pub(super) everyone: Exclude,
+}
+
+impl Prune {
+    /// Prunes the oldest sealed slot of `ring` (`R032-01`). Failures younger than `floor` are carried;
+    /// the lease and the claim ring hold none.
+    #[must_use]
+    pub const fn oldest(ring: Ring, floor: Floor) -> Self {
+        let timeout_ms = LOCK_TIMEOUT_DEFAULT;
+        let (takes_waiting, takes_receipts, uses_stored) = (false, false, false);
+        Self { ring, slot: None, floor, timeout_ms, takes_waiting, takes_receipts, uses_stored }
+    }
+
+    /// Prunes `slot`, for when the oldest one is held (law 7).
+    #[must_use]
+    pub const fn slot(ring: Ring, slot: Slot, floor: Floor) -> Self {
+        let mut one = Self::oldest(ring, floor);
+        one.slot = Some(slot);
+        one
+    }
+
+    /// Waits `timeout_ms` at most for each lock on the slot's children.
+    #[must_use]
+    pub const fn waiting(mut self, timeout_ms: NonZeroU32) -> Self {
+        self.timeout_ms = timeout_ms;
+        self
+    }
+
+    /// Also moves waiting jobs to the open segment, if they are no more than
+    /// [`WAITING_CARRIED_MAX`](crate::limits::WAITING_CARRIED_MAX). For the queue ring, when it
+    /// needs the slot: the same jobs may be copied again when the ring has turned.
+    ///
+    /// Each job is appended to the open segment under its own position, and the slot truncated, in
+    /// one transaction. So readers find the job in exactly one place, and no claimer's window
+    /// becomes wrong (docs/VISIBILITY.md, section 10).
+    #[must_use]
+    pub const fn with_waiting(mut self) -> Self {
+        self.takes_waiting = true;
+        self
+    }
+
+    /// Also carries open receipts to the open slot, if the installation is activated and they are no more than
+    /// [`RECEIPTS_CARRIED_MAX`](crate::limits::RECEIPTS_CARRIED_MAX). For the claim ring, when it needs the slot.
+    #[must_use]
+    pub const fn with_receipts(mut self) -> Self {
+        self.takes_receipts = true;
+        self
+    }
+
+    /// Uses the stored retention if it is longer than the floor, even if it is raised meanwhile.
+    #[must_use]
+    pub const fn with_stored_retention(mut self) -> Self {
+        self.uses_stored = matches!(self.ring, Ring::Queue | Ring::DeadLetter);
+        self
+    }
+
+    pub(super) fn read_stored(&self) -> Option<ReadRetention> {
+        self.uses_stored.then_some(ReadRetention)
+    }
+
+    pub(super) fn adopt(&mut self, stored: Option<StoredRetention>) {
+        self.floor = stored.unwrap_or_default().floor(self.ring, self.floor);
+    }
+
+    /// The gates that must be free in `slot`, in the order of a job's life. Each gate has a
+    /// snapshot of its own, and claims go on between them: a job that moves on is found by the next
+    /// gate only if that is the gate of its new state
+    /// (`Mutation::GatesSwapped` in the explorer).
+    pub(super) fn gates(&self, slot: Slot) -> Vec<Gate> {
+        match self.ring {
+            Ring::Queue if self.takes_waiting => {
+                vec![Gate::OpenReceipts(slot), Gate::ActiveLeases(slot)]
+            }
+            Ring::Queue => {
+                vec![Gate::PendingReady(slot), Gate::OpenReceipts(slot), Gate::ActiveLeases(slot)]
+            }
+            Ring::Lease => vec![Gate::HeldLeases(slot)],
+            Ring::Claim => vec![Gate::OpenClaims(slot)],
+            Ring::DeadLetter => vec![],
+        }
+    }
+
+    /// Chooses the slot to prune, or gives the outcome if there is none.
+    pub(super) fn choose(&self, view: &RingView) -> Result<Victim, PruneOutcome> {
+        let chosen = match self.slot {
+            None => view.sealed_oldest_first().first().copied().ok_or(PruneOutcome::Noop)?,
+            Some(slot) => {
+                let found = view.slot(slot).copied();
+                let sealed = found.filter(|s| s.state == SlotState::Sealed);
+                let state = found.map(|s| s.state);
+                sealed.ok_or(PruneOutcome::NotSealed { slot, state })?
+            }
+        };
+        let cutoff = self.floor.cutoff(view.now);
+        Ok(Victim { segment: chosen.segment(), to: view.current, cutoff })
+    }
+
+    pub(super) const fn has_history(&self) -> bool {
+        matches!(self.ring, Ring::Queue | Ring::DeadLetter)
+    }
+
+    pub(super) const fn locks(&self, slot: Slot) -> Locks {
+        let (ring, timeout_ms) = (self.ring, self.timeout_ms.get());
+        Locks {
+            slot: LockSlot { ring, slot },
+            writers: ExcludeWriters { slot, timeout_ms },
+            retention: LockRetention { timeout_ms },
+            everyone: Exclude { ring, slot, timeout_ms },
+        }
+    }
+
+    /// Measures the waiting jobs, if this prune may move them.
+    pub(super) fn measure(&self, slot: Slot) -> Option<MeasureWaiting> {
+        (self.takes_waiting && self.ring == Ring::Queue).then_some(MeasureWaiting { slot })
+    }
+
+    /// Fails if the slot has waiting jobs that this prune may not move.
+    pub(super) fn may_move(
+        &self,
+        slot: Slot,
+        waiting: Option<&WaitingJobs>,
+    ) -> Result<(), PruneOutcome> {
+        match waiting {
+            Some(jobs) if self.measure(slot).is_none() || !jobs.are_few() => {
+                Err(held_by_waiting(slot, jobs.position.0))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}

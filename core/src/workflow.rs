@@ -1,0 +1,4 @@
+//! Results, signals, steps, dependencies and batches (docs/internals/promises.md).
+
+pub(crate) mod operations;
+pub mod promise;

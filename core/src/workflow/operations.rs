@@ -1,0 +1,236 @@
+//! Writes promises, serves wake-ups, and sweeps expired promises (docs/internals/promises.md).
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::attempt::identity::AttemptId;
+use crate::enqueue::append::lanes_of;
+use crate::fault::UserError;
+use crate::ids::{JobId, LaneId, RunLease, WorkerId};
+use crate::limits::{PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
+use crate::operation::books::len;
+use crate::operation::{End, Ended, Operation, Transaction, unexpected};
+use crate::step::ask::{
+    AppendWakeUp, DropWatches, ExpirePromises, FenceClaimedAttempt, FindOpenNeeds, HoldAttempt,
+    LockDuePromises, LockWatches, PostponeReviews, ReadJournal, ResumeJobs, SettleJobs,
+    StoreWatches, TakeWakeUps, TrackJobs, WaitBriefly, WritePromise,
+};
+use crate::time::Instant;
+use crate::workflow::promise::{Entry, Promise, Review, Settlement, Tracking, Watch};
+
+/// The lane number under which wake-ups are announced. No lane has it.
+pub const WAKE_UP_LANE: LaneId = LaneId(0);
+
+/// Stores watches with the wake-up that they need. Whichever of a watch and its promise commits last, its wake-up sees both.
+pub(crate) fn watch(watches: Vec<Watch>) -> Option<(StoreWatches, AppendWakeUp)> {
+    let jobs = Vec::from_iter(watches.iter().map(|watch| watch.on_job).collect::<BTreeSet<_>>());
+    (!watches.is_empty()).then_some((StoreWatches { watches }, AppendWakeUp { jobs }))
+}
+
+pub(crate) fn settle(settlements: Vec<Settlement>) -> Option<SettleJobs> {
+    (!settlements.is_empty()).then_some(SettleJobs { settlements })
+}
+
+/// Writes a promise of an open attempt, and reads what is stored under its name: an earlier write wins.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Record {
+    attempt: AttemptId,
+    entry: Entry,
+    members: Option<Box<Tracking>>,
+    in_handlers_transaction: Option<WorkerId>,
+}
+
+/// The result of [`Record`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Recorded {
+    /// Whether this operation created the promise.
+    pub is_new: bool,
+    /// The database's clock.
+    pub now: Instant,
+    /// The promise as it is stored.
+    pub promise: Promise,
+    /// If the entry registers the job, all its other promises.
+    pub others: Vec<Promise>,
+}
+
+impl Record {
+    /// Writes `entry` in a transaction of its own.
+    #[must_use]
+    pub const fn new(attempt: AttemptId, entry: Entry) -> Self {
+        Self { attempt, entry, members: None, in_handlers_transaction: None }
+    }
+
+    /// Also adds members to a batch, unless the entry exists.
+    #[must_use]
+    pub fn adding(self, members: Tracking) -> Self {
+        Self { members: Some(Box::new(members)), ..self }
+    }
+
+    /// Runs as the last part of a handler's transaction, as [`CommitAttempt`](crate::ops::CommitAttempt) does. That transaction
+    /// must be rolled back unless the promise is new.
+    #[must_use]
+    pub const fn ending(mut self, worker: WorkerId) -> Self {
+        self.in_handlers_transaction = Some(worker);
+        self
+    }
+}
+
+impl Operation for Record {
+    type Outcome = Result<Recorded, UserError>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let Self { attempt, entry, members, in_handlers_transaction: worker } = self;
+        let (receipt, name) = (attempt.receipt, entry.name.clone());
+        // The fence comes last, so that others don't wait while members are stored.
+        let added = tx.ask(members.map(|tracking| TrackJobs { tracking })).await?;
+        let lock = match worker {
+            Some(worker) => (None, Some(FenceClaimedAttempt { attempt, worker: Some(worker) })),
+            None => (Some(HoldAttempt { receipt }), None),
+        };
+        let read = ReadJournal { job: receipt.job, name: (!name.is_empty()).then(|| name.clone()) };
+        let all = (lock, WritePromise { attempt, entry }, read);
+        let (_, written, (now, mut others)) =
+            if added.is_some() { tx.ask(all).await? } else { tx.last(all).await? };
+        let is_new = match written {
+            Ok(is_new) => is_new,
+            Err(error) if added.is_some() => return Err(End::With(Err(error))),
+            Err(error) => return Ok(Err(error)),
+        };
+        let stored = others.iter().position(|promise| promise.name == name).zip(now);
+        let (place, now) = stored.ok_or_else(|| unexpected("ReadJournal", None))?;
+        let recorded = Recorded { is_new, now, promise: others.remove(place), others };
+        match added {
+            Some(_) if !is_new => Err(End::With(Ok(recorded))),
+            Some(Err(error)) => Err(End::With(Err(error))),
+            Some(Ok(_)) | None => Ok(Ok(recorded)),
+        }
+    }
+}
+
+/// Serves wake-ups: each watch on a settled promise moves to the next unsettled need, or else its job is promoted or its
+/// batch finishes. Deleting the wake-ups commits with that, so none is lost or served twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ServeWakeUps {
+    wake_ups: i64,
+    watches: i64,
+}
+
+/// The result of [`ServeWakeUps`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Served {
+    /// Whether there was a wake-up. If so, serve again: this operation may have left or appended some.
+    pub found: bool,
+    /// Whether locks held watches back, and no other watch was due. Pause before serving again.
+    pub is_held_back: bool,
+    /// The promoted jobs.
+    pub resumed: Vec<JobId>,
+    /// Their lanes.
+    pub lanes: Vec<LaneId>,
+}
+
+impl Default for ServeWakeUps {
+    fn default() -> Self {
+        Self { wake_ups: 256, watches: 1_000 }
+    }
+}
+
+impl Operation for ServeWakeUps {
+    type Outcome = Served;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Served> {
+        let ((), on) = tx.ask((WaitBriefly, TakeWakeUps { limit: self.wake_ups })).await?;
+        if on.is_empty() {
+            return Err(End::With(Served::default()));
+        }
+        let locked = tx.ask(LockWatches { on: on.clone(), limit: self.watches }).await?;
+        let mut again = BTreeSet::new();
+        if len(&locked) == self.watches {
+            again.extend(on);
+        }
+        let (free, busy): (Vec<_>, Vec<_>) = locked.into_iter().partition(|(_, is_free)| *is_free);
+        let after: Vec<_> = free.iter().map(|(watch, _)| (watch.job, watch.on_job)).collect();
+        let open = tx.ask((!after.is_empty()).then_some(FindOpenNeeds { after })).await?;
+        let open: BTreeMap<_, _> = open.into_iter().flatten().collect();
+
+        let (mut moved, mut ready) = (Vec::new(), Vec::new());
+        let (mut finished, mut done) = (Vec::new(), Vec::new());
+        for (watch, _) in free {
+            if let Some(need) = open.get(&watch.job) {
+                moved.push(Watch { on_job: *need, on_name: String::new(), ..watch });
+                continue;
+            }
+            done.push(watch.job);
+            match watch.run_lease {
+                Some(lease) => ready.push((watch.job, lease)),
+                None => finished.push(Settlement::completed(watch.job, RunLease(0), None)),
+            }
+        }
+        let has_advanced = !moved.is_empty() || !finished.is_empty();
+        let resume = (!ready.is_empty()).then_some(ResumeJobs { jobs: ready });
+        let drop = (!done.is_empty()).then_some(DropWatches { jobs: done });
+        let (_, _, resumed, missed) =
+            tx.ask((watch(moved), settle(finished), resume, drop)).await?;
+
+        let held_back =
+            busy.iter().map(|(watch, _)| watch.on_job).chain(missed.unwrap_or_default());
+        let held_back: Vec<_> = held_back.collect();
+        again.extend(&held_back);
+        tx.last((!again.is_empty()).then(|| AppendWakeUp { jobs: Vec::from_iter(again) })).await?;
+        let resumed = resumed.unwrap_or_default();
+        Ok(Served {
+            found: true,
+            is_held_back: !held_back.is_empty() && !has_advanced && resumed.is_empty(),
+            lanes: lanes_of(&resumed),
+            resumed: resumed.into_iter().map(|(job, _)| job).collect(),
+        })
+    }
+}
+
+/// Reviews a page of registrations: settles those whose job ended unnoticed, and deletes those past their retention. The
+/// outcome says whether more may be due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SweepPromises {
+    limit: i64,
+}
+
+impl Default for SweepPromises {
+    /// Locating a job can take a millisecond, and outcomes wait for the page's locks.
+    fn default() -> Self {
+        Self { limit: 100 }
+    }
+}
+
+impl Operation for SweepPromises {
+    type Outcome = bool;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
+        let ((), (now, due)) = tx.ask((WaitBriefly, LockDuePromises { limit: self.limit })).await?;
+        let Some(now) = now else { return Err(End::With(false)) };
+        let (mut settlements, mut jobs, mut until) = (Vec::new(), Vec::new(), Vec::new());
+        for promise in &due {
+            let next = match promise.review(now) {
+                Review::KeepUntil(at) => at,
+                Review::Settle(settlement) => {
+                    settlements.push(settlement);
+                    now.after(PROMISES_KEPT_FOR)
+                }
+                // The registration stays if another job needs it.
+                Review::Expire => {
+                    jobs.push(promise.job);
+                    now.after(PROMISE_CHECKED_EVERY)
+                }
+            };
+            until.push((promise.job, next));
+        }
+        let expire = (!jobs.is_empty()).then_some(ExpirePromises { jobs });
+        // Repairs a wake-up that was deleted by hand.
+        let jobs: Vec<_> = due.iter().filter_map(|promise| promise.watches).collect();
+        let wake_up = (!jobs.is_empty()).then_some(AppendWakeUp { jobs });
+        tx.last((settle(settlements), expire, wake_up, PostponeReviews { until })).await?;
+        Ok(len(&due) == self.limit)
+    }
+}

@@ -1,0 +1,415 @@
+//! Promises: the write-once outcomes behind results, signals, durable steps, dependencies and batches.
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
+
+use crate::fault::{Field, UserError};
+use crate::ids::{JobId, RunLease, Xid};
+use crate::job::NewJob;
+use crate::json;
+use crate::keys::types::{JobKey, Until};
+use crate::limits::{PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
+use crate::state::JobState;
+use crate::time::{Instant, Span};
+use crate::words::words;
+
+words! {
+    /// What a promise stands for.
+    #[non_exhaustive]
+    pub enum PromiseKind {
+        /// The outcome of a job.
+        Job = "job",
+        /// The end of a batch.
+        Batch = "batch",
+        /// A value that a job receives from outside.
+        Signal = "signal",
+        /// The value of a durable step.
+        Step = "step",
+        /// One job's wait for another job or a batch.
+        Wait = "wait",
+        /// A durable sleep.
+        Sleep = "sleep",
+    }
+}
+
+words! {
+    /// How a promise was settled.
+    #[non_exhaustive]
+    pub enum PromiseOutcome {
+        /// The job succeeded, the batch finished, the signal arrived or the step ran.
+        Completed = "completed",
+        /// The job failed permanently.
+        Failed = "failed",
+        /// The job or the batch was cancelled.
+        Cancelled = "cancelled",
+        /// The deadline passed first.
+        TimedOut = "timed_out",
+    }
+}
+
+words! {
+    /// The response to a signal. Only an accepted value is stored.
+    #[must_use = "the signal may have been rejected"]
+    #[non_exhaustive]
+    pub enum SignalOutcome {
+        /// The value is stored. The job receives it whether or not it is waiting yet, unless it has already ended.
+        Accepted = "accepted",
+        /// An earlier signal used this token.
+        Duplicate = "duplicate",
+        /// The job's wait has already timed out.
+        TimedOut = "timed_out",
+        /// No signal has this token, or it has expired.
+        UnknownToken = "unknown_token",
+    }
+}
+
+/// Identifies a tracked job or a batch, as text such as `job_42_9f86d081884c4d659a2feaa0c55ad015`.
+///
+/// The random part keeps a handle from naming another job when a failover reuses the id. A signal's token has the same form.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Handle {
+    job: JobId,
+    kind: PromiseKind,
+    secret: u128,
+}
+
+impl Handle {
+    /// The id of the job. A batch's id comes from the same sequence, but no job has it.
+    #[must_use]
+    pub const fn id(self) -> JobId {
+        self.job
+    }
+
+    /// Whether this names a job, a batch or a signal.
+    #[must_use]
+    pub const fn kind(self) -> PromiseKind {
+        self.kind
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (kind, rest) = text.split_once('_')?;
+        let (job, secret) = rest.split_once('_')?;
+        let (kind, secret) =
+            (PromiseKind::from_word(kind)?, u128::from_str_radix(secret, 16).ok()?);
+        let handle = Self { job: JobId(job.parse().ok().filter(|id| *id >= 0)?), kind, secret };
+        let has_handle =
+            matches!(kind, PromiseKind::Job | PromiseKind::Batch | PromiseKind::Signal);
+        // Number parsers also accept signs and other spellings.
+        (has_handle && handle.to_string() == text).then_some(handle)
+    }
+}
+
+impl fmt::Display for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}_{}_{:032x}", self.kind, self.job.0, self.secret)
+    }
+}
+
+/// Omits the random part, which must not reach logs.
+impl fmt::Debug for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Handle({} {})", self.kind, self.job)
+    }
+}
+
+impl FromStr for Handle {
+    type Err = UserError;
+
+    fn from_str(text: &str) -> Result<Self, UserError> {
+        Self::parse(text).ok_or(UserError::NotAHandle)
+    }
+}
+
+impl From<&Self> for Handle {
+    fn from(handle: &Self) -> Self {
+        *handle
+    }
+}
+
+#[cfg(feature = "serde")]
+impl serde::Serialize for Handle {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[cfg(feature = "serde")]
+impl<'de> serde::Deserialize<'de> for Handle {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+/// A stored promise.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct Promise {
+    /// The job or batch that owns it.
+    pub job: JobId,
+    /// The name that the handler gave it; empty for the owner's own outcome.
+    pub name: String,
+    /// What it stands for.
+    pub kind: PromiseKind,
+    /// The handle of a tracked job or a batch, or a signal's token.
+    pub handle: Option<Handle>,
+    /// `None` until it is settled.
+    pub outcome: Option<PromiseOutcome>,
+    /// The value as JSON text. For a job that failed or was cancelled, its last error as a JSON string.
+    pub value: Option<String>,
+    /// When the wait for it times out, once the wait has begun.
+    pub deadline: Option<Instant>,
+}
+
+impl Promise {
+    /// An unsettled promise.
+    #[must_use]
+    pub fn new(job: JobId, name: String, kind: PromiseKind, secret: Option<u128>) -> Self {
+        let handle = secret.map(|secret| Handle { job, kind, secret });
+        Self { job, name, kind, handle, outcome: None, value: None, deadline: None }
+    }
+}
+
+/// Checks the JSON text of a result, a signal or a step.
+///
+/// # Errors
+/// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`].
+pub fn check_value(field: Field, text: &str) -> Result<(), UserError> {
+    if text.len() > PROMISE_BYTES_MAX {
+        return Err(UserError::TooLong { field, bytes: text.len(), max: PROMISE_BYTES_MAX });
+    }
+    json::check_field(field, text).map(drop)
+}
+
+/// A job to enqueue with a registration.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct TrackedJob {
+    /// The job.
+    pub job: NewJob,
+    /// When it is due; `None` for now.
+    pub run_at: Option<Instant>,
+    /// Its failure hook, and whether a cancellation runs that too.
+    pub hook: Option<(NewJob, bool)>,
+}
+
+impl TrackedJob {
+    /// See the fields.
+    #[must_use]
+    pub const fn new(job: NewJob, run_at: Option<Instant>, hook: Option<(NewJob, bool)>) -> Self {
+        Self { job, run_at, hook }
+    }
+}
+
+/// What one [`Step::TrackJobs`](crate::Step::TrackJobs) enqueues: a single job, a new batch, or more members of a batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Tracking {
+    /// The single job, or the members.
+    pub jobs: Vec<TrackedJob>,
+    /// The jobs and batches that a single job waits for.
+    pub parents: Vec<Handle>,
+    /// A single job's unique key, and how many milliseconds to wait for it.
+    pub key: Option<(JobKey, Until, u32)>,
+    /// Whether the jobs form a new batch.
+    pub opens_batch: bool,
+    /// The job that waits for the new batch.
+    pub follow_up: Option<TrackedJob>,
+    /// The existing batch that the jobs join.
+    pub joins: Option<Handle>,
+}
+
+/// The result of tracking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Tracked {
+    /// The single job, the holder of its key, or the batch.
+    pub handle: Handle,
+    /// A new batch's follow-up.
+    pub follow_up: Option<Handle>,
+    /// The transaction of the new jobs; `None` if another job holds the key.
+    pub xid: Option<Xid>,
+}
+
+impl Tracked {
+    /// See the fields.
+    #[must_use]
+    pub const fn new(handle: Handle, follow_up: Option<Handle>, xid: Option<Xid>) -> Self {
+        Self { handle, follow_up, xid }
+    }
+}
+
+/// A promise that an attempt writes for its own job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Entry {
+    /// Its name.
+    pub name: String,
+    /// Its kind.
+    pub kind: PromiseKind,
+    /// A step's value, as JSON text.
+    pub value: Option<String>,
+    /// Begins a wait this long, or settles the wait that began earlier if it is over.
+    pub timeout: Option<Span>,
+    /// The job or batch whose outcome settles the wait.
+    pub awaits: Option<Handle>,
+}
+
+impl Entry {
+    /// An entry without a value or a wait. With the empty name and [`PromiseKind::Job`], it registers the job.
+    #[must_use]
+    pub fn new(name: &str, kind: PromiseKind) -> Self {
+        Self { name: name.into(), kind, value: None, timeout: None, awaits: None }
+    }
+}
+
+/// The subscription of a suspended job or a batch to one promise.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct Watch {
+    /// The job or batch that waits.
+    pub job: JobId,
+    /// The run lease of the job's deferred row; `None` for a batch.
+    pub run_lease: Option<RunLease>,
+    /// The promise's owner.
+    pub on_job: JobId,
+    /// The promise's name.
+    pub on_name: String,
+}
+
+impl Watch {
+    /// See the fields.
+    #[must_use]
+    pub fn new(job: JobId, run_lease: Option<RunLease>, on_job: JobId, on_name: &str) -> Self {
+        Self { job, run_lease, on_job, on_name: on_name.into() }
+    }
+}
+
+/// The outcome of a job or a batch, to be stored.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Settlement {
+    /// The job or batch.
+    pub job: JobId,
+    /// The attempt that ended it.
+    pub run_lease: RunLease,
+    /// How it ended.
+    pub outcome: PromiseOutcome,
+    /// See [`Promise::value`].
+    pub value: Option<String>,
+}
+
+impl Settlement {
+    /// A success.
+    #[must_use]
+    pub const fn completed(job: JobId, run_lease: RunLease, value: Option<String>) -> Self {
+        Self { job, run_lease, outcome: PromiseOutcome::Completed, value }
+    }
+}
+
+/// The exact numbers of a batch's members, by outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct BatchProgress {
+    /// Members that have not finished.
+    pub pending: i64,
+    /// Members that succeeded.
+    pub completed: i64,
+    /// Members that failed permanently.
+    pub failed: i64,
+    /// Members that were cancelled.
+    pub cancelled: i64,
+}
+
+impl BatchProgress {
+    /// All members, including those added at run time.
+    #[must_use]
+    pub const fn total(&self) -> i64 {
+        self.pending + self.completed + self.failed + self.cancelled
+    }
+}
+
+/// The parent that keeps a dependent job from starting, if any. An unsettled one comes first: the job waits for it, and is
+/// cancelled only once all parents have finished.
+#[must_use]
+pub fn blocking_parent(parents: &[Promise]) -> Option<&Promise> {
+    let unsettled = parents.iter().find(|parent| parent.outcome.is_none());
+    unsettled.or_else(|| parents.iter().find(|p| p.outcome != Some(PromiseOutcome::Completed)))
+}
+
+/// Whether a parent that failed or was cancelled, and now has this state, was retried. Its dependants then wait for the new
+/// outcome instead of being cancelled.
+#[must_use]
+pub fn is_retried(state: Option<JobState>) -> bool {
+    state.is_some_and(|state| !matches!(state, JobState::Failed | JobState::Cancelled))
+}
+
+/// A registration that the sweep reviews.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct DuePromise {
+    /// The job or batch.
+    pub job: JobId,
+    /// Whether it is a batch.
+    pub is_batch: bool,
+    /// When it was settled.
+    pub settled_at: Option<Instant>,
+    /// The job's state; `None` if it is gone, or its success is recorded.
+    pub state: Option<JobState>,
+    /// The job whose promise it is watching.
+    pub watches: Option<JobId>,
+}
+
+/// What the sweep does with a registration.
+pub(crate) enum Review {
+    KeepUntil(Instant),
+    /// The job ended without settling its promise.
+    Settle(Settlement),
+    Expire,
+}
+
+impl DuePromise {
+    /// See the fields.
+    #[must_use]
+    pub const fn new(
+        job: JobId,
+        is_batch: bool,
+        settled_at: Option<Instant>,
+        state: Option<JobState>,
+    ) -> Self {
+        Self { job, is_batch, settled_at, state, watches: None }
+    }
+
+    pub(crate) fn review(self, now: Instant) -> Review {
+        let keep = Review::KeepUntil(now.after(PROMISE_CHECKED_EVERY));
+        let settle = |outcome, value: Option<&str>| {
+            let (job, run_lease, value) = (self.job, RunLease(0), value.map(String::from));
+            Review::Settle(Settlement { job, run_lease, outcome, value })
+        };
+        let Some(expires_at) = self.settled_at.map(|at| at.after(PROMISES_KEPT_FOR)) else {
+            return match self.state {
+                None if self.is_batch => keep,
+                None => settle(PromiseOutcome::Cancelled, Some(r#""the job no longer exists""#)),
+                Some(JobState::Completed) => settle(PromiseOutcome::Completed, None),
+                Some(JobState::Failed) => settle(PromiseOutcome::Failed, None),
+                Some(JobState::Cancelled) => settle(PromiseOutcome::Cancelled, None),
+                Some(
+                    JobState::Available
+                    | JobState::Scheduled
+                    | JobState::Retryable
+                    | JobState::Running
+                    | JobState::WaitingExternal,
+                ) => keep,
+            };
+        };
+        let may_run_again = self.state.is_some_and(|state| state != JobState::Completed);
+        if now < expires_at {
+            Review::KeepUntil(expires_at)
+        } else if may_run_again {
+            keep
+        } else {
+            Review::Expire
+        }
+    }
+}
