@@ -41,6 +41,21 @@ def prints(program: Path, expected: str, database: Database) -> Iterator[str]:
             yield f"{program.name} exited with {process.returncode}"
 
 
+def compile_together(tree: Tree, sources: list[Path]) -> Iterator[Path]:
+    """Compile programs as modules of one binary, which chooses by its own name. Each alone would take almost as long."""
+    entry = "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }"
+    modules = "".join(f"mod {path.stem} {{\n{path.read_text()}\n{entry}\n}}\n" for path in sources)
+    arms = "".join(f'Some("{path.stem}") => {path.stem}::run_main(),\n' for path in sources)
+    name = "std::env::args().next().unwrap().rsplit('/').next()"
+    main = f"fn main() -> std::process::ExitCode {{ match {name} {{\n{arms}_ => unreachable!() }} }}\n"
+    binary = tree.compile("guide", modules + main, CRATES)
+    for path in sources:
+        program = binary.with_name(path.stem)
+        program.unlink(missing_ok=True)
+        program.symlink_to(binary)
+        yield program
+
+
 def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     main, *snippets = blocks(old.root / "README.md", "rust")
     if README_URL not in main and ENVIRONMENT_URL not in main:
@@ -51,9 +66,9 @@ def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
         source = re.sub(r"^# ", "", snippet, flags=re.MULTILINE)
         new.compile("readme_snippet", source, CRATES, "--crate-type=lib", "--emit=metadata")
 
-    for path in sorted(old.root.glob("examples/guide/src/bin/*.rs")):
-        expected = blocks(old.root / f"docs/guide/{path.stem}.md", "text")[0]
-        yield from prints(new.compile(path.stem, path.read_text(), CRATES), expected, server.create())
+    for program in compile_together(new, sorted(old.root.glob("examples/guide/src/bin/*.rs"))):
+        expected = blocks(old.root / f"docs/guide/{program.name}.md", "text")[0]
+        yield from prints(program, expected, server.create())
 
     source = blocks(old.root / "docs/guide/test.md", "rust")[0]
     run(new.compile("guide_tests", source, [*CRATES, "awa_devpg"], "--test"), env=server.create().env)
