@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use awa::engine::is_control;
+pub(crate) use awa::engine::thousands;
 
 mod counts;
 mod ring;
@@ -114,20 +115,6 @@ pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     }
     lines.push(line);
     lines
-}
-
-/// `n` with a comma between thousands.
-pub(crate) fn thousands(n: impl Into<i128>) -> String {
-    let n = n.into();
-    let digits = n.unsigned_abs().to_string();
-    let mut text = String::from(if n < 0 { "-" } else { "" });
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place) % 3 == 0 {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 /// Whether a terminal would obey `c` instead of showing it: control characters, and marks that turn

@@ -2,16 +2,11 @@
 //! (`R032-09`, `R032-10`).
 
 use awa::engine::Fault;
+pub(crate) use awa::engine::counted;
 use awa::{JobState, KeyConflict, RetryFailedOutcome};
 use serde_json::{Value, json};
 
 use crate::draw::thousands;
-
-/// `1 job`, `1,200 jobs`, `0 jobs`: a number of things whose plural ends in s.
-pub(crate) fn counted(n: impl Into<i128>, thing: &str) -> String {
-    let n = n.into();
-    format!("{} {thing}{}", thousands(n), if n == 1 { "" } else { "s" })
-}
 
 /// The result of `retry-failed`, to be reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

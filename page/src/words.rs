@@ -4,29 +4,10 @@ use std::time::Duration;
 
 use awa::Instant;
 use awa::engine::is_control;
+pub(crate) use awa::engine::{counted, thousands};
 use maud::{Markup, PreEscaped, html};
 
 use crate::secrets::{redacted, secrets};
-
-/// `n` with a comma between thousands.
-pub(crate) fn thousands(n: impl Into<i128>) -> String {
-    let n = n.into();
-    let digits = n.unsigned_abs().to_string();
-    let mut text = String::from(if n < 0 { "-" } else { "" });
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place) % 3 == 0 {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// `1 job`, `1,200 jobs`: a number of things whose plural ends in s.
-pub(crate) fn counted(n: impl Into<i128>, thing: &str) -> String {
-    let n = n.into();
-    format!("{} {thing}{}", thousands(n), if n == 1 { "" } else { "s" })
-}
 
 /// A number of things in a second: `0.3`, `57`, `1,200`.
 pub(crate) fn rate(a_second: f64) -> String {

@@ -3,12 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+pub(super) use awa_driver::core::counted;
 use awa_driver::core::{Instant, SchemaName, is_control};
-
-/// `1 job`, `12 jobs`: a number of things whose plural ends in s.
-pub(super) fn counted(n: i64, thing: &str) -> String {
-    format!("{n} {thing}{}", if n == 1 { "" } else { "s" })
-}
 
 /// A time in UTC, such as `2026-11-30 08:15:00 UTC`.
 pub(super) fn time(at: Instant) -> String {

@@ -5,7 +5,6 @@ use std::borrow::Cow;
 use std::marker::PhantomData;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::time::Duration;
 
 use awa::core::{self, Gate, Step};
 use awa::{
@@ -14,6 +13,7 @@ use awa::{
     Working, engine,
 };
 
+use crate::common::faults::until;
 use crate::common::{Bench, WAIT_MAX, connect_to, fresh_schema, job, url};
 
 /// Compiles only if each old path names the type that replaced it.
@@ -103,15 +103,6 @@ const fn total(counts: &QueueCounts) -> i64 {
     counts.total()
 }
 
-async fn until(mut is_so: impl AsyncFnMut() -> bool) {
-    let waiting = async {
-        while !is_so().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, waiting).await.unwrap();
-}
-
 #[test]
 fn a_plan_has_a_line_for_each_step() {
     let steps = [Step::SetTrust { trusted: true }, Step::SetTrust { trusted: false }];
@@ -139,7 +130,7 @@ async fn enqueue_in_is_part_of_the_callers_transaction() {
     let worker = Worker::new(client.clone()).queue("q", 1).maintenance(None);
     let worker = worker.handler_of("k", |_, _: i64| async { Ok::<_, Failure>(()) });
     let working: Working = worker.start().await.unwrap();
-    until(async || client.counts("q").await.unwrap().completed == 2).await;
+    until("the condition", async || client.counts("q").await.unwrap().completed == 2).await;
     assert_eq!(working.shutdown(WAIT_MAX).await.unwrap().completed, 2);
 }
 
@@ -212,12 +203,12 @@ async fn a_hold_excludes_maintenance() {
 
     // It was taken before the installation existed.
     let bench = Bench::at(url(), schema.as_str()).await;
-    until(async || bench.number(LEADER).await != 0).await;
+    until("the condition", async || bench.number(LEADER).await != 0).await;
     drop(hold);
-    until(async || bench.number(LEADER).await == 0).await;
+    until("the condition", async || bench.number(LEADER).await == 0).await;
 
     let mut hold = None;
-    until(async || {
+    until("the condition", async || {
         hold = awa::hold(url(), &schema).await.unwrap();
         hold.is_some()
     })
@@ -228,10 +219,10 @@ async fn a_hold_excludes_maintenance() {
     let answer = candidate.ask(core::Span::from_secs(9), WAIT_MAX).await.unwrap();
     assert_ne!(answer, core::runtime::leader::Lease::Granted);
     drop(hold);
-    until(async || bench.number(LEADER).await == 0).await;
+    until("the condition", async || bench.number(LEADER).await == 0).await;
 
     let service = MaintenanceService::start(bench.client.clone(), Maintenance::default());
-    until(async || service.stats().leading).await;
+    until("the condition", async || service.stats().leading).await;
     assert!(awa::hold(url(), &schema).await.unwrap().is_none());
     service.shutdown().await;
 }

@@ -14,6 +14,16 @@ pub async fn soon<T>(what: &str, future: impl IntoFuture<Output = T>) -> T {
     ended.unwrap_or_else(|_| panic!("{what}: nothing within {WAIT_MAX:?}"))
 }
 
+/// Polls until a condition holds.
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let polling = async {
+        while !holds().await {
+            super::pause().await;
+        }
+    };
+    soon(what, polling).await;
+}
+
 /// A server of the test's own, whatever `$DATABASE_URL` says.
 pub fn private(settings: &[(&str, &str)]) -> Server {
     let settings = settings.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect();

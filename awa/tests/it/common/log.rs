@@ -2,12 +2,11 @@
 
 use std::io::Write;
 use std::sync::{Arc, LazyLock, Mutex};
-use std::time::Duration;
 
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::DefaultGuard;
 
-use super::faults::soon;
+use super::faults::until;
 
 /// Has `subscriber` get what this thread logs.
 pub fn log_to(subscriber: impl tracing::Subscriber + Send + Sync + 'static) -> DefaultGuard {
@@ -46,11 +45,6 @@ impl Log {
     }
 
     pub async fn until(&self, words: &str) {
-        soon(words, async {
-            while self.count(words) == 0 {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        })
-        .await;
+        until(words, async || self.count(words) > 0).await;
     }
 }

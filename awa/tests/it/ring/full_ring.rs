@@ -10,13 +10,14 @@ use awa::engine::ops::{Claim, ClaimOutcome, Finished, Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::runtime::policy::{BlockedReason, FullCause};
 use awa::engine::{LaneId, Ring, Window};
-use awa::{Client, JobId, Maintenance, MaintenanceService, MaintenanceStats};
+use awa::{Client, JobId, Maintenance, MaintenanceService};
 use tokio::sync::watch;
 use tracing::Level;
 use tracing::field::{Field, Visit};
 use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+use super::maintenance::until;
 use crate::common;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, WAIT_MAX, job};
@@ -82,15 +83,6 @@ async fn service(bench: &Bench) -> MaintenanceService {
     let maintenance =
         Maintenance { failed_retention, completed_retention, ..Maintenance::default() };
     MaintenanceService::start(bench.another_client().await, maintenance)
-}
-
-async fn until(
-    service: &MaintenanceService,
-    is_so: impl FnMut(&MaintenanceStats) -> bool,
-) -> MaintenanceStats {
-    let mut watch = service.watch();
-    let waited = tokio::time::timeout(WAIT_MAX, watch.wait_for(is_so)).await;
-    waited.unwrap_or_else(|_| panic!("waited in vain: {:?}", service.stats())).unwrap().clone()
 }
 
 /// H90: in each slot wait more jobs of a queue without workers than a prune would take along. The

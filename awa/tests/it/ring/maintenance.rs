@@ -23,7 +23,7 @@ async fn service(bench: &Bench, failed_retention: Duration) -> MaintenanceServic
 }
 
 /// Waits until the service's statistics fulfil a condition.
-async fn until(
+pub async fn until(
     service: &MaintenanceService,
     is_so: impl FnMut(&awa::MaintenanceStats) -> bool,
 ) -> awa::MaintenanceStats {

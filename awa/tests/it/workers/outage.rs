@@ -7,8 +7,7 @@ use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::common;
-use crate::common::faults::{Faulty, private, soon};
+use crate::common::faults::{Faulty, private, soon, until};
 use crate::common::{Bench, WAIT_MAX};
 
 /// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
@@ -42,16 +41,6 @@ async fn a_worker_ends_though_the_server_is_gone() {
     assert!(lost.to_string().contains("results of 3 attempt(s)"), "{lost}");
 }
 
-/// Waits until this is so.
-async fn until(what: &str, is_so: impl Fn() -> bool) {
-    soon(what, async {
-        while !is_so() {
-            common::pause().await;
-        }
-    })
-    .await;
-}
-
 /// Kubernetes must not restart a worker because its database is away: it is alive, not ready, and ready again by itself.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_without_its_database_is_alive_and_not_ready() {
@@ -63,11 +52,11 @@ async fn a_worker_without_its_database_is_alive_and_not_ready() {
     assert!(health.is_live() && health.is_ready(), "{health}");
     assert!(health.to_string().starts_with("ready; "), "{health}");
     faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
-    until("it is not ready", || !health.is_ready()).await;
+    until("it is not ready", async || !health.is_ready()).await;
     assert!(health.is_live() && !health.is_stopping(), "{health}");
     assert!(health.to_string().starts_with("waiting for the database; "), "{health}");
     faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
-    until("it is ready again", || health.is_ready()).await;
+    until("it is ready again", async || health.is_ready()).await;
     working.shutdown(WAIT_MAX).await.unwrap();
     assert!(health.is_live() && health.is_stopping() && !health.is_ready(), "{health}");
 }
@@ -106,7 +95,7 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
 
     let working = worker(WAIT_MAX).start().await.unwrap();
     bench.enqueue(1).await;
-    until("the job is claimed", || working.stats().claimed == 1).await;
+    until("the job is claimed", async || working.stats().claimed == 1).await;
     assert!(matches!(observer.deactivate().await.unwrap(), DeactivateOutcome::InUse { .. }));
     faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
     bench
@@ -116,7 +105,7 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
     assert_eq!((listed.is_silent, listed.heartbeat_timeout), (false, WAIT_MAX));
     faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
     go.send_replace(true);
-    until("the job completes", || working.stats().completed == 1).await;
+    until("the job completes", async || working.stats().completed == 1).await;
     let stats = working.shutdown(WAIT_MAX).await.unwrap();
     assert_eq!((stats.claimed, leader.stats().rescued), (1, 0));
 }
@@ -155,7 +144,8 @@ async fn only_a_handler_with_a_longer_heartbeat_timeout_outlasts_a_frozen_server
     assert_eq!(outlasting.try_recv(), Err(oneshot::error::TryRecvError::Empty));
     server.thaw().unwrap();
     go.send_replace(true);
-    until("both jobs complete", || patient.stats().completed + plain.stats().completed == 2).await;
+    until("both jobs complete", async || patient.stats().completed + plain.stats().completed == 2)
+        .await;
     let restarted: Vec<_> = std::iter::from_fn(|| Some(handlers.try_recv().ok()?.0)).collect();
     assert!(restarted.contains(&second) && !restarted.contains(&first), "{restarted:?}");
     for working in [patient, plain] {
@@ -172,6 +162,6 @@ async fn a_worker_that_stopped_by_itself_is_not_alive() {
     let health = working.health();
     assert!(health.is_live(), "{health}");
     drop(working);
-    until("it is dead", || !health.is_live()).await;
+    until("it is dead", async || !health.is_live()).await;
     assert!(!health.is_ready(), "{health}");
 }

@@ -9,8 +9,7 @@ use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, UserError, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use crate::common;
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::{Bench, job};
 
 #[derive(Serialize, Deserialize, JobArgs)]
@@ -26,16 +25,6 @@ async fn start(bench: &Bench, set: impl FnOnce(Worker) -> Worker) -> RunningWork
     let client = bench.client.clone().with_heartbeats_every(Duration::from_secs(1));
     let worker = Worker::new(client).queue("q", 4).fallback(|_| async { Ok(()) });
     set(worker.maintenance(None)).start().await.unwrap()
-}
-
-/// Waits until a condition holds.
-async fn until<F: Future<Output = bool>>(holds: impl Fn() -> F) {
-    let wait = async {
-        while !holds().await {
-            common::pause().await;
-        }
-    };
-    soon("the condition", wait).await;
 }
 
 async fn stop(worker: RunningWorker) {
@@ -152,7 +141,7 @@ async fn missed_times_get_jobs_by_policy() {
             let completed = bench.client.counts("q").await.unwrap().completed - before;
             only(&bench).await.next_at > bench.now().await && completed >= expected
         };
-        until(done).await;
+        until("the schedule", done).await;
         stop(worker).await;
         let counts = bench.client.counts("q").await.unwrap();
         assert_eq!((counts.completed - before, counts.available), (expected, 0));
@@ -170,7 +159,7 @@ async fn operators_pause_run_and_remove_schedules() {
     bench.execute("update S.schedules set next_at = now() - interval '1 min'").await;
     client.resume_schedule("yearly").await.unwrap();
     let worker = start(&bench, yearly).await;
-    until(|| async { only(&bench).await.next_at > bench.now().await }).await;
+    until("the schedule", || async { only(&bench).await.next_at > bench.now().await }).await;
     stop(worker).await;
     assert_eq!(only(&bench).await.last_job, None);
 
@@ -201,7 +190,7 @@ async fn the_schedule_of_a_worker_that_ended_gives_way() {
     let earlier = start(&bench, earlier).await;
     assert_eq!(only(&bench).await.expression, "@monthly");
     stop(earlier).await;
-    until(|| async { only(&bench).await.expression == YEARLY }).await;
+    until("the schedule", || async { only(&bench).await.expression == YEARLY }).await;
     stop(later).await;
 }
 

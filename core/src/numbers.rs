@@ -1,7 +1,29 @@
-//! Formats sizes for people.
+//! Formats counts and sizes for people.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
+
+/// `n` with a comma between thousands.
+#[must_use]
+pub fn thousands(n: impl Into<i128>) -> String {
+    let n = n.into();
+    let digits = n.unsigned_abs().to_string();
+    let mut text = String::from(if n < 0 { "-" } else { "" });
+    for (place, digit) in digits.chars().enumerate() {
+        if place > 0 && (digits.len() - place) % 3 == 0 {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// `1 job`, `1,200 jobs`: a number of things whose plural ends in s.
+#[must_use]
+pub fn counted(n: impl Into<i128>, thing: &str) -> String {
+    let n = n.into();
+    format!("{} {thing}{}", thousands(n), if n == 1 { "" } else { "s" })
+}
 
 /// Formats `bytes` in the largest binary unit that leaves at least 1: `1.2 MiB`.
 #[must_use]
