@@ -151,7 +151,7 @@ impl Storage for OnPostgres {
         operation: O,
         acts: &mut Acts,
     ) -> Result<O::Outcome, Trouble> {
-        if std::any::type_name::<O>().contains("ops::rollup") {
+        if std::any::type_name::<O>().contains("ring::rollup") {
             self.let_snapshots_age();
         }
         if *acts != Acts::all() {
