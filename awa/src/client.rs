@@ -17,15 +17,11 @@ mod storage;
 
 mod bulk;
 mod cancel;
+pub(crate) mod coalesce;
 mod commits;
 mod copies;
-mod enqueue;
-mod group;
-mod handed;
 mod hold;
 mod installation;
-mod keyed;
-mod later;
 mod moves;
 mod overflow;
 mod pause;
@@ -53,8 +49,6 @@ use crate::workflow::polls::Polls;
 
 pub use bulk::{Bulk, RunNowOutcome};
 pub(crate) use drivers::Dedicated;
-pub(crate) use enqueue::{OwnTransaction, has_lost_lanes};
-pub use handed::Enqueue;
 pub use hold::{HoldLost, PruningHold};
 pub use inspect::ContentSearch;
 pub use installation::{
@@ -67,12 +61,15 @@ pub use search::Search;
 pub use storage::PruneReport;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
-const TRIES: usize = 5;
+pub(crate) const TRIES: usize = 5;
 /// Time that work which is not urgent waits for a connection. Making one and planning its statements takes as long while many
 /// workers start.
 const PATIENCE: Duration = Duration::from_millis(100);
 /// Default number of a client's connections.
 const CONNECTIONS: usize = 8;
+
+/// The transaction type of a call that is given none.
+pub(crate) type OwnTransaction = &'static awa_driver::tokio_postgres::Client;
 
 /// Connection options for a [`Client`].
 #[derive(Clone, Copy, Debug)]
@@ -125,7 +122,7 @@ struct Shared {
     options: ClientOptions,
     wakes: wake::Wakes,
     commits: commits::Commits,
-    groups: group::Groups,
+    groups: coalesce::Groups,
     polls: Polls,
     failures: Repeats,
     large_counts: queues::LargeCounts,
@@ -163,7 +160,7 @@ impl Client {
             options,
             wakes: wake::Wakes::default(),
             commits: commits::Commits::default(),
-            groups: group::Groups::default(),
+            groups: coalesce::Groups::default(),
             polls: Polls::default(),
             failures: Repeats::default(),
             large_counts: queues::LargeCounts::default(),
@@ -283,11 +280,6 @@ impl Client {
         &self,
         operation: O,
     ) -> Result<O::Outcome, Error> {
-        self.settle(&operation).await
-    }
-
-    /// Like [`Client::run_settled`], with an operation that the caller keeps.
-    async fn settle<O: Operation + Clone>(&self, operation: &O) -> Result<O::Outcome, Error> {
         let mut session = self.checkout().await?;
         let mut tried = 1;
         loop {
@@ -304,7 +296,7 @@ impl Client {
         }
     }
 
-    fn remember(&self, queue: QueueName, lanes: Vec<Lane>) -> Arc<[Lane]> {
+    pub(crate) fn remember(&self, queue: QueueName, lanes: Vec<Lane>) -> Arc<[Lane]> {
         let lanes: Arc<[Lane]> = lanes.into();
         if !lanes.is_empty() {
             let mut known = self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner);

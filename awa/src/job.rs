@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 pub use self::args::JobArgs;
 use self::digest::key_digest;
 use self::time::instant;
-use crate::payload::Turn;
+use crate::payload::{DEADLINE, METADATA, TAGS, TRACE_PARENT, Turn, object};
 
 mod args;
 pub(crate) mod digest;
@@ -381,13 +381,13 @@ impl JobParts {
 
     /// Metadata, tags, deadline, turn and trace as the text that is stored; `None` for a job that has none of them.
     pub(crate) fn payload(&self) -> Option<String> {
-        let metadata = (!self.metadata.is_empty()).then(|| ("metadata", self.metadata_text()));
-        let tags = || ("tags", Value::from(self.tags.clone()).to_string());
+        let metadata = (!self.metadata.is_empty()).then(|| (METADATA, self.metadata_text()));
+        let tags = || (TAGS, Value::from(self.tags.clone()).to_string());
         let tags = (!self.tags.is_empty()).then(tags);
-        let deadline = self.deadline.map(|span| ("deadline_us", span.as_micros().to_string()));
+        let deadline = self.deadline.map(|span| (DEADLINE, span.as_micros().to_string()));
         let turn = self.turn();
         let trace = self.trace_parent.as_deref();
-        let trace = trace.map(|parent| ("traceparent", Value::from(parent).to_string()));
+        let trace = trace.map(|parent| (TRACE_PARENT, Value::from(parent).to_string()));
         let all = deadline.into_iter().chain(turn).chain(trace).chain(metadata).chain(tags);
         let members: Vec<_> = all.collect();
         let members = members.iter().map(|(key, value)| (*key, value.as_str()));
@@ -401,7 +401,7 @@ fn check_trace_parent(text: &str) -> Result<(), UserError> {
 
 /// Checks metadata as a part of the payload, one level deeper. Errors name places in `text`.
 fn check_stored(text: &str) -> Result<(), UserError> {
-    let checked = json::check_field(Field::Metadata, &object([("metadata", text)].into_iter()));
+    let checked = json::check_field(Field::Metadata, &object([(METADATA, text)].into_iter()));
     checked.map(|_| ()).map_err(|error| match error {
         UserError::Json { field, path, reason, line, column } => UserError::Json {
             field,
@@ -412,21 +412,6 @@ fn check_stored(text: &str) -> Result<(), UserError> {
         },
         other => other,
     })
-}
-
-/// A JSON object of these keys with values that are JSON text.
-fn object<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let mut text = String::from("{");
-    for (key, value) in members {
-        if text.len() > 1 {
-            text.push(',');
-        }
-        text.push_str(&Value::from(key).to_string());
-        text.push(':');
-        text.push_str(value);
-    }
-    text.push('}');
-    text
 }
 
 #[cfg(test)]

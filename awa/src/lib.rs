@@ -165,6 +165,9 @@
 //! can grow in any release. [`JobState`] and outcomes such as [`CancelOutcome`] are exhaustive, so
 //! you can match on them without a wildcard. Low-level types for tools are in [`engine`].
 
+// First, so that rustdoc begins the methods of `Client` with these.
+mod enqueue;
+
 pub mod admin;
 mod attempt;
 mod catch_panic;
@@ -202,7 +205,8 @@ pub use awa_driver::core::{
 };
 pub use awa_driver::{Connector, Error, Prepared, tokio_postgres};
 pub use awa_macros::JobArgs;
-pub use client::{Client, ClientOptions, Enqueue, connect, migrate};
+pub use client::{Client, ClientOptions, connect, migrate};
+pub use enqueue::Enqueue;
 pub use failure::Failure;
 pub use handler::typed::{Handler, State};
 pub use job::digest::key_digest;

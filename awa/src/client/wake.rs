@@ -116,10 +116,7 @@ impl Client {
         }
     }
 
-    /// Waits until workers have been notified of every committed job enqueued through this client.
-    /// Call it before a short-lived process exits; otherwise workers find the jobs at their next
-    /// poll, within 2 s.
-    pub async fn flush_notifications(&self) {
+    pub(crate) async fn send_pending_notifications(&self) {
         self.wake_for_commits().await;
         // The sender lives as long as this client.
         let _ = self.wakes().sending.subscribe().wait_for(|sending| !*sending).await;

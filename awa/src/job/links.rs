@@ -9,8 +9,15 @@ use super::{Due, Job, JobParts};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Links {
     pub(crate) parents: Vec<Handle>,
-    /// The hook, and whether a cancellation runs it too.
-    pub(crate) hook: Option<(JobParts, bool)>,
+    pub(crate) hook: Option<Hook>,
+}
+
+/// The job to enqueue when another job fails.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Hook {
+    pub(crate) job: JobParts,
+    /// Whether a cancellation runs it too.
+    pub(crate) on_cancel: bool,
 }
 
 impl Job {
@@ -53,7 +60,7 @@ impl Job {
                 let why = "a failure hook cannot have a unique key, a run time, parents or a hook of its own";
                 return Err(UserError::Unsupported { why });
             }
-            match job.links.get_or_insert_default().hook.replace((hook, on_cancel)) {
+            match job.links.get_or_insert_default().hook.replace(Hook { job: hook, on_cancel }) {
                 Some(_) => Err(UserError::Unsupported { why: "a job can have only one failure hook" }),
                 None => Ok(()),
             }

@@ -6,10 +6,11 @@ use awa_driver::core::promise::{Handle, Promise, PromiseKind};
 use awa_driver::core::{JobId, UserError, limits};
 
 use super::steps::step_entry;
-use super::track::Request;
 use super::{Batch, StepError, Tracked};
 use crate::attempt::Attempt;
-use crate::client::{Client, OwnTransaction};
+use crate::client::Client;
+use crate::enqueue::request::TrackRequest;
+use crate::enqueue::send::{Sender, woken_lanes};
 use crate::failure::Failure;
 use crate::job::Job;
 use crate::payload::FailedJob;
@@ -66,13 +67,14 @@ impl Attempt {
         name: &str,
         members: impl IntoIterator<Item = J>,
     ) -> Result<(), StepError> {
-        let mut request = Request::members(self.client(), members)?;
+        let mut request = TrackRequest::members(self.client(), members)?;
         let reserved = self.reserve(name, PromiseKind::Step).await?;
         if reserved.stored.is_none() {
             let why = "only a member of a batch can add members";
             request.tracking.joins =
                 Some(self.own_batch().await?.ok_or(UserError::Unsupported { why })?);
-            let (members, lanes) = request.place::<OwnTransaction>(self.client(), None).await?;
+            let members = Sender::alone(self.client()).place_tracked(request).await?;
+            let lanes = woken_lanes(&members);
             let entry = step_entry(name, Ok::<_, Failure>(members.jobs.len()))?;
             self.record(self.record_of(entry).adding(members)).await?;
             self.client().wake(lanes);

@@ -164,7 +164,7 @@ impl From<&Batch> for Handle {
 }
 
 impl Batch {
-    pub(super) const fn new(tracked: Tracked, follow_up: Option<Handle>) -> Self {
+    pub(crate) const fn new(tracked: Tracked, follow_up: Option<Handle>) -> Self {
         Self { tracked, follow_up }
     }
 

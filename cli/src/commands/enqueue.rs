@@ -16,7 +16,7 @@ use awa::engine::{Field, JobsDigester, check_name, limits};
 use awa::tokio_postgres::{self, IsolationLevel, Transaction};
 use awa::{Client, Connector, EnqueueOutcome, JobId, QueueName};
 use indicatif::ProgressBar;
-use keys::Keys;
+pub(super) use keys::Keys;
 use replay::Replay;
 use report::Report;
 pub(super) use source::{Chunk, Source};

@@ -1,5 +1,5 @@
-//! Runs `python/tests/cases.json` through the Rust library. The Python package's tests run the same
-//! file, so both languages must give its results.
+//! Runs `python/tests/cases.json` through every way to enqueue in Rust, SQL and the command. The
+//! Python package's tests run the same file, so all of them must give its results.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -71,44 +71,152 @@ fn job_of(settings: &Value, prefix: &str) -> Job {
     })
 }
 
+/// A way to enqueue.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Way {
+    Keyed,
+    KeyedInTransaction,
+    Many,
+    ManyInTransaction,
+    Copy,
+    Track,
+    Batch,
+    ToSql,
+    SqlTrack,
+    SqlBatch,
+    Command(&'static [&'static str]),
+}
+
+impl Way {
+    fn supports(self, call: &Value) -> bool {
+        let uses = |name: &str| {
+            call.get(name).is_some()
+                || list(&call["jobs"]).iter().any(|job| job.get(name).is_some())
+        };
+        let lacks: &[&str] = match self {
+            Self::KeyedInTransaction => &[],
+            Self::Keyed | Self::Command(["enqueue"]) => &["rollback"],
+            Self::ManyInTransaction | Self::Track | Self::ToSql => &["token"],
+            Self::Many | Self::Command(["track"]) => &["token", "rollback"],
+            Self::Batch | Self::SqlTrack | Self::SqlBatch | Self::Command(_) => {
+                &["token", "rollback", "key", "until"]
+            }
+            Self::Copy => &["token", "rollback", "key", "until", "run_at"],
+        };
+        !lacks.iter().any(|name| uses(name))
+    }
+}
+
+/// A job as the command or the SQL functions read it.
+fn document(settings: &Value, prefix: &str, way: Way) -> Value {
+    let kind = format!("{prefix}{}", settings["kind"].as_str().unwrap_or_default());
+    let mut job = json!({ "kind": kind, "queue": "cases" });
+    for (name, value) in settings.as_object().unwrap() {
+        match (name.as_str(), way) {
+            ("kind", _) => {}
+            ("run_at", _) => {
+                job[name] = awa::Instant::from_unix_us(value.as_i64().unwrap()).rfc3339().into()
+            }
+            ("deadline" | "period", Way::Command(_)) => {
+                job[format!("{name}_s")] = (value.as_f64().unwrap() / 1e6).into()
+            }
+            ("deadline", _) => job[name] = format!("{value} microseconds").into(),
+            _ => job[name] = value.clone(),
+        }
+    }
+    job
+}
+
+/// Makes one call. Returns the outcomes, if this way reports them.
 async fn enqueue(
-    client: &Client,
-    connection: &mut tokio_postgres::Client,
+    (bench, client, connection): (&Bench, &Client, &mut tokio_postgres::Client),
+    way: Way,
     call: &Value,
     prefix: &str,
-) -> Result<Vec<EnqueueOutcome>, awa::Error> {
-    let jobs = list(&call["jobs"]).iter().map(|settings| job_of(settings, prefix));
-    let enqueue = match call["token"].as_str() {
-        Some(token) => client.enqueue_once(&format!("{prefix}{token}"), jobs),
-        None => client.enqueue_keyed(jobs),
+) -> Result<Option<Vec<EnqueueOutcome>>, Failure> {
+    let jobs: Vec<_> = list(&call["jobs"]).iter().map(|job| job_of(job, prefix)).collect();
+    let documents: Value =
+        list(&call["jobs"]).iter().map(|job| document(job, prefix, way)).collect();
+    let (documents, token) =
+        (documents.to_string(), call["token"].as_str().map(|token| format!("{prefix}{token}")));
+    let keyed = match &token {
+        Some(token) => client.enqueue_once(token, jobs.clone()),
+        None => client.enqueue_keyed(jobs.clone()),
     };
-    let transaction = connection.transaction().await.unwrap();
-    let outcomes = enqueue.tx(&transaction).await?;
+    let (tx, mut outcomes) = (connection.transaction().await.unwrap(), None);
+    match way {
+        Way::Keyed => outcomes = Some(keyed.await?),
+        Way::KeyedInTransaction => outcomes = Some(keyed.tx(&tx).await?),
+        Way::Many => _ = client.enqueue_many(jobs).await?,
+        Way::ManyInTransaction => _ = client.enqueue_many(jobs).tx(&tx).await?,
+        Way::Copy => _ = client.copy(jobs).await?,
+        Way::Batch => _ = client.batch(jobs).await?,
+        Way::Track => {
+            for job in jobs {
+                client.track(job).tx(&tx).await?;
+            }
+        }
+        Way::ToSql => {
+            for job in jobs {
+                let (sql, json) = job.to_sql(&bench.schema)?;
+                tx.execute(&sql, &[&json]).await?;
+            }
+        }
+        Way::SqlTrack => {
+            _ = tx
+                .execute(
+                    "select track(j) from jsonb_array_elements($1::text::jsonb) j",
+                    &[&documents],
+                )
+                .await?
+        }
+        Way::SqlBatch => _ = tx.execute("select batch($1::text::jsonb)", &[&documents]).await?,
+        Way::Command(command) => {
+            let token = token.iter().flat_map(|token| ["--token", token]);
+            let ended =
+                bench.feed(&Vec::from_iter(command.iter().copied().chain(token)), &documents);
+            if ended.code != Some(0) {
+                assert_eq!(ended.code, Some(65), "{ended:?}");
+                return Err(Failure::permanent(ended.err));
+            }
+        }
+    }
     if call["rollback"] != true {
-        transaction.commit().await.unwrap();
+        tx.commit().await.unwrap();
     }
     Ok(outcomes)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_enqueue_cases_hold_in_rust() {
+async fn assert_cases_hold(ways: &[Way]) {
     let bench = Bench::new();
     let (client, mut connection) = connect(&bench).await;
     client.declare_queue("cases", 2).await.unwrap();
-    for case in cases("enqueue") {
-        let name = text(&case["name"]);
-        let prefix = format!("{name}/");
+    for (way, case) in
+        ways.iter().flat_map(|way| cases("enqueue").into_iter().map(move |case| (*way, case)))
+    {
+        let (name, calls) = (format!("{way:?}, {}/", text(&case["name"])), list(&case["calls"]));
+        if calls.iter().any(|call| call.get("refused").is_none() && !way.supports(call)) {
+            continue;
+        }
         let mut checks = Vec::new();
-        for call in list(&case["calls"]) {
-            match (enqueue(&client, &mut connection, call, &prefix).await, call.get("refused")) {
-                (Ok(outcomes), None) => checks.extend(call.get("results").map(|r| (outcomes, r))),
-                (Err(error), Some(part)) if format!("{error:#}").contains(text(part)) => {}
+        // The command has its own messages, which name the line and the field.
+        let explains = |error: &Failure, part| {
+            matches!(way, Way::Command(_)) || error.message().contains(text(part))
+        };
+        for call in calls.iter().filter(|call| way.supports(call)) {
+            match (
+                enqueue((&bench, &client, &mut connection), way, call, &name).await,
+                call.get("refused"),
+            ) {
+                (Ok(outcomes), None) => checks.extend(outcomes.zip(call.get("results"))),
+                (Err(error), Some(part)) if explains(&error, part) => {}
                 (result, _) => panic!("{name}: {call} gave {result:?}"),
             }
         }
-        let query = "select *, (extract(epoch from run_at) * 1000000)::bigint as run_at_us
+        let query = "select job_id, state, args, priority, max_attempts, enqueue_shard, payload - 'tracked' as payload,
+                            (extract(epoch from run_at) * 1000000)::bigint as run_at_us
                        from live_jobs where starts_with(kind, $1)";
-        let stored = rows(&connection, query, &[&prefix]).await;
+        let stored = rows(&connection, query, &[&name]).await;
         assert_eq!(stored.len(), list(&case["stored"]).len(), "{name}");
         for (row, expected) in stored.iter().zip(list(&case["stored"])) {
             for (column, value) in expected.as_object().unwrap() {
@@ -128,6 +236,36 @@ async fn the_enqueue_cases_hold_in_rust() {
             assert_eq!(outcomes.iter().map(describe).collect::<Vec<_>>(), list(expected), "{name}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_enqueue_cases_hold_in_rust() {
+    use Way::{Batch, Keyed, KeyedInTransaction, Many, ManyInTransaction, Track};
+    assert_cases_hold(&[
+        Keyed,
+        KeyedInTransaction,
+        Many,
+        ManyInTransaction,
+        Way::Copy,
+        Track,
+        Batch,
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_enqueue_cases_hold_in_sql() {
+    assert_cases_hold(&[Way::ToSql, Way::SqlTrack, Way::SqlBatch]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_enqueue_cases_hold_in_the_command() {
+    assert_cases_hold(&[
+        Way::Command(&["enqueue"]),
+        Way::Command(&["track"]),
+        Way::Command(&["batch", "create"]),
+    ])
+    .await;
 }
 
 async fn handle(attempt: Attempt, case: Value) -> Result<(), Failure> {

@@ -120,6 +120,18 @@ async fn keys_in_opposite_orders_do_not_deadlock() {
     assert_eq!(bench.count("total"), 2 * JOBS as i64 + 2);
 }
 
+#[test]
+fn tracked_keys_in_opposite_orders_do_not_deadlock() {
+    let bench = Bench::new();
+    let keyed = |key: u32| format!("{{\"kind\":\"k\",\"key\":\"{key}\"}}\n");
+    let texts: [String; 2] = [(0..60).map(keyed).collect(), (0..60).rev().map(keyed).collect()];
+    let files = texts.map(|text| file(&text));
+    for command in files.each_ref().map(|(_, path)| bench.start(&["track", "--queue=q", path])) {
+        ended(command).done();
+    }
+    assert_eq!(bench.count("total"), 60);
+}
+
 /// The input is one array on one line, which ends too early.
 #[test]
 #[cfg(target_os = "linux")]

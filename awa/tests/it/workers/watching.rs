@@ -201,6 +201,10 @@ async fn a_job_belongs_to_the_trace_that_enqueued_it() {
     traced.enqueue(job(2).trace_parent("00-3-4-00")).await.unwrap();
     traced.clone().with_trace_parents(|| Some("\0".to_owned())).enqueue(job(3)).await.unwrap();
     bench.client.enqueue(job(4)).await.unwrap();
+    traced.copy(vec![job(5)]).await.unwrap();
+    traced.enqueue(job(6).key("a")).await.unwrap();
+    traced.track(job(7)).await.unwrap();
+    traced.batch([job(8)]).then(job(9)).await.unwrap();
     let (traces, mut found) = tokio::sync::mpsc::unbounded_channel();
     let worker = Worker::new(traced).queue("q", 1).handler_of("k", move |attempt, n: i64| {
         traces.send((n, attempt.trace_parent())).unwrap();
@@ -208,11 +212,15 @@ async fn a_job_belongs_to_the_trace_that_enqueued_it() {
     });
     let worker = worker.start().await.unwrap();
     let mut all = vec![];
-    while all.len() < 4 {
+    while all.len() < 9 {
         all.push(soon("an attempt", found.recv()).await.unwrap());
     }
     all.sort();
     let of = |text: &str| Some(text.to_owned());
+    assert!(
+        all.drain(4..).all(|(_, trace)| trace == of("00-1-2-01")),
+        "every way to enqueue is traced"
+    );
     assert_eq!(all, [(1, of("00-1-2-01")), (2, of("00-3-4-00")), (3, None), (4, None)]);
     worker.shutdown(Duration::from_secs(5)).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Locks the unique keys of a large input.
+//! Locks the unique keys of an input that takes several statements.
 //!
 //! One statement locks its keys in ascending order. If each chunk locked only its own, two imports
 //! that list the same keys in different orders would deadlock. So all keys are locked first.
@@ -20,17 +20,17 @@ const SORTED_KEYS: u64 = 200_000;
 /// How long to wait for each key, as in the library.
 const WAIT_MS: u32 = 5_000;
 
-pub(super) struct Keys {
+pub(crate) struct Keys {
     spool: Spool,
     count: u64,
 }
 
 impl Keys {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { spool: Spool::new(), count: 0 }
     }
 
-    pub(super) fn add(&mut self, keys: &[JobKey]) -> io::Result<()> {
+    pub(crate) fn add(&mut self, keys: &[JobKey]) -> io::Result<()> {
         self.count += keys.len() as u64;
         keys.iter().try_for_each(|key| self.spool.write(&key.0))
     }
@@ -50,7 +50,7 @@ impl Keys {
         Ok(found.into_iter().collect())
     }
 
-    pub(super) async fn lock(
+    pub(crate) async fn lock(
         &mut self,
         client: &Client,
         transaction: &Transaction<'_>,

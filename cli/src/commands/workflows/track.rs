@@ -6,7 +6,7 @@ use awa::{Client, Connector, Handle, Job, Tracked, tokio_postgres};
 use serde_json::json;
 
 use super::looked_up;
-use crate::commands::enqueue::{self, Chunk, Source};
+use crate::commands::enqueue::{self, Chunk, Keys, Source};
 use crate::commands::{Done, Place};
 use crate::input::{JobLine, read_jobs};
 use crate::options::workflows::Jobs;
@@ -33,10 +33,13 @@ async fn store(
     connection: &mut tokio_postgres::Client,
     client: &Client,
     source: &Source,
-    Chunk { jobs, places, largest, .. }: Chunk,
+    Chunk { jobs, places, keys, largest, .. }: Chunk,
 ) -> Result<Vec<Tracked>, Failed> {
     let bar = place.progress.bar("Enqueuing", Some(jobs.len() as u64), Unit::Jobs);
     let transaction = enqueue::begin(connection, largest).await?;
+    let mut all_keys = Keys::new();
+    all_keys.add(&keys).map_err(|error| Failed::other("spool unique keys", error))?;
+    all_keys.lock(client, &transaction).await?;
     let mut tracked = Vec::new();
     for (job, line) in jobs.into_iter().zip(&places) {
         let job = client.track(job).tx(&transaction).await;

@@ -52,7 +52,7 @@ impl Call {
 }
 
 /// How a call goes on.
-pub(super) enum Joined {
+pub(crate) enum Joined {
     /// Its jobs were enqueued with those of others.
     Enqueued(Vec<JobId>),
     /// It must run by itself, and keep the place until it has ended.
@@ -60,7 +60,7 @@ pub(super) enum Joined {
 }
 
 /// The place of a call that runs by itself. When it is dropped, calls that wait may begin.
-pub(super) struct Kept {
+pub(crate) struct Kept {
     client: Client,
     place: Place,
 }
@@ -140,7 +140,7 @@ impl Client {
     ///
     /// # Errors
     /// Of the shared transaction, unless its reason may lie in one of the calls.
-    pub(super) async fn join_others(&self, jobs: Vec<NewJob>) -> Result<Joined, Error> {
+    pub(crate) async fn join_others(&self, jobs: Vec<NewJob>) -> Result<Joined, Error> {
         let size = CallSize::shared(&jobs).filter(|_| self.leader.is_none());
         let Some(size) = size else { return Ok(Joined::Alone(jobs, None)) };
         let alone = |call: Call, place| {

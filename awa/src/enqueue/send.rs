@@ -1,0 +1,365 @@
+//! Assigns a request's jobs to lanes, stores them with the cheapest statement that fits, and notifies
+//! workers.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use awa_driver::core::ask::{FindOpenLanes, TrackJobs};
+use awa_driver::core::ops::{
+    EnqueueAll, EnqueueCopy, EnqueueKeyed, EnqueueLater, EnqueueOutcome, WAKE_UP_LANE, lane_of,
+};
+use awa_driver::core::promise::{Tracked, TrackedJob, Tracking};
+use awa_driver::core::{
+    DueTime, Field, Instant, JobId, KeyedNewJob, Lane, LaneId, NewJob, Operation, Refusal, Shard,
+    UserError, Xid, check_name, limits,
+};
+use awa_driver::{Error, Executor, Mismatch};
+
+use super::request::{Member, TrackRequest, Untracked};
+use crate::client::coalesce::Joined;
+use crate::client::{Client, OwnTransaction, TRIES};
+use crate::job::digest::{jobs_digest, token_digest};
+use crate::job::links::Hook;
+use crate::job::{Due, JobParts};
+
+/// How long an enqueue waits for others that enqueue the same keys.
+const WAIT: Duration = Duration::from_secs(10);
+/// The same for one key, in a caller's transaction.
+const WAIT_WITHIN_MS: u32 = 5_000;
+/// Milliseconds for which one try waits for a key and keeps its connection.
+const WAIT_CONNECTED_MS: u32 = 50;
+
+/// Sends one request, in the caller's transaction if there is one.
+pub(crate) struct Sender<'a, Tx = OwnTransaction> {
+    pub(super) client: &'a Client,
+    pub(super) transaction: Option<Tx>,
+}
+
+impl<'a> Sender<'a> {
+    pub(crate) const fn alone(client: &'a Client) -> Self {
+        Self { client, transaction: None }
+    }
+
+    pub(super) async fn copy(mut self, Untracked { jobs, .. }: Untracked) -> Result<u64, Error> {
+        let keyed = jobs.iter().filter(|job| job.is_keyed()).count();
+        if keyed > 0 {
+            return Err(UserError::Keyed { jobs: keyed }.into());
+        }
+        // COPY can't detect that a lane in this client's cache no longer exists.
+        for queue in jobs.iter().map(|job| &job.queue).collect::<BTreeSet<_>>() {
+            self.client.find_open_lanes(queue).await?;
+        }
+        let (jobs, due) = self.place_all(jobs).await?;
+        let later = self.run_times(&due).await?.iter().flatten().count();
+        if later > 0 {
+            return Err(UserError::NotDue { jobs: later }.into());
+        }
+        let copied = self.store(jobs, None, EnqueueCopy::new).await?;
+        self.notify(None, copied.lanes);
+        Ok(copied.rows)
+    }
+}
+
+impl<Tx: Executor> Sender<'_, Tx> {
+    pub(super) async fn enqueue(
+        mut self,
+        request: Untracked,
+    ) -> Result<Vec<EnqueueOutcome>, Error> {
+        if request.is_keyed {
+            return self.keyed(request).await;
+        }
+        Ok(self.plain(request.jobs).await?.into_iter().map(EnqueueOutcome::New).collect())
+    }
+
+    async fn plain(&mut self, jobs: Vec<JobParts>) -> Result<Vec<JobId>, Error> {
+        let (mut jobs, mut due) = self.place_all(jobs).await?;
+        // If all jobs are for later, the insert computes their run times, which saves a round trip.
+        let times: Option<Vec<_>> = due.iter().map(|due| due_time(*due)).collect();
+        if let Some(times) = times.filter(|times| !times.is_empty()) {
+            let later = |jobs: Vec<_>| {
+                EnqueueLater::new(jobs.into_iter().zip(times.iter().copied()).collect())
+            };
+            match (self.store(jobs.clone(), None, later).await?, due.as_mut_slice()) {
+                (Some(ids), _) => return Ok(ids),
+                // Nothing was stored because a job is due. Among several, only the clock tells which.
+                (None, [only]) => *only = Due::Now,
+                (None, _) => {}
+            }
+        }
+        let run_at = self.run_times(&due).await?;
+        let mut _place = None;
+        if self.transaction.is_none() && run_at.iter().all(Option::is_none) {
+            (jobs, _place) = match self.client.join_others(jobs).await? {
+                Joined::Enqueued(ids) => return Ok(ids),
+                Joined::Alone(jobs, place) => (jobs, place),
+            };
+        }
+        let split = |jobs: Vec<_>| {
+            let (mut now, mut later) = (Vec::new(), Vec::new());
+            for (job, run_at) in jobs.into_iter().zip(&run_at) {
+                match run_at {
+                    Some(at) => later.push((job, *at)),
+                    None => now.push(job),
+                }
+            }
+            EnqueueAll::new(now, later)
+        };
+        let done = self.store(jobs, None, split).await?;
+        self.notify(done.xid, done.ready.lanes);
+        let (mut now, mut later) = (done.ready.jobs.into_iter(), done.deferred.jobs.into_iter());
+        Ok(run_at
+            .iter()
+            .filter_map(|at| if at.is_some() { later.next() } else { now.next() })
+            .collect())
+    }
+
+    async fn keyed(
+        &mut self,
+        Untracked { jobs, token, .. }: Untracked,
+    ) -> Result<Vec<EnqueueOutcome>, Error> {
+        let names = named(token.as_deref(), &jobs);
+        let token = match token {
+            Some(token) => {
+                check_name(&token, Field::Token, limits::KEY_BYTES_MAX)?;
+                Some((token_digest(&token), jobs_digest(&jobs)?))
+            }
+            None => None,
+        };
+        let keys = jobs.iter().map(JobParts::held_key).collect::<Result<Vec<_>, _>>()?;
+        let (jobs, due) = self.place_all(jobs).await?;
+        let run_at = self.run_times(&due).await?;
+        let (wait_ms, is_alone) = (self.key_wait_ms(), self.transaction.is_none());
+        let operation = |jobs: Vec<_>| {
+            let jobs = jobs.into_iter().zip(&run_at).zip(&keys);
+            let jobs = jobs.map(|((job, &run_at), &key)| KeyedNewJob { job, run_at, key });
+            let enqueue = EnqueueKeyed::new(jobs.collect(), wait_ms)?;
+            let enqueue = if is_alone { enqueue.alone() } else { enqueue };
+            match token {
+                Some((token, digest)) => enqueue.once(token, digest),
+                None => Ok(enqueue),
+            }
+        };
+        let done = self.store(jobs, Some(&names), operation).await??;
+        self.notify(done.xid, done.lanes);
+        Ok(done.jobs)
+    }
+
+    pub(super) async fn track(mut self, mut request: TrackRequest) -> Result<Tracked, Error> {
+        let mut names = None;
+        if let [Member { job, .. }] = request.members.as_slice()
+            && let Some((key, until)) = job.held_key()?
+        {
+            request.tracking.key = Some((key, until, self.key_wait_ms()));
+            names = Some(named(None, std::slice::from_ref(job)));
+        }
+        let (tracking, mut lanes) = (self.place_tracked(request).await?, Vec::new());
+        let operation = |tracking| {
+            lanes = woken_lanes(&tracking);
+            Ok(TrackJobs { tracking: Box::new(tracking) })
+        };
+        let tracked = self.store(tracking, names.as_deref(), operation).await??;
+        self.notify(tracked.xid, lanes);
+        Ok(tracked)
+    }
+
+    pub(crate) async fn place_tracked(&mut self, request: TrackRequest) -> Result<Tracking, Error> {
+        let TrackRequest { members, has_follow_up, mut tracking } = request;
+        let due: Vec<_> = members.iter().map(|member| member.job.due).collect();
+        for (Member { job, hook }, run_at) in members.into_iter().zip(self.run_times(&due).await?) {
+            let job = self.place(job).await?;
+            let hook = match hook {
+                Some(Hook { job, on_cancel }) => Some((self.place(job).await?, on_cancel)),
+                None => None,
+            };
+            tracking.jobs.push(TrackedJob::new(job, run_at, hook));
+        }
+        tracking.follow_up = if has_follow_up { tracking.jobs.pop() } else { None };
+        Ok(tracking)
+    }
+
+    async fn place_all(&mut self, jobs: Vec<JobParts>) -> Result<(Vec<NewJob>, Vec<Due>), Error> {
+        let (mut placed, due) =
+            (Vec::with_capacity(jobs.len()), jobs.iter().map(|job| job.due).collect());
+        for job in jobs {
+            placed.push(self.place(job).await?);
+        }
+        Ok((placed, due))
+    }
+
+    async fn place(&mut self, job: JobParts) -> Result<NewJob, Error> {
+        let (lane, payload) = (self.lane(&job).await?, job.payload());
+        Ok(NewJob::new(lane, job.kind, job.args, job.max_attempts.into(), payload)?)
+    }
+
+    /// Prefers the caller's transaction: behind a pooler, transactions that wait for a further
+    /// connection could take the last one from each other.
+    async fn lane(&mut self, job: &JobParts) -> Result<LaneId, Error> {
+        let (client, queue) = (self.client, &job.queue);
+        let lane = |lanes: &[Lane]| lane_of(queue, lanes, job.priority.into(), Shard(job.shard));
+        if let Some(Ok(lane)) = client.known_lanes(queue).map(|known| lane(&known)) {
+            return Ok(lane);
+        }
+        if let Some(transaction) = &mut self.transaction {
+            let found = client
+                .embedded()
+                .drive(transaction, FindOpenLanes { queue: queue.clone() })
+                .await?;
+            if let Ok(lane) = lane(&client.remember(queue.clone(), found)) {
+                return Ok(lane);
+            }
+        }
+        // The lane may be newer than the cached lanes, or than the transaction's snapshot.
+        Ok(lane(&client.find_open_lanes(queue).await?)?)
+    }
+
+    /// When each job is due on the database's clock; `None` means now.
+    async fn run_times(&mut self, due: &[Due]) -> Result<Vec<Option<Instant>>, Error> {
+        if due.iter().all(|due| *due == Due::Now) {
+            return Ok(vec![None; due.len()]);
+        }
+        let now = match &mut self.transaction {
+            Some(transaction) => self.client.embedded().clock(transaction).await?,
+            None => self.client.database_time().await?,
+        };
+        let run_at = |due: &Due| match *due {
+            Due::Now => now,
+            Due::At(at) => at,
+            Due::After(delay) => now.after(delay),
+        };
+        Ok(due.iter().map(run_at).map(|at| (at > now).then_some(at)).collect())
+    }
+
+    const fn key_wait_ms(&self) -> u32 {
+        if self.transaction.is_some() { WAIT_WITHIN_MS } else { WAIT_CONNECTED_MS }
+    }
+
+    /// Runs the operation that stores `jobs`. `keys` names the unique keys that it may wait for.
+    async fn store<J: Placed, O: Operation>(
+        &mut self,
+        mut jobs: J,
+        keys: Option<&str>,
+        mut operation: impl FnMut(J) -> Result<O, UserError>,
+    ) -> Result<O::Outcome, Error> {
+        let client = self.client;
+        if let Some(transaction) = &mut self.transaction {
+            let stored = client.embedded().drive(transaction, operation(jobs)?).await;
+            // The caller's transaction is lost. The next one uses the lanes that exist now.
+            if stored.as_ref().is_err_and(has_lost_lanes)
+                && let Err(error) = client.renew_lanes().await
+            {
+                tracing::debug!(error = %format_args!("{error:#}"), "lanes can't be looked up again");
+            }
+            return stored.map_err(|error| match keys.zip(error.as_refusal()) {
+                Some((keys, refusal)) => {
+                    busy(keys, refusal, "roll your transaction back, and try again")
+                }
+                None => error,
+            });
+        }
+        let (began, mut tries, mut is_renewed) = (tokio::time::Instant::now(), 1, false);
+        loop {
+            match (client.run(operation(jobs.clone())?).await, keys) {
+                (Ok(Ok(outcome)), _) => return Ok(outcome),
+                (Ok(Err(refusal)), Some(keys)) if began.elapsed() >= WAIT => {
+                    return Err(busy(keys, refusal, "try again once it has ended"));
+                }
+                // The connection is free meanwhile, because the key's producer may need one.
+                (Ok(Err(_)), Some(_)) => {
+                    tokio::time::sleep(Duration::from_millis(WAIT_CONNECTED_MS.into())).await
+                }
+                (Ok(Err(refusal)), None) if tries == TRIES => {
+                    return Err(Error::refused(format!("gave up after {TRIES} tries"), refusal));
+                }
+                (Ok(Err(_)), None) => tries += 1,
+                (Err(error), _) if has_lost_lanes(&error) && !is_renewed => {
+                    let moved = client.renew_lanes().await?;
+                    for job in jobs.each() {
+                        let lane = moved.get(&job.lane).cloned().unwrap_or(Ok(job.lane));
+                        job.lane = lane.map_err(|queue| UserError::UnknownQueue {
+                            queue: queue.as_str().to_owned(),
+                        })?;
+                    }
+                    is_renewed = true;
+                }
+                (Err(error), _) => return Err(error),
+            }
+        }
+    }
+
+    /// Wakes the lanes' workers once the jobs are committed. Without an `xid`, nothing was stored.
+    fn notify(&self, xid: Option<Xid>, lanes: Vec<LaneId>) {
+        match (&self.transaction, xid) {
+            (None, _) => self.client.wake(lanes),
+            (Some(_), Some(xid)) => self.client.wake_on_commit(xid, lanes),
+            (Some(_), None) => {}
+        }
+    }
+}
+
+/// Jobs that are assigned to lanes.
+trait Placed: Clone {
+    fn each(&mut self) -> impl Iterator<Item = &mut NewJob>;
+}
+
+impl Placed for Vec<NewJob> {
+    fn each(&mut self) -> impl Iterator<Item = &mut NewJob> {
+        self.iter_mut()
+    }
+}
+
+impl Placed for Tracking {
+    fn each(&mut self) -> impl Iterator<Item = &mut NewJob> {
+        let all = self.jobs.iter_mut().chain(&mut self.follow_up);
+        all.flat_map(|one| one.hook.iter_mut().map(|(hook, _)| hook).chain([&mut one.job]))
+    }
+}
+
+/// The lanes to notify after storing tracked jobs.
+pub(crate) fn woken_lanes(tracking: &Tracking) -> Vec<LaneId> {
+    let has_parents = !tracking.parents.is_empty();
+    let due = tracking.jobs.iter().filter(|job| job.run_at.is_none() && !has_parents);
+    let wake_up = (tracking.opens_batch || has_parents).then_some(WAKE_UP_LANE);
+    Vec::from_iter(due.map(|job| job.job.lane).chain(wake_up).collect::<BTreeSet<_>>())
+}
+
+fn due_time(due: Due) -> Option<DueTime> {
+    match due {
+        Due::Now => None,
+        Due::After(delay) => (!delay.is_zero()).then(|| DueTime::after(delay)),
+        Due::At(at) => Some(DueTime::at(at)),
+    }
+}
+
+/// Whether no slot is open, or the lanes that this client knows no longer exist.
+fn has_lost_lanes(error: &Error) -> bool {
+    error.as_mismatch().is_some_and(Mismatch::has_no_open_slot)
+}
+
+/// Names jobs in the error text of an enqueue that waited for too long: by the unique key and the kind, if there is only one.
+fn named(token: Option<&str>, jobs: &[JobParts]) -> String {
+    let mut names = Vec::from_iter(token.map(|token| format!("the token {token:?}")));
+    let mut keys = jobs.iter().filter_map(JobParts::key_and_kind);
+    if let Some((key, kind)) = keys.next() {
+        names.push(if keys.any(|other| other != (key, kind)) {
+            "several unique keys".to_owned()
+        } else {
+            format!("the unique key {key:?} of kind {kind:?}")
+        });
+    }
+    names.join(" and ")
+}
+
+/// The error of an enqueue that waited for too long, or had to give way. `then`: how to go on.
+fn busy(names: &str, refusal: Refusal, then: &str) -> Error {
+    let why = match refusal {
+        Refusal::Conflict => "it was in the way of another transaction",
+        Refusal::LockTimeout | Refusal::LaneBusy | Refusal::QueuePaused => {
+            "another transaction, perhaps your own, has enqueued the same and is still open"
+        }
+    };
+    let doing = match names {
+        "" => "enqueue jobs".to_owned(),
+        _ => format!("enqueue jobs with {names} ({why}; {then})"),
+    };
+    Error::refused(doing, refusal)
+}
