@@ -5,9 +5,11 @@
 //! answers to the [`crate::ledger::Ledger`], checks what users can see, and returns the answers as
 //! text: equal text and an equal dump on two storages mean that the two agree.
 
+mod action;
 mod attempts;
 mod cancel;
 mod deaths;
+mod features;
 mod moves;
 mod observe;
 mod on_world;

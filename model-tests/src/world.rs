@@ -48,6 +48,7 @@ mod rows;
 mod schedule;
 mod sequences;
 mod session;
+mod sha256;
 mod table;
 mod table_locks;
 mod times;

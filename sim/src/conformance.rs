@@ -215,7 +215,8 @@ struct Postgres(Server);
 
 impl Postgres {
     fn start() -> Arc<Self> {
-        let settings = [("autovacuum", "off"), ("max_connections", "300")];
+        let settings =
+            [("autovacuum", "off"), ("max_connections", "300"), ("track_functions", "all")];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let options = Options { settings, ignore_database_url: true, ..Options::default() };
         Arc::new(Self(Server::acquire(&options).unwrap_or_else(|error| panic!("{error}"))))
@@ -223,7 +224,13 @@ impl Postgres {
 
     /// Creates a database with a new installation, and returns its URL.
     fn database(&self) -> String {
-        let name = self.0.create_database(&awa::migration_script(sql().schema()));
+        self.database_after("")
+    }
+
+    /// Like [`Self::database`], but runs a script before the migration.
+    fn database_after(&self, script: &str) -> String {
+        let script = format!("{script}{}", awa::migration_script(sql().schema()));
+        let name = self.0.create_database(&script);
         let name = name.unwrap_or_else(|error| panic!("{error}"));
         self.0.uri().replacen("/postgres?", &format!("/{name}?"), 1)
     }

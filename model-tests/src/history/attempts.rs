@@ -6,9 +6,10 @@ use std::time::Duration;
 use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveClaimedProgress, SaveProgress};
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::ops::{
-    Claim, ClaimOutcome, Closed, ExtendAttempt, Finish, Finished, Path, Rescue, RescueSilent,
-    Rescued, SurveyQueues,
+    Claim, ClaimOutcome, Close, Closed, ExtendAttempt, Finish, Finished, Path, Rescue,
+    RescueSilent, Rescued, SurveyQueues,
 };
+use awa_core::promise::{Settlement, Watch};
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
     AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, LeaseState, ReceiptId,
@@ -19,6 +20,34 @@ use super::op::{How, LaneName, Whose};
 use super::play::{Player, Said, Wrong, digest, listed, numbered};
 use super::{Acts, Storage, Trouble};
 use crate::ledger::{Claimed, Lane, State};
+
+/// What is stored with the outcomes of attempts, besides the results of tracked jobs.
+pub(super) enum Also {
+    Nothing,
+    Watch(Watch),
+    Pause(Span),
+}
+
+impl Also {
+    fn attach(&self, close: Close, jobs: &[ClaimedJob], how: How) -> Close {
+        let (mut results, mut watches, mut pauses) = (Vec::new(), Vec::new(), Vec::new());
+        for job in jobs.iter().filter(|job| close.names(&job.receipt)) {
+            let receipt = job.receipt;
+            let is_tracked = job.payload.as_ref().is_some_and(|text| text.contains(r#""tracked""#));
+            if is_tracked && how == How::Complete {
+                let value = Some(receipt.id().0.to_string());
+                results
+                    .push((receipt, Settlement::completed(receipt.job, receipt.run_lease, value)));
+            }
+            match self {
+                Self::Nothing => {}
+                Self::Watch(watch) => watches.push((receipt, watch.clone())),
+                Self::Pause(span) => pauses.push((receipt, *span)),
+            }
+        }
+        close.with_promises(results, watches).pausing_groups(pauses)
+    }
+}
 
 impl<S: Storage> Player<S> {
     pub(super) fn claim(
@@ -49,8 +78,7 @@ impl<S: Storage> Player<S> {
             self.windows.handle_claim(lane, Some(()), from, &outcome);
             match outcome {
                 Ok(ClaimOutcome::Claimed { jobs, bounded, attempted_at, .. }) => {
-                    let at = attempted_at.unix_us() + self.storage.shifted().us();
-                    self.claimed_at.extend(jobs.iter().map(|job| (job.receipt.batch, at)));
+                    self.hold(&jobs, attempted_at);
                     break (jobs, bounded);
                 }
                 Ok(ClaimOutcome::Rotated { .. }) => {}
@@ -73,16 +101,22 @@ impl<S: Storage> Player<S> {
         if bounded {
             said += "; perhaps more";
         }
-        for job in jobs {
-            self.attempts.insert(job.receipt.id(), job.clone());
-            self.open.push(job.clone());
-            self.ever.push(job);
-        }
         Ok(Ok(said))
     }
 
+    /// Remembers the attempts of a claim.
+    pub(super) fn hold(&mut self, jobs: &[ClaimedJob], attempted_at: Instant) {
+        let at = attempted_at.unix_us() + self.storage.shifted().us();
+        for job in jobs {
+            self.claimed_at.insert(job.receipt.batch, at);
+            self.attempts.insert(job.receipt.id(), job.clone());
+            self.open.push(job.clone());
+            self.ever.push(job.clone());
+        }
+    }
+
     /// The attempt's identity as the storage has it now, which may have shifted its times.
-    fn identity(&self, job: &ClaimedJob) -> AttemptId {
+    pub(super) fn identity(&self, job: &ClaimedJob) -> AttemptId {
         let at = self.claimed_at[&job.receipt.batch] - self.storage.shifted().us();
         AttemptId::new(job.receipt, Instant::from_unix_us(at))
     }
@@ -103,7 +137,7 @@ impl<S: Storage> Player<S> {
         }
     }
 
-    pub(super) fn finish(&mut self, whose: &Whose, how: How, acts: &mut Acts) -> Said {
+    pub(super) fn finish(&mut self, whose: &Whose, how: How, also: &Also, acts: &mut Acts) -> Said {
         let jobs = self.whose(whose);
         let ended = |job: &ClaimedJob| match how {
             How::Complete => Finished::completed(job),
@@ -126,7 +160,7 @@ impl<S: Storage> Player<S> {
         let claims: BTreeSet<_> = jobs.iter().map(|job| self.identity(job).claim()).collect();
         let mut plan = Finish::new(batch).of_claims(claims);
         while let Some(close) = plan.next() {
-            match self.ask(close, acts) {
+            match self.ask(also.attach(close, &jobs, how), acts) {
                 Ok(closed) => {
                     self.closed(&closed, &endings)?;
                     plan.take(closed);

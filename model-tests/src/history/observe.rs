@@ -125,6 +125,9 @@ impl<S: Storage> Player<S> {
             return Ok(());
         }
         self.storage.check().map_err(Wrong)?;
+        if !self.is_judged() {
+            return Ok(());
+        }
         let queues = self.queues()?;
         let both = ReadManyCounts {
             queues: ['a', 'b'].into_iter().map(queue_name).collect::<Result<_, _>>()?,
@@ -157,7 +160,7 @@ impl<S: Storage> Player<S> {
     /// # Errors
     /// The first difference.
     pub fn check_jobs(&mut self) -> Result<(), Wrong> {
-        if self.planted {
+        if !self.is_judged() {
             return Ok(());
         }
         let mut shown = Vec::new();

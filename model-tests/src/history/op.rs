@@ -5,6 +5,8 @@ use std::fmt;
 
 use awa_core::{Asked, LeaseState, Ring, Slot, Span};
 
+pub use super::action::Action;
+
 /// A lane by queue, priority and shard: `a/2` or, in another shard than the first, `b/2/1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LaneName {
@@ -202,6 +204,8 @@ pub enum Op {
     Extend(i64, u64, Option<LeaseState>),
     /// Moves failed jobs to the dead letters: `dead-letter job 3`, `dead-letter queue a`.
     DeadLetter(Scope),
+    /// Uses keys, promises or limits: `track parents=1`. The Ledger does not judge the rest of the history.
+    Action(Action),
 }
 
 impl fmt::Display for LaneName {
@@ -304,10 +308,8 @@ impl fmt::Display for Op {
             Self::Enqueue(batch) => write!(f, "enqueue {batch}"),
             Self::Copy(batch) => write!(f, "copy {batch}"),
             Self::Schedule(batch, s) => write!(f, "schedule {batch} in {s}s"),
-            Self::Begin { producer, repeatable_read } => {
-                let level = if *repeatable_read { " repeatable read" } else { "" };
-                write!(f, "begin p{producer}{level}")
-            }
+            Self::Begin { producer, repeatable_read: false } => write!(f, "begin p{producer}"),
+            Self::Begin { producer, .. } => write!(f, "begin p{producer} repeatable read"),
             Self::Produce(producer, batch) => write!(f, "produce p{producer} {batch}"),
             Self::Commit(producer) => write!(f, "commit p{producer}"),
             Self::Abort(producer) => write!(f, "abort p{producer}"),
@@ -353,6 +355,7 @@ impl fmt::Display for Op {
                 let keep = keep_s.map_or("all".to_owned(), |s| format!("{s}s"));
                 write!(f, "prune {ring}{slot} keep {keep}")
             }
+            Self::Action(action) => action.fmt(f),
             Self::Rollup => f.write_str("rollup"),
             Self::Rebuild => f.write_str("rebuild"),
             Self::Distrust => f.write_str("distrust"),

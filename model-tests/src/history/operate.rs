@@ -130,7 +130,7 @@ impl<S: Storage> Player<S> {
     }
 
     fn not_in(&self, job: i64, state: State) -> Result<(), Wrong> {
-        if !self.planted && self.ledger.state(job as u64) == Some(state) {
+        if self.is_judged() && self.ledger.state(job as u64) == Some(state) {
             return Err(Wrong(format!("job {job} is {state:?} and was refused")));
         }
         Ok(())
@@ -233,7 +233,7 @@ impl<S: Storage> Player<S> {
         let outcome = heard!(self.ask(prune, acts));
         match &outcome {
             PruneOutcome::Pruned { carried_failed_rows, folded_failed, folded_other, .. } => {
-                if !self.planted {
+                if self.is_judged() {
                     let now = self.clock();
                     let report = Pruned {
                         vanished: self.vanished()?,

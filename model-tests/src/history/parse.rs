@@ -4,15 +4,15 @@ use std::str::{FromStr, SplitWhitespace};
 
 use awa_core::{Asked, LeaseState, Ring, Slot, Span};
 
-use super::op::{Batch, How, LaneName, Op, Scope, Which, Whose};
+use super::op::{Action, Batch, How, LaneName, Op, Scope, Which, Whose};
 
 /// The reason why a line can't be parsed.
 type Unread = String;
 
 struct Words<'a>(std::iter::Peekable<SplitWhitespace<'a>>);
 
-impl Words<'_> {
-    fn word(&mut self) -> Result<&str, Unread> {
+impl<'a> Words<'a> {
+    fn word(&mut self) -> Result<&'a str, Unread> {
         self.0.next().ok_or_else(|| "a word is missing".to_owned())
     }
 
@@ -286,6 +286,11 @@ impl Words<'_> {
         Ok(Some(Op::Finish(whose, how(self.seconds()?))))
     }
 
+    fn action(&mut self, verb: &str) -> Result<Op, Unread> {
+        let action = Action::parse(verb, self.0.by_ref().collect(), &mut |_| 0);
+        action.ok_or_else(|| format!("{verb:?} is no operation"))?.map(Op::Action)
+    }
+
     fn op(&mut self) -> Result<Op, Unread> {
         if let Some(op) = self.operator()? {
             return Ok(op);
@@ -347,7 +352,7 @@ impl Words<'_> {
             }
             "plant" => self.plant()?,
             "miscount" => self.miscount()?,
-            word => return Err(format!("{word:?} is no operation")),
+            verb => self.action(verb)?,
         })
     }
 }

@@ -12,6 +12,8 @@ use awa_core::{
     Segment, Span, Step, UserError, WorkerId,
 };
 
+use super::attempts::Also;
+use super::features::Memory;
 use super::op::{Batch, LaneName, Op, Which};
 use super::{Acts, Storage, Trouble};
 use crate::ledger::{Judged, Lane, Ledger, NewJob as Owed, Violation};
@@ -67,6 +69,9 @@ pub struct Player<S> {
     pub(super) ledger: Ledger,
     /// Whether a row was planted that the Ledger can't know: it judges no more then.
     pub(super) planted: bool,
+    /// Whether the history has used keys, promises or limits, which the Ledger does not model.
+    pub(super) is_beyond_ledger: bool,
+    pub(super) memory: Memory,
     pub(super) lanes: BTreeMap<LaneName, LaneId>,
     pub(super) windows: Windows<()>,
     /// The worker process that claims, once it has sent a heartbeat.
@@ -127,6 +132,8 @@ impl<S: Storage> Player<S> {
             storage,
             ledger: Ledger::default(),
             planted: false,
+            is_beyond_ledger: false,
+            memory: Memory::default(),
             lanes: BTreeMap::new(),
             windows: Windows::default(),
             worker: None,
@@ -210,7 +217,8 @@ impl<S: Storage> Player<S> {
             Op::Abort(producer) => self.end(*producer, false),
             Op::Promote(limit) => self.promote(*limit, acts),
             Op::Claim { lane, limit, for_s } => self.claim(*lane, *limit, *for_s, acts),
-            Op::Finish(whose, how) => self.finish(whose, *how, acts),
+            Op::Finish(whose, how) => self.finish(whose, *how, &Also::Nothing, acts),
+            Op::Action(action) => self.perform(*action, acts),
             Op::Rescue => self.rescue(acts),
             Op::RescueSilent => self.rescue_silent(acts),
             Op::Progress(n, whose) => self.progress(*n, whose, acts),
@@ -250,8 +258,7 @@ impl<S: Storage> Player<S> {
                 Ok(Ok(format!("{span} later")))
             }
             Op::Restart => {
-                self.windows = Windows::default();
-                self.worker = None;
+                (self.windows, self.worker) = (Windows::default(), None);
                 self.open.clear();
                 Ok(Ok("the worker knows nothing".to_owned()))
             }
@@ -279,9 +286,14 @@ impl<S: Storage> Player<S> {
         self.storage.run(operation, acts)
     }
 
-    /// Reports to the Ledger, unless a row was planted that it can't know.
+    /// Whether the Ledger knows everything that has happened.
+    pub(super) const fn is_judged(&self) -> bool {
+        !self.planted && !self.is_beyond_ledger
+    }
+
+    /// Reports to the Ledger, if it judges this history.
     pub(super) fn owe(&mut self, tell: impl FnOnce(&mut Ledger) -> Judged) -> Result<(), Wrong> {
-        if self.planted {
+        if !self.is_judged() {
             return Ok(());
         }
         Ok(tell(&mut self.ledger)?)
@@ -478,7 +490,7 @@ fn named(ids: &[JobId], owed: Vec<Owed>) -> Result<Vec<Owed>, Wrong> {
 
 /// Whether an operation has several transactions, so that a part may be committed before a crash.
 fn many_transactions(op: &Op) -> bool {
-    matches!(op, Op::Finish(..) | Op::Rollup)
+    matches!(op, Op::Finish(..) | Op::Rollup | Op::Action(_))
 }
 
 const fn segment(slot: i32, generation: i64) -> Segment {

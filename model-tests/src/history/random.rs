@@ -1,8 +1,11 @@
 //! Random histories. They shrink: to fewer operations, fewer jobs, the first of everything.
 
+mod mixed;
+
 use std::collections::BTreeSet;
 
 use awa_core::{Ring, Slot, Span};
+pub use mixed::mixed_history;
 use proptest::prelude::*;
 
 use super::op::{Batch, How, LaneName, Op, Scope, Which, Whose};

@@ -2,18 +2,19 @@
 //!
 //! A line is `table: column=value ...`, columns by name, lines sorted. Values are what
 //! `jsonb_each_text(to_jsonb(row))` gives, with `null` for NULL; columns of time say `set` or `null`, also
-//! where they are arrays, and so does `at` in each of a payload's errors. Tables and columns are
-//! those of v026 and v032.
+//! where they are arrays, and so does `at` in each of a payload's errors. Secrets and revisions
+//! are masked in the same way.
 
 use std::fmt::Display;
 
+use awa_core::flow::Limit;
 use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
 use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
 
 use super::World;
 use super::json::without_times;
 use super::key::KEY_STATES;
-use super::rows::{Body, Installation, Taken};
+use super::rows::{Body, FlowRow, Installation, Link, Taken};
 use super::table::Ranges;
 
 fn or_null<T: Display>(value: Option<T>) -> String {
@@ -125,6 +126,20 @@ fn outcomes(reported: Option<&(Span, Vec<KindOutcomes>)>) -> Vec<(&'static str, 
     names.into_iter().zip(values.unwrap_or_else(|| names.map(|_| "null".to_owned()))).collect()
 }
 
+const LIMIT: [&str; 4] = ["running", "rate", "period_us", "burst"];
+const GROUP_LIMIT: [&str; 4] = ["group_running", "group_rate", "group_period_us", "group_burst"];
+
+fn limit(names: [&'static str; 4], limit: Limit) -> Vec<(&'static str, String)> {
+    let rate = limit.max_rate();
+    let values = [
+        or_null(limit.max_running()),
+        or_null(rate.map(|rate| rate.count())),
+        or_null(rate.map(|rate| rate.period().as_micros())),
+        or_null(rate.map(|rate| rate.max_burst())),
+    ];
+    names.into_iter().zip(values).collect()
+}
+
 impl World {
     /// The committed rows: see the module's documentation.
     #[must_use]
@@ -136,6 +151,8 @@ impl World {
         self.dump_counts(&mut out);
         self.dump_requests(&mut out);
         self.dump_times(&mut out);
+        self.dump_promises(&mut out);
+        self.dump_limits(&mut out);
         out.sort();
         out.join("\n") + "\n"
     }
@@ -292,6 +309,74 @@ impl World {
         }
     }
 
+    fn dump_promises(&self, out: &mut Vec<String>) {
+        let (t, view) = (&self.tables, self.committed());
+        for r in t.promises.seen(&view) {
+            let p = &r.promise;
+            let run_lease = (p.name.is_empty() && p.outcome.is_some()).then_some(r.run_lease.0);
+            row! { out, "promises"; job_id = p.job.0, name = p.name, kind = p.kind, run_lease = or_null(run_lease),
+            secret = set(p.handle), outcome = or_null(p.outcome), value = or_null(p.value.as_ref()),
+            check_at = set(r.check_at), deadline = set(p.deadline), settled_at = set(r.settled_at) }
+        }
+        for link in t.links.seen(&view) {
+            match link {
+                Link::Need { job, on, gates } => {
+                    row! { out, "needs"; job_id = job.0, on_job = on.0, gates = gates }
+                }
+                Link::Watch(w) => {
+                    row! { out, "watches"; job_id = w.job.0, on_job = w.on_job.0, on_name = w.on_name,
+                    run_lease = or_null(w.run_lease.map(|lease| lease.0)) }
+                }
+                Link::WakeUp(_, jobs) => {
+                    row! { out, "wake_ups"; job_ids = array(jobs.iter().map(|job| job.0)) }
+                }
+                Link::Hook { job, on_cancel, lane, body } => {
+                    row! { out, "failure_hooks"; job_id = job.0, lane_id = lane.0, on_cancel = on_cancel, kind = body.kind,
+                    args = body.args, max_attempts = body.max_attempts, payload = payload(body.payload.as_ref()) }
+                }
+            }
+        }
+    }
+
+    fn dump_limits(&self, out: &mut Vec<String>) {
+        for (queue, row) in self.tables.flows.seen(&self.committed()) {
+            match row {
+                FlowRow::Settings(s) => {
+                    let l = s.limits.clone().unwrap_or_default();
+                    let both = [limit(LIMIT, l.queue_limit()), limit(GROUP_LIMIT, l.group_limit())];
+                    row! { out, "queue_limits", both.concat(); queue = queue, epoch = s.epoch, version = s.version,
+                    is_removed = s.limits.is_none(), group_by = or_null(l.group_arg()), order_by = or_null(l.order_arg()) }
+                }
+                FlowRow::Override(group, own) => {
+                    row! { out, "group_limits", limit(LIMIT, *own); queue = queue, group_name = group }
+                }
+                FlowRow::Pause(group, _) => {
+                    row! { out, "group_pauses"; queue = queue, group_name = group, until = "set" }
+                }
+                FlowRow::Flow(f) => {
+                    row! { out, "flow_queues"; queue = queue, revision = "set", epoch = f.epoch, version = f.version,
+                    clock = f.clock, read_at = "set", checked_at = f.checked_at, running = f.running, level = f.bucket.level,
+                    level_at = f.bucket.at, counter = f.counter, due_from = f.due_from, expires_from = f.expires_from,
+                    attempts_from = f.attempts_from.0, rekey_after = or_null(f.rekey_after.map(|job| job.0)),
+                    review_from = or_null(f.review_from.as_ref()), sweep_group = f.sweep_from.group, sweep_order = f.sweep_from.name }
+                }
+                FlowRow::Group(g) => {
+                    row! { out, "flow_groups"; queue = queue, revision = "set", group_name = g.name, running = g.running,
+                    level = g.bucket.level, level_at = g.bucket.at, due = or_null(g.due), expires = or_null(g.expires), turn = g.turn,
+                    servings = g.servings, lines = array(g.lines.iter().flat_map(|line| [line.waiting, line.cursor])) }
+                }
+                FlowRow::Order(o) => {
+                    row! { out, "flow_orders"; queue = queue, revision = "set", group_name = o.key.group, order_name = o.key.name,
+                    head = o.head.0, running = o.running, after_number = o.cursor }
+                }
+                FlowRow::Attempt(a) => {
+                    row! { out, "flow_attempts"; queue = queue, receipt_id = a.receipt.0, job_id = a.job.0,
+                    group_name = a.group, order_name = or_null(a.order.as_ref()) }
+                }
+            }
+        }
+    }
+
     fn dump_times(&self, out: &mut Vec<String>) {
         let (t, view) = (&self.tables, self.committed());
         for r in t.time_reports.seen(&view) {
@@ -360,6 +445,8 @@ impl World {
         for k in t.keys.seen(&view) {
             row! { out, "job_keys"; key = hex(k.key), job_id = or_null(k.job.map(|j| j.0)),
             lane_id = or_null(k.lane.map(|l| l.0)), until = k.until, free_at = set(k.free_at),
+            digest = or_null(k.call.as_ref().map(|(digest, _)| hex(JobKey(digest.0)))),
+            jobs = or_null(k.call.as_ref().map(|(_, jobs)| array(jobs.iter().map(|job| job.0)))),
             turn_slot = or_null(k.turn.map(|(slot, _)| slot.0)), turn_receipt = or_null(k.turn.map(|(_, r)| r.0)) }
         }
         for trust in t.trust.seen(&view) {

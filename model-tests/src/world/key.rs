@@ -279,10 +279,10 @@ impl World {
         let busy = known.as_ref().and_then(|row| row.turn).is_some_and(is_open);
         let is_own_open = self.job_of(&view, (of.claim_slot, of.id())).is_some();
         let taken = is_own_open && !busy && (!replaced || newest == Some(of.job));
-        if taken {
+        if taken || known.is_none() {
             let (job, lane, until, free_at) = (None, None, "done", None);
             let made = KeyRow { key, job, lane, until, free_at, turn: None, call: None };
-            let turn = Some((of.claim_slot, of.id()));
+            let turn = taken.then_some((of.claim_slot, of.id()));
             self.set_key(s, KeyRow { turn, ..known.unwrap_or(made) });
         }
         Ok(Reply::TurnTaken { taken, newest })

@@ -159,7 +159,11 @@ impl World {
     }
 
     fn append_pause(&mut self, s: SessionId, queue: &QueueName, name: &str, until: Instant) {
-        self.replace_rows(s, queue, |_| false, [FlowRow::Pause(name.to_owned(), until)]);
+        // Deleting expired pauses never waits. Their row locks aren't modelled, so only a lone session does it.
+        let (now, is_free) = (self.now, self.sessions.len() == 1);
+        let is_over =
+            |row: &FlowRow| is_free && matches!(row, FlowRow::Pause(_, end) if *end < now);
+        self.replace_rows(s, queue, is_over, [FlowRow::Pause(name.to_owned(), until)]);
     }
 
     pub(super) fn pause_group(
@@ -198,19 +202,21 @@ impl World {
         s: SessionId,
         attempts: &[(ReceiptId, Span)],
     ) -> Reply {
-        let (view, mut pauses) = (self.view(s), Vec::new());
+        let (view, mut pauses) = (self.view(s), BTreeMap::new());
         for (queue, row) in self.tables.flows.seen(&view) {
             if let FlowRow::Attempt(attempt) = row
                 && let Some((_, span)) =
                     attempts.iter().find(|(receipt, _)| *receipt == attempt.receipt)
                 && self.limits(&view, queue).is_some_and(|limits| limits.group_arg().is_some())
             {
-                pauses.push((queue.clone(), attempt.group.clone(), self.now.after(*span)));
+                let until =
+                    pauses.entry((queue.clone(), attempt.group.clone())).or_insert(self.now);
+                *until = self.now.after(*span).max(*until);
             }
         }
         pauses
             .into_iter()
-            .for_each(|(queue, name, until)| self.append_pause(s, &queue, &name, until));
+            .for_each(|((queue, name), until)| self.append_pause(s, &queue, &name, until));
         Reply::Executed
     }
 

@@ -1,7 +1,6 @@
 //! Moves the jobs of limited queues between their lanes and their lines.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use awa_core::flow::{
@@ -17,16 +16,16 @@ use super::json::member_text;
 use super::lane::{claimed_job, taken};
 use super::lock::{Key, Rel, SessionId};
 use super::rows::{Body, Claim, Deferred, Evidence, Parked, Ready};
+use super::sha256::sha256;
 use super::table::{Ranges, View};
 use super::{Done, Mutation, World};
 
-/// A job's group and ordering key. A long value gets another digest than in PostgreSQL.
+/// A job's group and ordering key. A long value is replaced by its digest.
 pub(super) fn keys_of(args: &str, limits: &Limits) -> (String, Option<String>) {
     let key = |arg: Option<&str>| {
-        let (value, mut digest) = (member_text(args, arg?)?, DefaultHasher::new());
-        value.hash(&mut digest);
+        let value = member_text(args, arg?)?;
         Some(if value.len() > NAME_BYTES_MAX {
-            format!("digest:{:016x}", digest.finish())
+            format!("sha256:{}", sha256(&value))
         } else {
             value
         })

@@ -100,7 +100,9 @@ impl World {
         let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s)));
         let needs: Vec<_> = parents.iter().map(|parent| parent.id()).collect();
         let mut handle = batch;
-        for job in jobs {
+        // Jobs that are due get their ids first.
+        let (due, later): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.run_at.is_none());
+        for job in due.into_iter().chain(later) {
             let new = match self.track_one(s, job, &needs, tracking)? {
                 Ok(new) => new,
                 Err(holder) => {
@@ -272,6 +274,8 @@ impl World {
         for settlement in settlements {
             self.lock(s, Key::Promise(settlement.job, String::new()))?;
         }
+        let mut settlements = Vec::from_iter(settlements);
+        settlements.sort_by_key(|settlement| settlement.job);
         let mut tracked = Vec::new();
         for Settlement { job, run_lease, outcome, value, .. } in settlements {
             let check_at = Some(self.now.after(PROMISES_KEPT_FOR));

@@ -65,6 +65,7 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Show(_)
         | Op::Advance(_)
         | Op::Restart
+        | Op::Action(_)
         | Op::Plant { .. }
         | Op::Miscount { .. } => None,
     }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use awa_core::{Ring, Slot};
-use awa_model_tests::history::random::{Clock, as_text, history};
+use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Wrong};
 use awa_model_tests::random_tests;
 use awa_model_tests::world::{Mutation, World};
@@ -102,7 +102,8 @@ fn with_dead_letters(histories: usize) -> Census {
 /// A failed history can be replayed as it was printed.
 #[test]
 fn operations_are_read_as_they_are_written() {
-    for op in some(50).concat() {
+    let mixed = mixed_history(100).new_tree(&mut TestRunner::deterministic()).unwrap().current();
+    for op in some(50).concat().into_iter().chain(mixed) {
         assert_eq!(op.to_string().parse(), Ok(op));
     }
 }

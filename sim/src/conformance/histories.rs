@@ -2,7 +2,8 @@
 
 use std::cell::RefCell;
 
-use awa_model_tests::history::random::{Clock, as_text, history};
+use awa::engine::Span;
+use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
 use awa_model_tests::history::scenario::{all, check_all};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Storage, Wrong, comparable};
 use awa_model_tests::random_tests;
@@ -11,6 +12,9 @@ use awa_model_tests::world::{Mutation, World};
 use super::OnPostgres;
 
 const RINGS: Rings = Rings::SMALL;
+
+/// The time between two operations.
+const TICK: Span = Span::from_ms(1);
 
 /// The scenario files of a default run.
 const SAMPLE: [&str; 3] =
@@ -46,16 +50,20 @@ pub fn conform(
     postgres.reset(RINGS);
     let mut world = World::new(RINGS.queue, RINGS.lease, RINGS.claim);
     world.mutation = mutation;
+    postgres.set_clock(Some(world.now));
     let (mut world, mut postgres) =
-        (played(Player::new(OnWorld::ticking(world))), played(Player::new(postgres)));
+        (played(Player::new(OnWorld::new(world))), played(Player::new(postgres)));
     let mut play = || {
         for (n, op) in ops.iter().enumerate() {
             let at = |wrong: Wrong| Wrong(format!("line {}, {op}: {wrong}", n + 1));
+            world.storage.advance(TICK);
+            postgres.storage.advance(TICK);
             let said = world.play(op).map_err(|w| at(Wrong(format!("World: {w}"))))?;
             let too = postgres.play(op).map_err(|w| at(Wrong(format!("PostgreSQL: {w}"))))?;
             agree("answers", &said, &too).map_err(at)?;
             let (dump, too) = (world.storage.dump(), postgres.storage.dump());
             agree("tables", &comparable(&dump), &comparable(&too)).map_err(at)?;
+            world.storage.check().map_err(|broken| at(Wrong(format!("World: {broken}"))))?;
             postgres.check_counts().map_err(at)?;
         }
         postgres.quiesce()?;
@@ -67,19 +75,21 @@ pub fn conform(
 }
 
 /// Runs `cases` random histories on the World and on PostgreSQL: the answers after every operation
-/// and the tables must be equal.
+/// and the tables must be equal. Half of them, rounded down, use keys, promises and limits.
 pub(super) fn histories(
     cases: u32,
     regressions: Option<&'static str>,
     open: impl Fn() -> OnPostgres,
 ) -> Result<(), String> {
     let postgres = RefCell::new(Some(open()));
-    random_tests::try_run(cases, regressions, &history(Clock::Goes, 10..=40), |ops| {
+    let play = |ops: Vec<Op>| {
         // There is none after a history that ended in a panic.
         let (used, played) = conform(Mutation::None, postgres.take().unwrap_or_else(&open), &ops);
         postgres.replace(Some(used));
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
-    })
+    };
+    random_tests::try_run(cases.div_ceil(2), regressions, &history(Clock::Goes, 10..=40), play)?;
+    random_tests::try_run(cases / 2, None, &mixed_history(4), play)
 }
 
 /// Runs the scenario files, or a sample of them, and expects the same text as on the World.

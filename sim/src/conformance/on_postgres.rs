@@ -1,11 +1,12 @@
 //! Runs histories on PostgreSQL through a driver. All rows are deleted before each history, so that
 //! ids and positions start again.
 //!
-//! PostgreSQL's clock can't be set, so time passes by moving every stored instant back. The server
+//! Random histories set the database's clock (`clock.sql`). Scenarios also compare it with the ages of
+//! sessions, so they keep the real clock, and time passes by moving every stored instant back. The server
 //! is shared with no other test and runs no autovacuum: snapshots show which transaction ids are in
 //! flight in the whole server, and the evidence that a claim writes depends on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,10 @@ pub struct OnPostgres {
     embedded: Embedded,
     producers: BTreeMap<u8, Client>,
     shifted: Span,
+    /// The database's clock, if it is set.
+    clock: Option<Instant>,
+    /// The tables that have had rows in a dump.
+    dumped: BTreeSet<String>,
     url: String,
     runtime: Runtime,
     /// Dropped last.
@@ -64,7 +69,8 @@ fn trouble(error: &Error) -> Trouble {
 
 impl OnPostgres {
     pub(super) fn new(server: Arc<Postgres>, connect: &dyn Connect) -> Self {
-        let (runtime, url, sql) = (super::runtime(), server.database(), sql());
+        let (runtime, url, sql) =
+            (super::runtime(), server.database_after(include_str!("clock.sql")), sql());
         let (plain, tables, dump, driver, worker) = runtime.block_on(async {
             let plain = admin(&url).await;
             // JIT would compile the dump, whose hundreds of empty partitions look expensive. Without
@@ -73,6 +79,9 @@ impl OnPostgres {
                 do $$ begin execute format('alter database %I set plan_cache_mode = force_generic_plan',
                   current_database()); end $$";
             plain.batch_execute(settings).await.expect("configure the database");
+            // The order of a batch's cancel requests is unspecified. An index scan yields the World's.
+            let in_order = "alter function conformance.cancel_batch set enable_bitmapscan = off";
+            plain.batch_execute(in_order).await.expect(in_order);
             let tables = Tables::of(&plain, sql.schema()).await;
             let dump = plain.prepare(&tables.dump).await.expect("prepare the dump");
             let driver = connect.driver(&url).await;
@@ -92,6 +101,8 @@ impl OnPostgres {
             embedded,
             producers,
             shifted,
+            clock: None,
+            dumped: BTreeSet::new(),
             url,
             runtime,
             _server: server,
@@ -106,6 +117,32 @@ impl OnPostgres {
         }
         self.execute(&script);
         self.shifted = Span::ZERO;
+        self.set_clock(None);
+    }
+
+    /// Stops the database's clock at an instant, or with `None` restores the real clock.
+    pub(super) fn set_clock(&mut self, clock: Option<Instant>) {
+        self.clock = clock;
+        let us = clock.map_or(0, Instant::unix_us);
+        self.execute(&format!("select setval('public.test_clock', {us})"));
+    }
+
+    /// The stored functions that were never called and the tables that never had a row in a dump, for Awa's own tests.
+    #[doc(hidden)]
+    pub fn unreached(&mut self) -> BTreeSet<String> {
+        // A backend reports its statistics when it becomes idle, at most once a second.
+        for pause in ["select pg_sleep(1)", "select pg_sleep(0.1)"] {
+            self.runtime.block_on(self.worker.query("report statistics", pause)).expect(pause);
+        }
+        let all = "select proname || '()' from pg_proc where pronamespace = $1::text::regnamespace
+             group by proname having coalesce(sum(pg_stat_get_function_calls(oid)), 0) = 0
+             union all
+            select relname::text from pg_class
+             where relnamespace = $1::text::regnamespace and relkind in ('r', 'p') and not relispartition";
+        let schema = self.sql.schema().as_str();
+        let rows = self.runtime.block_on(self.plain.query(all, &[&schema])).expect(all);
+        let all: BTreeSet<String> = rows.iter().map(|row| row.get(0)).collect();
+        &all - &self.dumped
     }
 
     /// Runs a script as the superuser.
@@ -119,7 +156,7 @@ impl OnPostgres {
         let young = "select count(*) from pg_stat_activity
              where datname = current_database() and state like 'idle in transaction%'
                and backend_xmin is not null
-               and state_change > clock_timestamp() - interval '100 milliseconds'";
+               and state_change > real_clock_timestamp() - interval '100 milliseconds'";
         let count = async || -> i64 { self.plain.query_one(young, &[]).await.expect(young).get(0) };
         while self.runtime.block_on(count()) > 0 {
             std::thread::sleep(Duration::from_millis(10));
@@ -186,6 +223,9 @@ impl Storage for OnPostgres {
     }
 
     fn advance(&mut self, by: Span) {
+        if let Some(now) = self.clock {
+            return self.set_clock(Some(now.after(by)));
+        }
         self.execute(&self.tables.shift(by));
         self.shifted = Span::from_us((self.shifted.us() + by.us()) as u64);
     }
@@ -199,6 +239,8 @@ impl Storage for OnPostgres {
             self.runtime.block_on(self.plain.query(&self.dump, &[])).expect("dump the tables");
         let mut lines: Vec<String> = rows.iter().map(|row| row.get(0)).collect();
         lines.sort();
+        self.dumped
+            .extend(lines.iter().filter_map(|line| Some(line.split_once(':')?.0.to_owned())));
         lines.join("\n") + "\n"
     }
 

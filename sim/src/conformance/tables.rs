@@ -71,6 +71,7 @@ impl Tables {
             "delete from {s}.queues; update {s}.terminal_count_trust set trusted = true;\
              alter sequence {s}.position_seq restart;\
              alter sequence {s}.lease_claim_receipt_id_seq restart;\
+             alter table {s}.requests alter column request_id restart;\
              alter table {s}.queue_lanes alter column lane_id restart;"
         );
         let sizes = [
@@ -121,13 +122,14 @@ impl Table {
             format!("key in ({})", times.join(", "))
         };
         format!(
-            "select '{}: ' || (select string_agg(key || '=' || case \
-             when value is null then 'null' when {timed} or key = 'revision' then 'set' \
+            "select '{0}: ' || (select string_agg(key || '=' || case \
+             when value is null then 'null' when {timed} or key in ('revision', 'secret') then 'set' \
+             when key = 'value' and '{0}' = 'promises' then (to_jsonb(t) -> key)::text \
              when key = 'payload' then regexp_replace(\
                  regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \
                  '\"(ms|due_us)\": (\"[^\"]*\"|[0-9.]+)', '\"\\1\": \"set\"', 'g') \
              else value end, ' ' order by key collate \"C\") from jsonb_each_text(to_jsonb(t))) \
-             from {} t",
+             from {1} t",
             self.plain, self.name
         )
     }

@@ -1,5 +1,7 @@
 //! Runs the conformance suite on every driver of this repository, and on broken ones.
 
+mod coverage;
+
 use std::time::Duration;
 
 use awa::engine::{
@@ -13,13 +15,15 @@ use awa_sim::{Conformance, conform};
 
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance.regressions");
 
+fn sessions(url: &str, behind_pooler: bool) -> Sessions {
+    let sql = Sql::new(SchemaName::new(Conformance::SCHEMA).unwrap());
+    let answer_within = awa_driver::ANSWER_WITHIN;
+    let options = SessionOptions { connections: 4, behind_pooler, answer_within };
+    Sessions::new(Connector::from_text(url).unwrap(), sql, options).unwrap()
+}
+
 pub(crate) fn tokio_postgres(behind_pooler: bool) -> Conformance {
-    Conformance::new(move |url| async move {
-        let sql = Sql::new(SchemaName::new(Conformance::SCHEMA).unwrap());
-        let answer_within = awa_driver::ANSWER_WITHIN;
-        let options = SessionOptions { connections: 4, behind_pooler, answer_within };
-        Sessions::new(Connector::from_text(&url).unwrap(), sql, options).unwrap()
-    })
+    Conformance::new(move |url| async move { sessions(&url, behind_pooler) })
 }
 
 async fn sqlx_driver(url: String) -> impl Driver {
@@ -145,22 +149,17 @@ mod slow {
         suite.only("histories").histories(count).regressions(REGRESSIONS).run().await.unwrap();
     }
 
-    #[tokio::test]
+    /// With prepared statements, and with the cached functions.
+    #[test]
     #[ignore = "slow tier"]
-    async fn postgres_does_what_the_world_does() {
-        histories(tokio_postgres(false), 40).await;
+    fn postgres_does_what_the_world_does() {
+        coverage::check();
     }
 
     #[tokio::test]
     #[ignore = "slow tier"]
     async fn every_scenario_passes_on_tokio_postgres() {
         tokio_postgres(false).only("scenarios").all_scenarios().run().await.unwrap();
-    }
-
-    #[tokio::test]
-    #[ignore = "slow tier"]
-    async fn the_cached_functions_do_what_the_world_does() {
-        histories(tokio_postgres(true), 6).await;
     }
 
     #[tokio::test]

@@ -1,0 +1,146 @@
+//! The operations on unique keys, promises, limits and the installation, and their text.
+//!
+//! An action is written as a verb with named options, such as `unique key=InTurn jobs=3`. Each option has a
+//! short list of values. An omitted option gets the first value, or a random one in a random history.
+
+use std::fmt;
+use std::time::Duration;
+
+use awa_core::Until;
+use awa_core::promise::PromiseKind;
+
+/// There is one unique key for each mode.
+pub(super) const KEYS: [Until; 6] = [
+    Until::Done,
+    Until::Started,
+    Until::InTurn,
+    Until::Replaced,
+    Until::For(Duration::from_secs(150)),
+    Until::Forever,
+];
+const QUEUES: [char; 6] = ['a', 'a', 'a', 'a', 'a', 'b'];
+const EITHER: [bool; 2] = [false, true];
+const RARELY: [bool; 5] = [false, false, false, false, true];
+/// An index, counted back from the newest item.
+const RECENT: [u16; 6] = [0, 0, 0, 1, 2, 5];
+/// 0 stands for none.
+const SMALL: [u32; 4] = [0, 1, 2, 3];
+/// 0 stands for no limit.
+const RATES: [u32; 4] = [0, 0, 1, 3];
+const GROUPS: [usize; 3] = [0, 1, 2];
+const ENTRIES: [PromiseKind; 4] =
+    [PromiseKind::Signal, PromiseKind::Wait, PromiseKind::Sleep, PromiseKind::Step];
+
+/// Chooses an index below its argument.
+pub(super) type Choose<'a> = &'a mut dyn FnMut(usize) -> usize;
+
+fn word(name: &str, value: &dyn fmt::Debug) -> String {
+    format!("{name}={value:?}").replace('\'', "")
+}
+
+/// Removes an option from `given`, and returns its value.
+fn option<T: Copy + fmt::Debug>(name: &str, values: &[T], given: &mut Vec<&str>) -> Option<T> {
+    values.iter().copied().find(|value| {
+        let word = word(name, value);
+        given.iter().position(|given| *given == word).map(|place| given.remove(place)).is_some()
+    })
+}
+
+macro_rules! actions {
+    ($($(#[$doc:meta])+ $name:ident $verb:literal { $($option:ident: $type:ty = $values:expr),* })+) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub(super) enum Verb {
+            $($(#[$doc])+ $name { $($option: $type),* },)+
+        }
+
+        impl fmt::Display for Action {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self.0 {
+                    $(Verb::$name { $($option),* } => {
+                        f.write_str($verb)?;
+                        $(write!(f, " {}", word(stringify!($option), &$option))?;)*
+                    })+
+                }
+                Ok(())
+            }
+        }
+
+        impl Action {
+            /// Parses an action. `None` if no action has this verb.
+            pub(super) fn parse(
+                verb: &str,
+                mut given: Vec<&str>,
+                choose: Choose<'_>,
+            ) -> Option<Result<Self, String>> {
+                let action = Self(match verb {
+                    $($verb => Verb::$name {
+                        $($option: option(stringify!($option), &$values, &mut given)
+                            .unwrap_or_else(|| $values[choose($values.len())])),*
+                    },)+
+                    _ => return None,
+                });
+                Some(given.first().map_or(Ok(action), |word| Err(format!("{word:?} is not an option"))))
+            }
+        }
+    };
+}
+
+/// An operation on unique keys, promises, limits or the installation. Parse an [`Op`](super::Op) to get one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Action(pub(super) Verb);
+
+actions! {
+    /// Enqueues a job with a key, and others with random keys. A `mixed` job holds its key in another mode.
+    Unique "unique" { queue: char = QUEUES, key: Until = KEYS, jobs: usize = [1, 1, 2, 4], later: bool = RARELY,
+        mixed: bool = RARELY, token: u8 = [0, 0, 1, 2] }
+    /// Has a recent attempt wait for the key's producers and take the key's turn.
+    Turn "turn" { key: Until = KEYS, attempt: u16 = RECENT }
+    /// Frees the keys that are held for a time.
+    FreeKeys "free-keys" {}
+    /// Deletes unused keys.
+    ForgetKeys "forget-keys" { limit: i64 = [100, 100, 2] }
+
+    /// Tracks a job that waits for the newest handles.
+    Track "track" { queue: char = QUEUES, parents: usize = [0, 0, 1, 2], keyed: bool = RARELY, key: Until = KEYS }
+    /// Opens a batch.
+    Batch "batch" { queue: char = QUEUES, members: u32 = SMALL, follow_up: bool = EITHER }
+    /// Adds a member to a batch.
+    Join "join" { batch: u16 = RECENT }
+    /// Cancels a batch.
+    CancelBatch "cancel-batch" { batch: u16 = RECENT }
+    /// Writes a promise of a recent attempt, which `suspends` if the promise is unsettled.
+    Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false] }
+    /// Sends a signal.
+    Signal "signal" { token: u16 = RECENT, value: u32 = SMALL }
+    /// Serves wake-ups once.
+    Wake "wake" {}
+    /// Reviews the registrations that are due.
+    Sweep "sweep" {}
+
+    /// Sets a queue's limits, or removes them if there are none.
+    Limit "limit" { queue: char = QUEUES, running: u32 = [0, 0, 2, 5], rate: u32 = [0, 0, 0, 4], grouped: bool = [false, true, true],
+        each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER }
+    /// Removes a queue's limits.
+    Unlimit "unlimit" { queue: char = QUEUES }
+    /// Overrides a group's limit.
+    LimitGroup "limit-group" { queue: char = QUEUES, group: usize = GROUPS, running: u32 = SMALL, rate: u32 = RATES }
+    /// Pauses a group.
+    PauseGroup "pause-group" { queue: char = QUEUES, group: usize = GROUPS, ends: bool = EITHER }
+    /// Resumes a group.
+    ResumeGroup "resume-group" { queue: char = QUEUES, group: usize = GROUPS }
+    /// Snoozes all open attempts and pauses their groups.
+    Throttle "throttle" {}
+    /// Enqueues jobs with groups and ordering keys.
+    Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }
+    /// Claims from a queue, whether or not it is limited.
+    Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
+
+    /// Fires the first schedule unless its last job is live.
+    FireAlone "fire-alone" {}
+    /// Removes the schedule of a queue's default lane.
+    Unschedule "unschedule" { queue: char = QUEUES }
+    /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests.
+    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150], only_raises: bool = EITHER }
+    /// Reads what users can see of queues, keys, groups and recent jobs.
+    Inspect "inspect" {}
+}

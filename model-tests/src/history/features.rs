@@ -1,0 +1,400 @@
+//! Plays the actions on unique keys, promises and limits. Their answers are the complete replies, which two
+//! storages with the same clock must share.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::time::Duration;
+
+use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
+use awa_core::flow::{Limit, Limits, Rate};
+use awa_core::ops::{
+    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FireAlone, LimitedOutcome, Record,
+    ServeWakeUps, Stop, SweepPromises, Transaction,
+};
+use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
+use awa_core::{
+    JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Span, Step, Until,
+    Window, WorkerId,
+};
+
+use super::action::{Action, KEYS, Verb};
+use super::attempts::Also;
+use super::op::{How, LaneName, Whose};
+use super::operate::heard;
+use super::play::{Player, Said, Wrong, queue_name};
+use super::{Acts, Storage};
+
+const WAIT_MS: u32 = 100;
+/// The length of delays, waits and pauses.
+const DELAY_S: u64 = 150;
+const DELAY: Span = Span::from_secs(DELAY_S);
+/// The JSON values of the argument that names a group. Some jobs get a long name instead.
+const GROUPS: [&str; 3] = [r#""x""#, "7", "null"];
+const GROUP_NAMES: [&str; 3] = ["x", "7", ""];
+
+/// What the clients of a history remember between actions.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Memory {
+    /// Tracked jobs and batches.
+    handles: Vec<Handle>,
+    batches: Vec<Handle>,
+    signals: Vec<Handle>,
+    windows: BTreeMap<char, Window>,
+    draws: u64,
+}
+
+/// Any steps, as one transaction.
+#[derive(Clone)]
+struct Steps(Vec<Step>);
+
+impl Operation for Steps {
+    type Outcome = Vec<Reply>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Vec<Reply>> {
+        let replies = tx.flush(self.0, true).await?;
+        if let Some(Reply::Refused(refusal)) = replies.last() {
+            return Err(Stop::Refused(*refusal).into());
+        }
+        Ok(replies)
+    }
+}
+
+/// Formats a reply without its transaction ids, which differ between storages.
+fn shown(reply: &dyn Debug) -> String {
+    let text = format!("{reply:?}");
+    let parts = text.split("Xid(").map(|part| part.trim_start_matches(char::is_numeric));
+    parts.collect::<Vec<_>>().join("Xid(")
+}
+
+fn recent<T: Clone>(items: &[T], back: u16) -> Option<T> {
+    items.iter().rev().cycle().nth(back.into()).cloned()
+}
+
+fn key_of(mode: Until) -> JobKey {
+    JobKey([KEYS.iter().take_while(|other| **other != mode).count() as u8; 32])
+}
+
+fn limit_of(running: u32, rate: u32) -> Limit {
+    let rate = (rate > 0).then(|| Rate::new(rate, Duration::from_secs(70)).burst(rate + 1));
+    Limit::new((running > 0).then_some(running), rate)
+}
+
+fn nothing() -> Said {
+    Ok(Ok("nothing to act on".to_owned()))
+}
+
+impl<S: Storage> Player<S> {
+    pub(super) fn perform(&mut self, Action(verb): Action, acts: &mut Acts) -> Said {
+        self.is_beyond_ledger = true;
+        let named = |group: usize| GROUP_NAMES[group].to_owned();
+        let step = match verb {
+            Verb::Unique { queue, key, jobs, later, mixed, token } => {
+                let jobs = self.keyed_jobs(queue, key, jobs, later, mixed)?;
+                return self.enqueue_keyed(jobs, token, acts);
+            }
+            Verb::Fill { queue, jobs } => return self.fill(queue, jobs, acts),
+            Verb::Turn { key, attempt } => return self.take_turn(key, attempt, acts),
+            Verb::FreeKeys {} => Step::FreeKeys { keys: KEYS.map(key_of).into() },
+            Verb::ForgetKeys { limit } => Step::ForgetKeys { after: None, limit },
+            Verb::Track { queue, parents, keyed, key } => {
+                return self.track_job(queue, parents, keyed.then_some(key), acts);
+            }
+            Verb::Batch { queue, members, follow_up } => {
+                return self.open_batch(queue, members, follow_up, acts);
+            }
+            Verb::Join { batch } => return self.join_batch(batch, acts),
+            Verb::CancelBatch { batch } => return self.cancel_batch(batch, acts),
+            Verb::Record { attempt, kind, on, suspends } => {
+                return self.record(attempt, kind, on, suspends, acts);
+            }
+            Verb::Signal { token, value } => match recent(&self.memory.signals, token) {
+                Some(token) => Step::SendSignal { token, value: value.to_string() },
+                None => return nothing(),
+            },
+            Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
+            Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
+            Verb::Limit { queue, running, rate, grouped, each, each_rate, ordered } => {
+                let each = grouped.then(|| limit_of(each, each_rate));
+                let limits = limits_of(limit_of(running, rate), each, ordered);
+                Step::SetLimits { queue: queue_name(queue)?, limits }
+            }
+            Verb::Unlimit { queue } => Step::SetLimits { queue: queue_name(queue)?, limits: None },
+            Verb::LimitGroup { queue, group, running, rate } => {
+                let limit = limit_of(running, rate);
+                Step::SetGroupLimit { queue: queue_name(queue)?, group: named(group), limit }
+            }
+            Verb::PauseGroup { queue, group, ends } => {
+                let span = ends.then_some(DELAY);
+                Step::PauseGroup { queue: queue_name(queue)?, group: named(group), span }
+            }
+            Verb::ResumeGroup { queue, group } => {
+                Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
+            }
+            Verb::Throttle {} => {
+                return self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts);
+            }
+            Verb::Work { queue, rows, checks_all } => {
+                return self.work(queue, rows, checks_all, acts);
+            }
+            Verb::FireAlone {} => return self.fire_alone(acts),
+            Verb::Unschedule { queue } => Step::RemoveSchedule { name: format!("{queue}/2") },
+            Verb::Maintain { dead_letters, retention_s, only_raises } => {
+                return self.send(maintenance(dead_letters, retention_s, only_raises), acts);
+            }
+            Verb::Inspect {} => return self.inspect(acts),
+        };
+        self.send(vec![step], acts)
+    }
+
+    fn answer(
+        &mut self,
+        operation: impl Operation<Outcome: Debug> + Clone,
+        acts: &mut Acts,
+    ) -> Said {
+        Ok(self.ask(operation, acts).map(|outcome| shown(&outcome)))
+    }
+
+    fn send(&mut self, steps: Vec<Step>, acts: &mut Acts) -> Said {
+        let replies = heard!(self.ask(Steps(steps), acts));
+        Ok(Ok(replies.iter().map(|reply| shown(reply)).collect::<Vec<_>>().join("\n")))
+    }
+
+    /// A number that varies the details of new jobs, and depends only on the history so far.
+    fn vary(&mut self, below: usize) -> usize {
+        let draws = &mut self.memory.draws;
+        *draws = draws.wrapping_add(1 + self.ever.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (*draws >> 33) as usize % below
+    }
+
+    fn new_job(&mut self, queue: char) -> Result<NewJob, Wrong> {
+        let lane = self.lane(LaneName { queue, priority: 2, shard: 0 })?;
+        let urgent = self.lane(LaneName { queue, priority: 1, shard: 0 })?;
+        let long = format!("\"{}\"", "é".repeat(100 + self.vary(2)));
+        let group = [GROUPS[0], GROUPS[0], GROUPS[0], GROUPS[1], GROUPS[2], &long][self.vary(6)];
+        let order = ["1", "1", "1", "1", "null", &long][self.vary(6)];
+        let args = format!(r#"{{"g": {group}, "o": {order}}}"#);
+        let lane = if self.vary(5) == 0 { urgent } else { lane };
+        Ok(NewJob::new(lane, Kind::new("k")?, args, 2 + self.vary(2) as i64, None)?)
+    }
+
+    fn keyed_jobs(
+        &mut self,
+        queue: char,
+        key: Until,
+        count: usize,
+        later: bool,
+        mixed: bool,
+    ) -> Result<Vec<KeyedNewJob>, Wrong> {
+        let (mut jobs, due) = (Vec::new(), self.storage.now().after(DELAY));
+        for place in 0..count {
+            let other = KEYS[self.vary(KEYS.len())];
+            let own = Some((key_of(key), if mixed { other } else { key }));
+            let keys = [own, Some((key_of(other), other)), None];
+            let key = if place == 0 { own } else { keys[self.vary(3)] };
+            let run_at = (later && place % 2 == 0).then_some(due);
+            jobs.push(KeyedNewJob { job: self.new_job(queue)?, run_at, key });
+        }
+        Ok(jobs)
+    }
+
+    fn fill(&mut self, queue: char, count: usize, acts: &mut Acts) -> Said {
+        let job = |_| self.new_job(queue).map(|job| KeyedNewJob { job, run_at: None, key: None });
+        let jobs = (0..count).map(job).collect::<Result<_, _>>()?;
+        self.enqueue_keyed(jobs, 0, acts)
+    }
+
+    fn enqueue_keyed(&mut self, jobs: Vec<KeyedNewJob>, token: u8, acts: &mut Acts) -> Said {
+        let digest = JobsDigest([jobs.len() as u8; 32]);
+        let mut enqueue = EnqueueKeyed::new(jobs, WAIT_MS)?;
+        if self.vary(2) == 0 {
+            enqueue = enqueue.alone();
+        }
+        if token > 0 {
+            enqueue = enqueue.once(JobKey([100 + token; 32]), digest)?;
+        }
+        let outcome = heard!(self.ask(enqueue, acts));
+        let jobs = outcome.iter().flat_map(|enqueued| &enqueued.jobs);
+        let new = jobs.filter(|job| matches!(job, EnqueueOutcome::New(_)));
+        self.jobs.extend(new.map(|job| job.id().0));
+        Ok(Ok(shown(&outcome)))
+    }
+
+    fn take_turn(&mut self, mode: Until, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let (key, of, wait_ms) = (key_of(mode), job.receipt, WAIT_MS);
+        let turn = Step::TakeTurn { key, of, replaced: mode == Until::Replaced, wait_ms };
+        self.send(vec![Step::AwaitProducers { key, job: of.job, wait_ms }, turn], acts)
+    }
+
+    fn tracked_job(&mut self, queue: char, may_be_later: bool) -> Result<TrackedJob, Wrong> {
+        let run_at = (may_be_later && self.vary(6) == 0).then(|| self.storage.now().after(DELAY));
+        let hook = (self.new_job(queue)?, self.vary(2) == 0);
+        Ok(TrackedJob::new(self.new_job(queue)?, run_at, (self.vary(2) == 0).then_some(hook)))
+    }
+
+    fn track_job(
+        &mut self,
+        queue: char,
+        parents: usize,
+        key: Option<Until>,
+        acts: &mut Acts,
+    ) -> Said {
+        let mut tracking = Tracking::default();
+        tracking.jobs.push(self.tracked_job(queue, parents == 0)?);
+        tracking.parents.extend(self.memory.handles.iter().rev().take(parents));
+        tracking.key = key.map(|mode| (key_of(mode), mode, WAIT_MS));
+        self.track(tracking, acts)
+    }
+
+    fn open_batch(&mut self, queue: char, members: u32, follow_up: bool, acts: &mut Acts) -> Said {
+        let mut tracking = Tracking::default();
+        for _ in 0..members {
+            tracking.jobs.push(self.tracked_job(queue, true)?);
+        }
+        tracking.opens_batch = true;
+        tracking.follow_up = follow_up.then(|| self.tracked_job(queue, false)).transpose()?;
+        self.track(tracking, acts)
+    }
+
+    fn join_batch(&mut self, batch: u16, acts: &mut Acts) -> Said {
+        let Some(batch) = recent(&self.memory.batches, batch) else { return nothing() };
+        let mut tracking = Tracking::default();
+        tracking.jobs.push(self.tracked_job('a', true)?);
+        tracking.joins = Some(batch);
+        self.track(tracking, acts)
+    }
+
+    fn track(&mut self, tracking: Tracking, acts: &mut Acts) -> Said {
+        let members = tracking.opens_batch.then_some(tracking.jobs.len() as i64);
+        let outcome = heard!(self.ask(TrackJobs { tracking: Box::new(tracking) }, acts));
+        if let Ok(tracked) = &outcome {
+            if let Some(members) = members {
+                // The members' ids follow the batch's.
+                self.jobs.extend((1..=members).map(|n| tracked.handle.id().0 + n));
+                self.memory.batches.push(tracked.handle);
+            }
+            for handle in [tracked.handle].into_iter().chain(tracked.follow_up) {
+                self.jobs.extend((handle.kind() == PromiseKind::Job).then_some(handle.id().0));
+                self.memory.handles.push(handle);
+            }
+        }
+        Ok(Ok(shown(&outcome)))
+    }
+
+    fn cancel_batch(&mut self, batch: u16, acts: &mut Acts) -> Said {
+        let Some(batch) = recent(&self.memory.batches, batch) else { return nothing() };
+        let (_, found) = heard!(self.ask(ReadHandles { handles: vec![batch] }, acts));
+        if found.is_empty() {
+            return Ok(Ok("the batch has expired".to_owned()));
+        }
+        let cancel = Step::CancelBatch { batch, grace: Span::from_secs(50) };
+        self.send(vec![Step::CountMembers { batch }, cancel], acts)
+    }
+
+    fn record(
+        &mut self,
+        attempt: u16,
+        kind: PromiseKind,
+        on: u16,
+        suspends: bool,
+        acts: &mut Acts,
+    ) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let (attempt, own) = (self.identity(&job), job.receipt.job);
+        let mut entry = Entry::new(kind.as_str(), kind);
+        entry.value = (kind == PromiseKind::Step).then(|| on.to_string());
+        entry.timeout = (kind != PromiseKind::Step).then_some(DELAY);
+        entry.awaits = recent(&self.memory.handles, on).filter(|_| kind == PromiseKind::Wait);
+        let (on_job, on_name) = entry.awaits.map_or((own, kind.as_str()), |on| (on.id(), ""));
+        let register = Record::new(attempt, Entry::new("", PromiseKind::Job));
+        let registered = heard!(self.ask(register, acts));
+        let recorded = heard!(self.ask(Record::new(attempt, entry), acts));
+        let mut said = format!("{registered:?}\n{recorded:?}");
+        if let Ok(recorded) = recorded {
+            self.memory.signals.extend(recorded.promise.handle);
+            if suspends && recorded.promise.outcome.is_none() {
+                let watch = Watch::new(own, Some(job.receipt.run_lease), on_job, on_name);
+                let (whose, how) = (Whose::Jobs(vec![own.0]), How::Snooze(DELAY_S));
+                let closed = heard!(self.finish(&whose, how, &Also::Watch(watch), acts)?);
+                said = format!("{said}\n{closed}");
+            }
+        }
+        Ok(Ok(said))
+    }
+
+    fn work(&mut self, queue: char, rows: u16, checks_all: bool, acts: &mut Acts) -> Said {
+        let window = self.memory.windows.remove(&queue).unwrap_or_default();
+        let claim = ClaimLimited::new(queue_name(queue)?, window, rows.into(), Some(DELAY))?;
+        let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
+        let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
+        match heard!(self.ask(if checks_all { claim.checking_all() } else { claim }, acts)) {
+            LimitedOutcome::Claimed(claim) => {
+                let said = shown(&(&claim.jobs, claim.requests, claim.has_chores, claim.due_in));
+                self.memory.windows.insert(queue, claim.window);
+                self.hold(&claim.jobs, claim.attempted_at);
+                Ok(Ok(said))
+            }
+            LimitedOutcome::Unlimited => {
+                let mut said = Vec::new();
+                for priority in [1, 2] {
+                    let lane = LaneName { queue, priority, shard: 0 };
+                    said.push(heard!(self.claim(lane, rows, Some(DELAY_S), acts)?));
+                }
+                Ok(Ok(said.join("\n")))
+            }
+            other => Err(Wrong(format!("an uncontended limited claim ended with {other:?}"))),
+        }
+    }
+
+    fn fire_alone(&mut self, acts: &mut Acts) -> Said {
+        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let Some(seen) = stored.into_iter().next() else { return nothing() };
+        self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
+    }
+
+    fn inspect(&mut self, acts: &mut Acts) -> Said {
+        let mut handles = [&self.memory.handles[..], &self.memory.signals].concat();
+        handles.sort();
+        handles.dedup();
+        let (keys, limit) = (KEYS.map(key_of).into(), 3);
+        let mut steps =
+            vec![Step::FindHolders { keys }, Step::ReadHandles { handles }, Step::ReadLimits];
+        for queue in [queue_name('a')?, queue_name('b')?] {
+            steps.push(Step::CountGroups { queue: queue.clone(), limit });
+            steps.push(Step::ReadCounts { queue });
+        }
+        let members = |batch| Step::ReadMembers { batch, after: JobId(0), limit };
+        steps.extend(recent(&self.memory.batches, 0).map(members));
+        for job in self.jobs.iter().rev().take(3).map(|job| JobId(*job)) {
+            steps.extend([
+                Step::LoadJob { job },
+                Step::ReadParked { job },
+                Step::ReadAwaited { job },
+                Step::ReadParents { job, limit },
+                Step::ReadDependants { job, limit },
+            ]);
+        }
+        self.send(steps, acts)
+    }
+}
+
+fn limits_of(total: Limit, each_group: Option<Limit>, is_ordered: bool) -> Option<Limits> {
+    let mut limits = Limits::new().total(total);
+    if let Some(each) = each_group {
+        limits = limits.group_by_arg("g").each_group(each);
+    }
+    if is_ordered {
+        limits = limits.order_by_arg("o");
+    }
+    (limits != Limits::new()).then_some(limits)
+}
+
+fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool) -> Vec<Step> {
+    let (worker, span) = (WorkerId(1), Span::from_secs(seconds));
+    vec![
+        Step::StoreRetention { dead_letters, span: Some(span), only_raises },
+        Step::DeclareLease { worker, lease: span },
+        Step::MarkFiring { worker },
+        Step::ForgetRequests { after: span, limit: 1_000 },
+    ]
+}
