@@ -8,9 +8,9 @@ texts! {
     pub enum Event {
         /// A producer's transaction committed.
         Enqueued = "enqueued",
-        /// The same, with a time before which the job must not run.
+        /// The same, with a time or with parents that the job must wait for.
         Scheduled = "enqueued for later",
-        /// The job's `run_at` has come, and maintenance puts it into its lane; or an operator runs it at once.
+        /// The job's `run_at` has come or the promise that it waits for is settled, and maintenance puts it into its lane; or an operator runs it at once.
         Due = "due",
         /// A worker took the job.
         Claimed = "claimed",
@@ -20,7 +20,7 @@ texts! {
         Failed = "fails",
         /// The worker gave the job back before its end: it had no place for it, or shut down. Counts no attempt.
         HandedBack = "handed back",
-        /// The handler put the job off. Counts no attempt.
+        /// The handler deferred the job, or suspended it until a promise is settled. Counts no attempt.
         Snoozed = "snoozed",
         /// The worker can't run the job, and put it off; after a day the job fails.
         Unsupported = "unsupported",
@@ -56,12 +56,15 @@ const AVAILABLE: Option<JobState> = Some(JobState::Available);
 const SCHEDULED: Option<JobState> = Some(JobState::Scheduled);
 const RETRYABLE: Option<JobState> = Some(JobState::Retryable);
 const RUNNING: Option<JobState> = Some(JobState::Running);
+const WAITING: Option<JobState> = Some(JobState::WaitingExternal);
 const COMPLETED: Option<JobState> = Some(JobState::Completed);
 const FAILED: Option<JobState> = Some(JobState::Failed);
 const CANCELLED: Option<JobState> = Some(JobState::Cancelled);
 
 /// All changes of state that a job can go through; no other happens. Random histories are compared with this
 /// table, and the diagram in ARCHITECTURE.md is drawn from it.
+///
+/// `waiting_external` is a dependent or suspended job here. An open attempt whose lease has that state counts as `running`.
 pub const LIFE: &[Change] = &[
     change(None, Event::Enqueued, AVAILABLE),
     change(None, Event::Scheduled, SCHEDULED),
@@ -90,4 +93,8 @@ pub const LIFE: &[Change] = &[
     change(COMPLETED, Event::Pruned, None),
     change(FAILED, Event::Pruned, None),
     change(CANCELLED, Event::Pruned, None),
+    change(None, Event::Scheduled, WAITING),
+    change(RUNNING, Event::Snoozed, WAITING),
+    change(WAITING, Event::Due, AVAILABLE),
+    change(WAITING, Event::Cancelled, CANCELLED),
 ];

@@ -9,7 +9,7 @@ use std::{env, fs};
 use awa_core::JobState;
 use awa_core::life::{Change, Event, LIFE};
 use awa_model_tests::history::op::How;
-use awa_model_tests::history::random::{Clock, history};
+use awa_model_tests::history::random::{Clock, history, mixed_history};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings};
 use awa_model_tests::world::World;
 use proptest::strategy::{Strategy as _, ValueTree as _};
@@ -33,8 +33,14 @@ fn event(op: &Op) -> Option<Event> {
         Op::Rescue | Op::RescueSilent => Some(Event::Rescued),
         Op::Cancel(_) | Op::ForceCancels => Some(Event::Cancelled),
         Op::Delete(_) | Op::Discard(_) => Some(Event::Deleted),
-        Op::Retry(_) => Some(Event::Retried),
+        Op::Retry(_) | Op::RunRequests => Some(Event::Retried),
         Op::Prune { .. } => Some(Event::Pruned),
+        Op::Action(action) => match action.to_string().split(' ').next() {
+            Some("work") => Some(Event::Claimed),
+            Some("record" | "throttle") => Some(Event::Snoozed),
+            Some("wake") => Some(Event::Due),
+            Some(_) | None => None,
+        },
         Op::Crash(_, op) => event(op),
         Op::Begin { .. }
         | Op::Produce(..)
@@ -43,7 +49,6 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Report(_)
         | Op::RequestCancel(_)
         | Op::Ask(..)
-        | Op::RunRequests
         | Op::Progress(..)
         | Op::Start(_)
         | Op::Clear(_)
@@ -65,9 +70,33 @@ fn event(op: &Op) -> Option<Event> {
         | Op::Show(_)
         | Op::Advance(_)
         | Op::Restart
-        | Op::Action(_)
         | Op::Plant { .. }
         | Op::Miscount { .. } => None,
+    }
+}
+
+/// The event behind a change. Ending a job can also enqueue its hook, or apply a requested cancellation.
+fn cause(op: &Op, from: Option<JobState>, to: Option<JobState>) -> Option<Event> {
+    match (from, to, op) {
+        (_, _, Op::Crash(_, op)) => cause(op, from, to),
+        (None, Some(JobState::Available), Op::Action(_)) => Some(Event::Enqueued),
+        (
+            None,
+            _,
+            Op::Action(_)
+            | Op::Finish(..)
+            | Op::Cancel(_)
+            | Op::ForceCancels
+            | Op::RunRequests
+            | Op::Rescue
+            | Op::RescueSilent,
+        ) => Some(Event::Scheduled),
+        (
+            _,
+            Some(JobState::Cancelled),
+            Op::Action(_) | Op::Finish(..) | Op::RunRequests | Op::Rescue | Op::RescueSilent,
+        ) => Some(Event::Cancelled),
+        _ => event(op),
     }
 }
 
@@ -83,7 +112,8 @@ fn lived() -> BTreeSet<Change> {
     let (mut runner, rings) = (TestRunner::deterministic(), Rings::SMALL);
     let random = history(Clock::Stands, 10..=60);
     let mut histories: Vec<Vec<Op>> =
-        (0..300).map(|_| random.new_tree(&mut runner).unwrap().current()).collect();
+        (0..150).map(|_| random.new_tree(&mut runner).unwrap().current()).collect();
+    histories.extend((0..40).map(|_| mixed_history(6).new_tree(&mut runner).unwrap().current()));
     histories.extend(OTHERS.map(|ops| ops.iter().map(|op| op.parse().unwrap()).collect()));
     let mut lived = BTreeSet::new();
     for ops in histories {
@@ -96,7 +126,8 @@ fn lived() -> BTreeSet<Change> {
             for job in before.keys().chain(after.keys()) {
                 let (from, to) = (before.get(job).copied(), after.get(job).copied());
                 if from != to {
-                    let event = event(&op).unwrap_or_else(|| panic!("{op} changed job {job}"));
+                    let event =
+                        cause(&op, from, to).unwrap_or_else(|| panic!("{op} changed job {job}"));
                     lived.insert(Change { from, event, to });
                 }
             }
