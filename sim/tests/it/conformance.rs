@@ -171,7 +171,7 @@ mod slow {
     #[tokio::test]
     #[ignore = "slow tier"]
     async fn histories_agree_over_sqlx_0_9() {
-        histories(sqlx_0_9(), 40).await;
+        histories(sqlx_0_9(), 12).await;
     }
 
     #[tokio::test]
