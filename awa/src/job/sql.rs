@@ -31,9 +31,10 @@ impl Job {
     ///
     /// # Errors
     /// Returns the job's first invalid setting, an error for an invalid schema name, or
-    /// [`UserError::NotInSql`] if the job has a [`trace_parent`](Job::trace_parent).
+    /// [`UserError::NotInSql`] if the job has a [`trace_parent`](Job::trace_parent). Also rejects a
+    /// job with parents or a failure hook, which needs [`Client::track`](crate::Client::track).
     pub fn to_sql(&self, schema: &str) -> Result<(String, String), UserError> {
-        let json = self.0.as_ref().map_err(Clone::clone)?.to_json()?;
+        let json = self.clone().parts()?.to_json()?;
         Ok((Sql::enqueue_json(&SchemaName::new(schema)?), json))
     }
 }

@@ -143,6 +143,7 @@ async fn invalid_jobs_are_rejected() {
         UserError::NotInSql { field: Field::TraceParent }
     );
     assert_eq!(error(job(1).unique(Until::Done)), UserError::NoKey);
+    assert!(matches!(error(job(1).on_failure(job(2))), UserError::Unsupported { .. }));
     assert_eq!(error(job(1).priority(9)), job(1).priority(9).check().unwrap_err());
     assert!(matches!(job(1).to_sql(""), Err(UserError::Empty { .. })));
 
