@@ -15,3 +15,4 @@ pub use awa_driver::core::{
 pub use crate::client::{
     Bulk, ContentSearch, HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus, RunNowOutcome, Search,
 };
+pub use crate::installations::*;

@@ -138,8 +138,8 @@
 //!
 //! # Modules
 //!
-//! The crate root has what most services need. The items of [`admin`], [`doctor`], [`flow`],
-//! [`installations`](mod@installations), [`schedule`], [`schema`], [`worker`] and [`workflow`] can be
+//! The crate root has what most services need. The items of [`admin`], [`doctor`], [`flow_control`],
+//! [`schedule`], [`schema`], [`worker`] and [`workflow`] can be
 //! imported from the root as well: `awa::JobFilter` is `awa::admin::JobFilter`.
 //!
 //! # Cargo features
@@ -181,9 +181,9 @@ pub mod engine;
 mod error_pattern;
 mod error_summary;
 mod failure;
-pub mod flow;
+pub mod flow_control;
 mod handler;
-pub mod installations;
+mod installations;
 mod job;
 mod maintenance;
 #[cfg(feature = "parse")]
@@ -219,8 +219,7 @@ pub use worker::{RunningWorker, Worker};
 // The items of the topic modules are documented there, and can be imported from here too.
 #[doc(hidden)]
 pub use self::{
-    admin::*, compat::*, doctor::*, flow::*, installations::*, schedule::*, schema::*, worker::*,
-    workflow::*,
+    admin::*, compat::*, doctor::*, flow_control::*, schedule::*, schema::*, worker::*, workflow::*,
 };
 
 /// The README's example is a test.

@@ -42,6 +42,7 @@ pub struct PruneReport {
 fn warn_overridden(reader: &Yield) {
     let (hours, gib) = (YIELD_AGE_MAX.whole_secs() / 3600, YIELD_BYTES_MAX >> 30);
     tracing::warn!(
+        target: "awa::client::yielding",
         cause = reader.cause(),
         "pruning no longer yields to {reader}: it has waited {hours} h, or the rings have grown by {gib} GiB. \
          A dump may now fail or be incomplete; run long dumps under `awa hold-pruning`"
@@ -551,7 +552,7 @@ pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
 /// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.
 fn log_corrected(miscounts: &[Miscount]) {
     for miscount in miscounts {
-        tracing::error!("corrected: {miscount}");
+        tracing::error!(target: "awa::client::operate", "corrected: {miscount}");
     }
 }
 

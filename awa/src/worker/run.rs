@@ -83,9 +83,11 @@ impl Runner {
         };
 
         let now = Instant::now();
-        let deadline = self.deadlines.end(&job.kind, &payload, claimed_at, now);
-        let attempt =
-            Attempt::new(Arc::clone(&job), Arc::clone(&self.context), deadline, Some(stop.clone()));
+        let (deadline, signal) = match admitted {
+            Ok(_) => (self.deadlines.end(&job.kind, &payload, claimed_at, now), Some(stop.clone())),
+            Err(_) => (None, None),
+        };
+        let attempt = Attempt::new(Arc::clone(&job), Arc::clone(&self.context), deadline, signal);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -98,8 +100,9 @@ impl Runner {
         };
 
         let unstored = {
-            let decision = decide(&job, job.claimed_at, self.facts(&attempt, &payload, run));
             let ran = began.map(|at| at.elapsed());
+            self.reporter.time(queue_name, attempt.kind(), &run, ran);
+            let decision = decide(&job, job.claimed_at, self.facts(&attempt, &payload, run));
             self.reporter.report(&self.handlers, &attempt, queue_name, &decision, ran);
             self.unstored(&job, decision)
         };

@@ -65,9 +65,13 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
 /// A failure hook's payload quotes the error of another job, whose kind may be hidden.
 fn payload(app: &App, job: &JobRow) -> Option<String> {
     let payload = job.payload.as_deref()?;
-    let hides = !app.settings.hidden_kinds.is_empty();
-    let redacted = hides.then(|| Payload::parse(Some(payload)).without_failed_job()).flatten();
-    Some(redacted.unwrap_or_else(|| payload.to_owned()))
+    if app.settings.hidden_kinds.is_empty() {
+        return Some(payload.to_owned());
+    }
+    // Only an object can be redacted.
+    let is_object = payload.starts_with('{');
+    let redacted = Payload::parse(Some(payload)).without_failed_job();
+    redacted.or_else(|| is_object.then(|| payload.to_owned()))
 }
 
 fn finding(job: &JobRow) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::attempt::{Again, By, Decision, HandlerError, OutcomeKind};
+use awa_driver::core::attempt::{Again, By, Decision, HandlerError, OutcomeKind, Run};
 use awa_driver::core::{ClaimedJob, Ending, QueueName};
 
 use crate::attempt::Attempt;
@@ -27,6 +27,18 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
+    /// Records a handler's run time, unless it says nothing about how long the job takes.
+    pub(super) fn time(&self, queue: &QueueName, kind: &str, run: &Run, ran: Option<Duration>) {
+        let is_whole = match run {
+            Run::Succeeded => true,
+            Run::Failed(failure) => failure.how != Again::Elsewhere,
+            Run::Denied(_) | Run::NotStarted | Run::Interrupted => false,
+        };
+        if let Some(ran) = ran.filter(|_| is_whole) {
+            self.times.ran(queue, kind, ran);
+        }
+    }
+
     /// `ran` is `None` if the handler was not called.
     pub(super) fn report(
         &self,
@@ -37,12 +49,6 @@ impl Reporter {
         ran: Option<Duration>,
     ) {
         let (end, kind) = (&decision.outcome.end, attempt.kind());
-        // These durations say nothing about how long the job takes.
-        let is_partial =
-            matches!(decision.kind, OutcomeKind::Interrupted | OutcomeKind::Unsupported);
-        if let Some(ran) = ran.filter(|_| !is_partial) {
-            self.times.ran(queue, kind, ran);
-        }
         let queue = queue.as_str();
         if decision.was_admitted {
             measure::ended(

@@ -91,6 +91,15 @@ mod both_globs {
     use awa::*;
 
     const _: (Ring, Slot, Option<Client>, Span) = (Ring::Queue, Slot(0), None, Span::ZERO);
+    const _: i64 = flow::PAGE;
+}
+
+/// Importing the function must not import a module of the same name.
+#[allow(unused_imports)]
+mod own_module {
+    use awa::installations;
+
+    mod installations {}
 }
 
 const fn unwind_safe<T: UnwindSafe + RefUnwindSafe>() {}
