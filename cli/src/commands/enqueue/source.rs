@@ -30,7 +30,7 @@ pub(crate) struct Chunk {
     /// The size of the largest job.
     pub(crate) largest: usize,
     pub(super) bytes: usize,
-    pub(super) keys: Vec<JobKey>,
+    pub(crate) keys: Vec<JobKey>,
 }
 
 /// The parts of a line that an error may be about.
