@@ -96,5 +96,6 @@ pub const LIFE: &[Change] = &[
     change(None, Event::Scheduled, WAITING),
     change(RUNNING, Event::Snoozed, WAITING),
     change(WAITING, Event::Due, AVAILABLE),
+    change(WAITING, Event::Due, SCHEDULED),
     change(WAITING, Event::Cancelled, CANCELLED),
 ];
