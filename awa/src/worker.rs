@@ -112,7 +112,7 @@ impl Worker {
     /// of the deadline.
     ///
     /// [`Worker::start`] requires at least one queue, and rejects invalid or duplicate names. To
-    /// run only maintenance, use [`MaintenanceService`](crate::MaintenanceService).
+    /// run only maintenance, use [`MaintenanceService`].
     #[must_use]
     pub fn queue(mut self, name: &str, concurrency: u32) -> Self {
         let added = self.add_queue(name, concurrency);

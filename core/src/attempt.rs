@@ -1,4 +1,4 @@
-//! How an attempt ends. A worker gathers the [`Facts`], and [`decide`] returns one [`Decision`], which
+//! How an attempt ends. A worker gathers the [`Facts`], and `decide` returns one [`Decision`], which
 //! storage, observers, metrics and logs all read.
 //!
 //! This module is internal to Awa's worker, and outside the compatibility guarantee.

@@ -1,7 +1,7 @@
 //! The engine's operations. Each is an `async fn` that reads from top to bottom.
 //!
 //! An [`Operation`] asks its [`Transaction`] for steps and continues with their typed answers; it
-//! awaits nothing else. So a plan stays data: a flush of [`Step`]s at a time. A driver runs
+//! awaits nothing else. So a plan stays data: a flush of [`Step`](crate::Step)s at a time. A driver runs
 //! operations on a connection. Models run them as a [`Replay`], which can be cloned, compared and
 //! hashed between any two steps.
 //!

@@ -11,7 +11,7 @@ impl Attempt {
     ///
     /// If this attempt fails, is snoozed or released, or its worker dies, the next attempt reads
     /// the value with [`Attempt::checkpoint`]. Other processes can read it with
-    /// [`Client::progress`], up to a second later.
+    /// [`Client::progress`](crate::Client::progress), up to a second later.
     ///
     /// This call does not wait for the database. The value is written with the attempt's outcome,
     /// and once per second in a batch for the whole worker in case the worker dies.

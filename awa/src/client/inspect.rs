@@ -85,7 +85,7 @@ impl Client {
         Ok(())
     }
 
-    /// Returns the last value that the job's handler passed to [`Attempt::progress`]. For a running
+    /// Returns the last value that the job's handler passed to [`Attempt::progress`](crate::Attempt::progress). For a running
     /// job, it can be up to a second old. Returns `None` if the job does not exist or has no
     /// progress value; completion clears the value.
     ///

@@ -535,7 +535,7 @@ impl Client {
     /// Runs one `awa-core` operation in its own transaction.
     ///
     /// # Errors
-    /// See [`Checkout::run`].
+    /// See [`Checkout::run`](awa_driver::Checkout::run).
     pub async fn run<O: Operation>(
         &self,
         operation: O,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa_driver::core::WorkerId;
 
-/// A worker process's status, from [`Client::workers`].
+/// A worker process's status, from [`Client::workers`](crate::Client::workers).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkerStatus {
@@ -31,6 +31,6 @@ pub struct WorkerStatus {
     pub heartbeat_timeout: Duration,
     /// The newest schema version that the worker knows, which identifies its release.
     pub schema_version: u32,
-    /// Whether the worker is too old for this [activated](Client::is_activated) installation, and cannot run jobs.
+    /// Whether the worker is too old for this [activated](crate::Client::is_activated) installation, and cannot run jobs.
     pub is_excluded: bool,
 }

@@ -4,7 +4,7 @@ use awa_driver::core::promise::{BatchProgress, Handle, Promise};
 
 use super::JobResult;
 
-/// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`].
+/// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`](crate::Client::workflow).
 ///
 /// It contains handles and signal tokens, so show it only to those who may use them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

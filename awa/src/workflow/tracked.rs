@@ -60,7 +60,7 @@ impl Client {
     /// suspended or waiting for a retry.
     ///
     /// A token accepts one value, so sending again after an unknown outcome is safe. `token` may be
-    /// untrusted input: anything that is not a token yields [`SignalOutcome::UnknownToken`].
+    /// untrusted input: anything that is not a token yields [`SignalOutcome::UnknownToken`](crate::workflow::SignalOutcome::UnknownToken).
     ///
     /// # Errors
     /// Fails on a database error, or if the value is too large or not valid JSON.

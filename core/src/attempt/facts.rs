@@ -12,7 +12,7 @@ use crate::workflow::promise::{PromiseKind, PromiseOutcome, Settlement, Watch};
 /// Begins the error of a job that a newer job replaced. It is part of the stored format.
 pub const REPLACED: &str = "replaced by a newer job with the same key";
 
-/// The input of [`decide`](super::decide).
+/// The input of `decide`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// How far the handler got.
