@@ -199,9 +199,12 @@ async fn assert_cases_hold(ways: &[Way]) {
             continue;
         }
         let mut checks = Vec::new();
-        // The command has its own messages, which name the line and the field.
-        let explains = |error: &Failure, part| {
-            matches!(way, Way::Command(_)) || error.message().contains(text(part))
+        let explains = |error: &Failure, part| match way {
+            // The command has its own messages, which name the line and the field.
+            Way::Command(_) => true,
+            // PostgreSQL rejects NUL in the cast to jsonb, before Awa sees the job.
+            Way::SqlTrack | Way::SqlBatch if error.message().contains(r"\u0000") => true,
+            _ => error.message().contains(text(part)),
         };
         for call in calls.iter().filter(|call| way.supports(call)) {
             match (
