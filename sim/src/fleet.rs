@@ -24,6 +24,7 @@ mod producer;
 mod random;
 mod scheduler;
 mod stage;
+mod timing;
 mod trace;
 mod workflows;
 
@@ -57,8 +58,11 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Two to five workers for five minutes, with about half of the kinds of fault. Seeds from
-    /// 1,000,000 add workflows to the workload, and those from 2,000,000 also add limits.
+    /// Two to five workers for five minutes, with about half of the kinds of fault. Every fifth
+    /// seed has no faults, and checks timing and progress instead.
+    ///
+    /// Half of the seeds add workflows to the workload, and half add limits. Those from 1,000,000
+    /// always have workflows, and those from 2,000,000 always have both.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let random = Random::new(seed);
@@ -66,11 +70,16 @@ impl Fleet {
             seed,
             workers: random.within(2..=5),
             duration: Duration::from_secs(300),
-            faults: Fault::ALL.iter().copied().filter(|_| random.percent(50)).collect(),
+            faults: Fault::ALL
+                .iter()
+                .copied()
+                .filter(|_| random.percent(50) && seed % 5 != 4)
+                .collect(),
             enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
             is_pooled: random.percent(30),
-            has_workflows: seed >= 1_000_000,
-            limited_queue: (seed >= 2_000_000).then(|| random.pick(&stage::QUEUES)),
+            has_workflows: seed >= 1_000_000 || random.percent(50),
+            limited_queue: (seed >= 2_000_000 || random.percent(50))
+                .then(|| random.pick(&stage::QUEUES)),
             mutation: Mutation::None,
         }
     }
@@ -125,6 +134,7 @@ impl Fleet {
                     faults: std::mem::take(&mut oracle.faults),
                     workflows: std::mem::take(&mut oracle.workflows.coverage),
                     limits: std::mem::take(&mut oracle.limited.coverage),
+                    timing: std::mem::take(&mut oracle.timing.coverage),
                     digest: oracle.trace.digest(),
                 }),
             }
@@ -148,6 +158,8 @@ pub struct Report {
     pub workflows: BTreeMap<&'static str, u64>,
     /// How often each guarantee of limits was put to the test, by name.
     pub limits: BTreeMap<&'static str, u64>,
+    /// How often each guarantee about time was checked, by name. Empty in a run with faults.
+    pub timing: BTreeMap<&'static str, u64>,
     /// A hash of all events and their times. Equal settings give equal digests.
     pub digest: u64,
 }

@@ -130,7 +130,7 @@ impl Oracle {
         }
         // One death may count whoever caused it, and each other fault may cost one attempt.
         let own = match task.script {
-            Script::FailPermanently | Script::Poison => MAX_ATTEMPTS,
+            Script::FailAlways | Script::FailPermanently | Script::Poison => MAX_ATTEMPTS,
             // A handler's commit fails if it waits too long for a lock.
             Script::FailOnce | Script::HangOnce | Script::Commit => 1,
             Script::Succeed | Script::Snooze | Script::Checkpoint | Script::Extend => 0,

@@ -12,6 +12,7 @@ use super::network::Network;
 use super::oracle::{Ending, Running};
 use super::scheduler::Process;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
+use super::timing::Timed;
 use super::workflows::handler::follow_plan;
 
 pub(super) const KIND: &str = "task";
@@ -40,6 +41,7 @@ pub(super) struct Task {
 pub(super) enum Script {
     Succeed,
     FailOnce,
+    FailAlways,
     FailPermanently,
     /// Snoozes half of the time.
     Snooze,
@@ -60,7 +62,19 @@ impl Task {
     }
 
     pub(super) fn job(&self, queue: &str) -> Job {
-        Job::new(KIND, self).queue(queue).max_attempts(MAX_ATTEMPTS)
+        let job = Job::new(KIND, self).queue(queue).max_attempts(MAX_ATTEMPTS);
+        if self.deadline() < DEADLINE { job.deadline(self.deadline()) } else { job }
+    }
+
+    /// Most jobs that hang have a deadline of their own.
+    pub(super) fn deadline(&self) -> Duration {
+        let has_own = self.script == Script::HangOnce && !self.number.is_multiple_of(4);
+        if has_own { DEADLINE / 4 } else { DEADLINE }
+    }
+
+    /// Whether its handler ignores cancellations and the errors that suspend it.
+    const fn is_careless(&self) -> bool {
+        self.number % 2 == 1
     }
 }
 
@@ -92,9 +106,13 @@ fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
         completed_retention: Duration::from_secs(60),
         ..Maintenance::default()
     };
-    Worker::new(client)
-        .queue(QUEUES[0], random.pick(&[1, 4, 16]))
-        .queue(QUEUES[1], random.pick(&[2, 8]))
+    let mut worker = Worker::new(client);
+    for (queue, places) in QUEUES.into_iter().zip([random.pick(&[1, 4, 16]), random.pick(&[2, 8])])
+    {
+        stage.oracle.lock().timing.free.insert((queue.to_owned(), process.id), places);
+        worker = worker.queue(queue, places);
+    }
+    worker
         .claim_ahead(random.percent(70))
         .deadline(Some(DEADLINE))
         .maintenance(Some(maintenance))
@@ -121,32 +139,50 @@ async fn handle(
     attempt: Attempt,
     task: Task,
 ) -> Result<(), Failure> {
-    let start = |world: &mut _| stage.oracle.lock().started(world, &attempt, task, process.id);
+    let timed = Timed::start(&stage, &attempt, task, process.id);
+    let result = run((&stage, &process, &client), &attempt, task, timed.as_ref()).await;
+    timed.into_iter().for_each(Timed::returned);
+    result
+}
+
+async fn run(
+    (stage, process, client): (&Stage, &Process, &Client),
+    attempt: &Attempt,
+    task: Task,
+    timed: Option<&Timed<'_>>,
+) -> Result<(), Failure> {
+    let start = |world: &mut _| stage.oracle.lock().started(world, attempt, task, process.id);
     let running = stage.memory.with_world(start);
-    let mut observed = Observed { stage: &stage, running, ending: Ending::Aborted };
-    if let Some(queue) = stage.fleet.limited_queue {
-        let (id, process) = (attempt.job(), process.id);
-        stage
-            .memory
-            .with_world(|world| stage.oracle.lock().check_limits(world, queue, id, process));
+    let mut observed = Observed { stage, running, ending: Ending::Aborted };
+    let (id, fleet) = (attempt.job(), &stage.fleet);
+    let is_limited = stage
+        .memory
+        .with_world(|world| stage.oracle.lock().check_limits(world, fleet, id, process.id));
+    match follow_plan(stage, client, attempt, &running).await {
+        // The job must be suspended all the same, so this does not count as a success.
+        Err(failure) if failure.is_snooze() && task.is_careless() => return Ok(()),
+        followed => followed?,
     }
-    follow_plan(&stage, &client, &attempt, &running).await?;
     if task.script == Script::Checkpoint {
         attempt.progress(&task.number)?;
     }
     tokio::select! {
         biased;
         () = sleep(Duration::from_millis(task.ms)) => {}
-        () = attempt.cancelled() => return Err(Failure::cancelled()),
+        () = attempt.cancelled(), if !task.is_careless() => return Err(Failure::cancelled()),
     }
     let is_first = attempt.number() == 1;
     let result = match task.script {
+        Script::FailOnce if is_first && stage.random.percent(50) => {
+            Err(Failure::retry_after("it is throttled", Duration::from_secs(6)))
+        }
+        Script::FailAlways => Err(Failure::retry("it fails every time")),
         Script::FailOnce if is_first => Err(Failure::retry("it fails once")),
         Script::FailPermanently => Err(Failure::permanent("it always fails")),
         Script::Snooze if stage.random.percent(50) => Err(Failure::snooze(Duration::from_secs(2))),
         Script::HangOnce if is_first => std::future::pending().await,
-        Script::Commit => commit(&stage, &attempt, &observed.running).await,
-        Script::Extend => extend(&attempt).await,
+        Script::Commit => commit(stage, attempt, &observed.running).await,
+        Script::Extend => extend(attempt).await,
         Script::Poison => {
             stage.oracle.lock().poisoned(process.id, task.number);
             process.kill();
@@ -159,7 +195,14 @@ async fn handle(
         | Script::HangOnce => Ok(()),
     };
     observed.ending = if result.is_ok() { Ending::Succeeded } else { Ending::Failed };
-    let pauses_group = task.tenant.is_some() && task.number.is_multiple_of(4);
+    let pauses_group = task.tenant.is_some() && !task.is_careless();
+    if let (Err(failure), Some(timed)) = (&result, timed) {
+        timed.failed(failure);
+        if let Some(delay) = failure.delay().filter(|_| pauses_group && is_limited) {
+            let now = stage.memory.with_world(|world| world.now);
+            stage.oracle.lock().limited.note_throttle(&running, now, delay);
+        }
+    }
     result.map_err(|failure| if pauses_group { failure.for_group() } else { failure })
 }
 

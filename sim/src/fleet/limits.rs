@@ -1,4 +1,4 @@
-//! Concurrency limits, group pauses and ordering on one queue, and the guarantees about them.
+//! Concurrency limits, rates, group pauses and ordering on one queue, and the guarantees about them.
 //!
 //! The oracle knows the settings only from the operator's calls. While a call is under way, or if
 //! its outcome is unknown, both the old and the new value may be in force.
@@ -7,14 +7,17 @@ pub(super) mod operator;
 mod setting;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use awa::testing::World;
 use awa::{JobId, JobRow, JobState, Limits};
 use setting::Setting;
 
+use super::Fleet;
 use super::audit::task_of;
 use super::handler::Task;
-use super::oracle::{Fate, Oracle};
+use super::oracle::{Fate, Oracle, Running};
+use super::timing::SLACK;
 use super::trace::Subject;
 
 /// The number of values of [`Task::tenant`].
@@ -38,6 +41,10 @@ pub(super) struct Limited {
     pub(super) displaced: BTreeSet<u64>,
     /// The tick at which each job with an ordering key first started.
     started: BTreeMap<(JobId, u64), usize>,
+    /// The time and the tick of the claim of each attempt that started, in a run without faults.
+    claims: Vec<(awa::Instant, usize)>,
+    /// The handlers that paused their group, and the time in which that pause is certain.
+    throttles: Vec<(Running, std::ops::Range<awa::Instant>)>,
     /// How often each guarantee was put to the test.
     pub(super) coverage: BTreeMap<&'static str, u64>,
 }
@@ -57,6 +64,16 @@ impl Limited {
 
     pub(super) fn note_plan(&mut self, task: &Task, tick: usize) {
         self.planned.extend(task.topic.map(|_| (task.number, tick)));
+    }
+
+    pub(super) fn note_throttle(&mut self, by: &Running, now: awa::Instant, delay: Duration) {
+        self.throttles.push((*by, now.after(SLACK.into())..now.after(delay.into())));
+    }
+
+    /// The limits, if they have not changed since `tick`.
+    fn steady_since(&self, tick: usize) -> Option<&Limits> {
+        let [limits] = Vec::from_iter(self.limits.since(tick))[..] else { return None };
+        limits.as_ref()
     }
 
     fn cover(&mut self, what: &'static str) {
@@ -101,8 +118,16 @@ fn highest(mut limits: impl Iterator<Item = Option<u32>>) -> Option<u32> {
 }
 
 impl Oracle {
-    /// Checks the attempt of job `id` whose handler starts in `process`, if it is still open.
-    pub(super) fn check_limits(&mut self, world: &World, queue: &str, id: JobId, process: u32) {
+    /// Checks the attempt of job `id` whose handler starts in `process`, if it is still open and
+    /// on the limited queue. Returns whether it is.
+    pub(super) fn check_limits(
+        &mut self,
+        world: &World,
+        fleet: &Fleet,
+        id: JobId,
+        process: u32,
+    ) -> bool {
+        let Some(queue) = fleet.limited_queue else { return false };
         let worker = self.workers.get(&process.into()).copied();
         let is_own = |row: &&JobRow| {
             (row.job, row.state, row.worker) == (id, JobState::Running, worker)
@@ -111,18 +136,52 @@ impl Oracle {
         let rows = world.job_rows(|job| !self.is_known_completed(job));
         let Some((own, task)) = rows.iter().find(is_own).and_then(|r| Some((r, task_of(r)?)))
         else {
-            return;
+            return false;
         };
         let others = rows.iter().filter(|row| row.finalized_at.is_none() && row.queue == queue);
         let others = others.filter(|row| row.job != id);
         let others: Vec<_> = others.filter_map(|row| Some((row, task_of(row)?))).collect();
-        match own.attempted_at.and_then(|at| self.limited.readings.get(&at)) {
-            Some(&claimed) => self.check_concurrency(&task, claimed, &others),
+        match own.attempted_at.and_then(|at| self.limited.readings.get_key_value(&at)) {
+            Some((&at, &claimed)) => {
+                self.check_concurrency(&task, claimed, &others);
+                if fleet.faults.is_empty() {
+                    self.check_rate(&task, at, claimed);
+                    self.check_throttles(&task, at);
+                }
+            }
             None => self.limited.cover("attempts with an unknown claim"),
         }
         if task.topic.is_some() {
             self.check_order(&task, &others);
             self.limited.started.entry((id, task.number)).or_insert(self.trace.tick());
+        }
+        true
+    }
+
+    /// Each span of unchanged limits has at most a burst of claims, plus what the queue's rate adds.
+    fn check_rate(&mut self, task: &Task, at: awa::Instant, claimed: usize) {
+        self.limited.claims.push((at, claimed));
+        self.limited.claims.sort();
+        let earlier = self.limited.claims.clone().into_iter().rev().filter(|(from, _)| *from <= at);
+        for (claims, (from, tick)) in (1_u128..).zip(earlier) {
+            let limits = self.limited.steady_since(tick);
+            let Some(rate) = limits.and_then(|l| l.queue_limit().max_rate()) else { return };
+            let span = Duration::from(at.since(from)) + SLACK;
+            let added = span.as_micros() * u128::from(rate.count()) / rate.period().as_micros();
+            self.require(claims <= u128::from(rate.max_burst()) + added, task, "rate limit");
+        }
+    }
+
+    /// A group that a handler has paused gets no claim, unless an operator has intervened.
+    fn check_throttles(&mut self, task: &Task, at: awa::Instant) {
+        for (by, paused) in self.limited.throttles.clone() {
+            if let Some(tenant) = task.tenant.filter(|_| task.tenant == by.task.tenant)
+                && self.limited.steady_since(by.tick).is_some_and(|l| l.group_arg().is_some())
+                && self.limited.pauses[tenant].since(by.tick).count() == 1
+                && !self.cancelled.contains(&by.id)
+            {
+                self.require(!paused.contains(&at), task, "group pause");
+            }
         }
     }
 

@@ -1,16 +1,16 @@
 //! Cancels, retries, moves, pauses and prunes, as an operator would.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Slot};
 use awa::{Client, Error, JobState, ListFilter};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::handler::Task;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
+use super::timing::GRACE;
 use super::trace::Subject;
 
 pub(super) async fn operate(stage: Arc<Stage>, client: Client) {
@@ -31,7 +31,11 @@ async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
         1..=5 => change_a_job(stage, client, queue).await?,
         6 => {
             client.pause(Some(queue), "operator", "a drill", None).await?;
-            sleep(stage.random.millis(0..=3_000)).await;
+            let now = stage.memory.with_world(|world| world.now);
+            stage.oracle.lock().timing.pause = Some((queue, now));
+            stage.oracle.lock().timing.excused.insert(queue.to_owned());
+            sleep(stage.random.millis(0..=5_000)).await;
+            stage.oracle.lock().timing.pause = None;
             // A resume that is lost leaves the queue paused until the next drill.
             client.resume(Some(queue)).await?;
         }
@@ -82,6 +86,7 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
         let event = format!("the operator {what} job {} (id {id})", task.number);
         stage.oracle.lock().trace.note(&[Subject::Job(task.number)], event);
     };
+    stage.oracle.lock().timing.changed.insert(task.number);
     match stage.random.within(1..=3) {
         _ if state == JobState::Failed => {
             note("retries");
@@ -102,7 +107,8 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
         _ => {
             note("cancels");
             stage.oracle.lock().cancelled.insert(id);
-            client.cancel(&[id], Duration::from_secs(2)).await?;
+            stage.oracle.lock().timing.cancelled.entry(id).or_insert_with(Instant::now);
+            client.cancel(&[id], GRACE).await?;
         }
     }
     Ok(())

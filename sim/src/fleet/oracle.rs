@@ -14,6 +14,7 @@ use super::handler::{DEADLINE, Task};
 use super::limits::Limited;
 use super::locked;
 use super::producer::sees_changes;
+use super::timing::Timing;
 use super::trace::{Subject, Trace};
 use super::workflows::Workflows;
 
@@ -45,6 +46,7 @@ impl SharedOracle {
             workers: BTreeMap::new(),
             workflows: Workflows::default(),
             limited: Limited::default(),
+            timing: Timing::default(),
         }))
     }
 
@@ -76,6 +78,7 @@ pub(super) struct Oracle {
     pub(super) workers: BTreeMap<i64, WorkerId>,
     pub(super) workflows: Workflows,
     pub(super) limited: Limited,
+    pub(super) timing: Timing,
     /// The tick and time of each failover.
     failovers: Vec<(usize, Instant)>,
     /// Running handlers that nothing excuses from the guarantees, by the tick of their start.
@@ -104,8 +107,8 @@ pub(super) enum Fate {
 /// A handler that has started.
 #[derive(Clone, Copy)]
 pub(super) struct Running {
-    tick: usize,
-    id: JobId,
+    pub(super) tick: usize,
+    pub(super) id: JobId,
     pub(super) task: Task,
     process: u32,
     /// Its deadline by the database's clock, or a little earlier.

@@ -112,11 +112,12 @@ pub(super) fn plan(stage: &Stage, key: Option<u64>) -> (Task, Job) {
     let script = match random.within(1..=200) {
         1..=20 => Script::FailOnce,
         _ if key.is_some() => Script::Succeed,
-        21..=36 => Script::FailPermanently,
+        21..=26 => Script::FailAlways,
+        27..=36 => Script::FailPermanently,
         37..=46 => Script::Snooze,
         47..=56 => Script::Checkpoint,
         57..=76 => Script::Commit,
-        77 => Script::HangOnce,
+        77 | 80 | 81 => Script::HangOnce,
         78 if stage.injects(Fault::Poison) => Script::Poison,
         79 => Script::Extend,
         _ => Script::Succeed,
@@ -135,8 +136,10 @@ pub(super) fn plan(stage: &Stage, key: Option<u64>) -> (Task, Job) {
         job = job.key(&key.to_string()).unique(until).max_attempts(25);
     }
     if random.percent(15) {
-        job = job.run_in(random.millis(1..=15_000));
-        stage.oracle.lock().limited.delayed.insert(task.number);
+        let (delay, mut oracle) = (random.millis(1..=15_000), stage.oracle.lock());
+        job = job.run_in(delay);
+        oracle.limited.delayed.insert(task.number);
+        oracle.timing.delay(&task, delay, "run time");
     }
     (task, job)
 }

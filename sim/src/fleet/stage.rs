@@ -14,7 +14,7 @@ use super::network::Network;
 use super::oracle::SharedOracle;
 use super::random::Random;
 use super::scheduler::{Process, Scheduler};
-use super::{Fleet, operator, producer, workflows};
+use super::{Fleet, operator, producer, timing, workflows};
 
 /// The queues. The first has two shards, and the second keeps dead letters.
 pub(super) const QUEUES: [&str; 2] = ["a", "b"];
@@ -109,6 +109,9 @@ impl Stage {
             let (stage, process) = (Arc::clone(&self), self.scheduler.start_process());
             let client = self.client(&process, Network::new(&self)).await?;
             users.push(process.spawn(Operator { stage, client, queue }.operate()));
+        }
+        if self.fleet.faults.is_empty() {
+            self.scheduler.start_process().spawn(timing::watch_progress(Arc::clone(&self)));
         }
         let end = Instant::now() + self.fleet.duration;
         while Instant::now() < end && self.is_sound() {

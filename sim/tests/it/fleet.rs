@@ -13,7 +13,10 @@ fn passes(fleet: &Fleet) -> Report {
 
 #[test]
 fn a_seed_replays_exactly() {
-    let run = |seed| passes(&Fleet::new(seed).duration(MINUTE / 2).faults(Fault::ALL.to_vec()));
+    let two = 2.try_into().unwrap();
+    let run = |seed| {
+        passes(&Fleet::new(seed).workers(two).duration(MINUTE / 2).faults(Fault::ALL.to_vec()))
+    };
     let first = run(1);
     assert!(first.jobs > 0 && !first.faults.is_empty(), "{first:?}");
     assert_eq!(run(1), first);
@@ -23,23 +26,45 @@ fn a_seed_replays_exactly() {
 mod slow {
     use super::*;
 
-    #[test]
-    #[ignore = "slow tier"]
-    fn guarantees_hold_under_every_kind_of_fault() {
-        let reports: Vec<_> = (1..=20).map(|seed| passes(&Fleet::new(seed))).collect();
-        for fault in Fault::ALL {
-            assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
-        }
+    fn assert_checked(reports: &[Report], checks: &str) {
+        let all = || {
+            reports.iter().flat_map(|report| [&report.workflows, &report.limits, &report.timing])
+        };
+        let missed: Vec<_> = checks
+            .split(", ")
+            .filter(|check| !all().any(|counts| counts.contains_key(check)))
+            .collect();
+        assert!(missed.is_empty(), "no seed checks {missed:?}");
     }
 
     #[test]
     #[ignore = "slow tier"]
-    fn guarantees_hold_under_limits() {
-        let run = |seed| passes(&Fleet::new(seed).duration(MINUTE));
-        let reports: Vec<_> = (2_000_000..2_000_003).map(run).collect();
-        for check in ["full queues", "full groups", "ordered pairs", "pauses"] {
-            assert!(reports.iter().any(|report| report.limits.contains_key(check)), "no {check}");
+    fn guarantees_hold_under_every_kind_of_fault() {
+        let reports: Vec<_> =
+            (1..=20).map(|seed| passes(&Fleet::new(seed).duration(2 * MINUTE))).collect();
+        for fault in Fault::ALL {
+            assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
         }
+        assert_checked(&reports, "full queues, full groups, ordered pairs, pauses");
+        assert_checked(
+            &reports,
+            "results, steps, received signals, dependencies, hooks, follow-ups, carried receipts",
+        );
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn delays_rates_and_deadlines_hold_and_due_jobs_start() {
+        let run = |seed| passes(&Fleet::new(seed).duration(2 * MINUTE).faults([]));
+        let reports: Vec<_> = (2_000_000..2_000_005).map(run).collect();
+        assert_checked(
+            &reports,
+            "run time, backoff, retry delay, snooze, max attempts, deadline, no abort without a cause",
+        );
+        assert_checked(
+            &reports,
+            "grace period, queue pause, group pause, rate limit, worker concurrency, prompt start",
+        );
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.
@@ -59,26 +84,5 @@ mod slow {
     #[ignore = "slow tier"]
     fn an_overtaken_head_is_caught() {
         finds(Mutation::ReturningHeadUnseen, "out of order");
-    }
-
-    #[test]
-    #[ignore = "slow tier"]
-    fn guarantees_hold_for_workflows() {
-        let run = |seed| passes(&Fleet::new(seed).duration(2 * MINUTE));
-        let reports: Vec<_> = (1_000_000..1_000_004).map(run).collect();
-        for feature in [
-            "results",
-            "steps",
-            "received signals",
-            "dependencies",
-            "hooks",
-            "follow-ups",
-            "carried receipts",
-        ] {
-            assert!(
-                reports.iter().any(|report| report.workflows.contains_key(feature)),
-                "no {feature}"
-            );
-        }
     }
 }

@@ -69,6 +69,7 @@ impl User {
             // It cannot have a run time.
             job = task.job(random.pick(&QUEUES));
             stage.oracle.lock().limited.delayed.insert(task.number);
+            stage.oracle.lock().timing.not_before.remove(&task.number);
         }
         if random.percent(40) {
             let (hook, on_cancel) = (stage.oracle.lock().plan(Task::plain), random.percent(50));
@@ -230,6 +231,7 @@ impl User {
         };
         let event = format!("the operator {what} job {number}");
         self.stage.oracle.lock().trace.note(&[Subject::Job(number)], event);
+        self.stage.oracle.lock().timing.changed.insert(number);
         let id = handle.id();
         match what {
             "promotes" => drop(self.client.reschedule(id, None).await?),
