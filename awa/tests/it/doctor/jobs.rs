@@ -104,7 +104,7 @@ async fn failures_that_are_copied_again_and_again_are_reported() {
     assert!(findings(&bench.client, Problem::FailuresCopied).await.is_empty());
     bench.fail(2_500).await;
     let found = finding(&bench.client, Problem::FailuresCopied).await;
-    let start = "Queue \"q\" has 10000 failed jobs in the job ring, where each is copied to ";
+    let start = "Queue \"q\" has 10,000 failed jobs in the job ring, where each is copied to ";
     reads(&found, Severity::Note, start, ". Dead letters are written only once.");
     assert_eq!(found.mend, Some(awa_on(&bench) + "keep-dead-letters q"));
     bench.client.keep_dead_letters("q", true).await.unwrap();
