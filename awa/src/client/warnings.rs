@@ -15,8 +15,10 @@ impl Client {
     pub(super) fn log_repeated(&self, what: &str, outcome: &str, error: &Error) {
         let is_outage = error.is_connection()
             && self.sessions().is_some_and(|sessions| sessions.connector().is_unreachable());
+        // A leader that steps down, as at every shutdown, interrupts its duties.
+        let is_quiet = is_outage || error.is_not_leading();
         let error = format!("{error:#}");
-        match if is_outage { None } else { self.shared.failures.record(what, &error) } {
+        match if is_quiet { None } else { self.shared.failures.record(what, &error) } {
             Some(1) => tracing::warn!(%error, "{what} {outcome}"),
             Some(failures) => tracing::warn!(%error, failures, "{what} keeps failing"),
             None => tracing::debug!(%error, "{what} {outcome}"),
