@@ -176,12 +176,6 @@ mod slow {
 
     #[tokio::test]
     #[ignore = "slow tier"]
-    async fn scenarios_agree_over_sqlx_0_8() {
-        sqlx_0_8().only("scenarios").all_scenarios().run().await.unwrap();
-    }
-
-    #[tokio::test]
-    #[ignore = "slow tier"]
     async fn scenarios_agree_over_sqlx_0_9() {
         sqlx_0_9().only("scenarios").all_scenarios().run().await.unwrap();
     }
