@@ -228,6 +228,7 @@ impl HeldLease {
     }
 
     /// The worker's number.
+    #[cfg(feature = "cron")]
     pub(crate) fn worker(&self) -> WorkerId {
         self.worker
     }
