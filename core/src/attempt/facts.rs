@@ -53,7 +53,7 @@ pub enum Run {
 /// Why a claimed job may not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Denial {
-    /// Admission has to be tried again after this delay.
+    /// Admission must be retried after this delay.
     Later(Span),
     /// This parent has not finished.
     ParentPending(JobId),
