@@ -12,7 +12,7 @@ from typing import Any
 from .build import Failed, Tree
 
 FORMAT_VERSION = 57
-# These enums, and those of the models, may gain variants at their end: see docs/ENGINE.md.
+# These enums, and those of the models, may gain variants at their end: see docs/internals/engine-crates.md.
 APPENDABLE = {"awa_core::Step", "awa_core::Reply", "awa_core::reply::answers::Kind"}
 MODELS = "awa_model_tests"
 # Stable code cannot name these traits.

@@ -1,4 +1,4 @@
-//! Claims jobs from lanes (docs/VISIBILITY.md).
+//! Claims jobs from lanes (docs/internals/claim-protocol.md).
 
 pub(crate) mod history;
 pub(crate) mod lane;

@@ -95,7 +95,7 @@ pub struct Opening {
 
 words! {
     /// The state of a slot in its cycle. `Pruned` is written only by a prune that held all children of
-    /// the slot exclusively, and a slot opens only from `Pruned` (law 6 of docs/LAWS.md).
+    /// the slot exclusively, and a slot opens only from `Pruned` (law 6 of docs/internals/invariants.md).
     #[cfg_attr(feature = "serde", derive(serde::Serialize))]
     #[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
     pub enum SlotState {

@@ -138,7 +138,7 @@ steps! {
     FindLanes { queue: QueueName } -> LanesFound [any_snapshot, reads]:
         "find the lanes of queue {queue}";
     /// Append jobs to their lanes in the open segment, which may be stale: transaction id first,
-    /// positions second, rows third (docs/VISIBILITY.md, section 3). Ids in the order of `jobs`.
+    /// positions second, rows third (docs/internals/claim-protocol.md, section 3). Ids in the order of `jobs`.
     EnqueueReady { jobs: Vec<NewJob> } -> Enqueued [any_snapshot]:
         "enqueue {} jobs", jobs.len();
     /// The open segment of the queue ring, without a lock.

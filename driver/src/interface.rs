@@ -101,7 +101,7 @@ pub trait Subscription: Send {
 
 /// A period in which no new connection was made. An open connection spans no failover and no
 /// restore, so two sessions of one era saw the same history; a new connection may lead to another
-/// history, in which the sequence has gone back (`docs/VISIBILITY.md`, B12).
+/// history, in which the sequence has gone back (`docs/internals/claim-protocol.md`, B12).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Era(u64);
 

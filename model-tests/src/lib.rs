@@ -1,5 +1,5 @@
 //! Models that judge Awa, and any service or client that uses it: the Ledger, the World, the explorer
-//! and histories that run on every storage. `docs/MODELS.md` is the guide.
+//! and histories that run on every storage. `docs/internals/models.md` is the guide.
 //!
 //! The feature `random` adds random histories, and with them `proptest`. Without it the models need
 //! only `awa-core`.
@@ -16,5 +16,5 @@ pub mod world;
 
 /// The guide's examples are tests.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/MODELS.md")]
+#[doc = include_str!("../../docs/internals/models.md")]
 struct Guide;

@@ -11,7 +11,7 @@ from drivers import DJANGO_DATABASE
 from psycopg.conninfo import make_conninfo
 
 ROOT = Path(__file__).parents[2]
-MIGRATION = (ROOT / "docs/UPGRADES.md").read_text().split("```python\n")[1].split("```")[0]
+MIGRATION = (ROOT / "docs/operations/upgrades.md").read_text().split("```python\n")[1].split("```")[0]
 # In the same transaction, where a changed search path would misplace the table.
 LATER = """    operations += [
         migrations.RunSQL("select awa.declare_queue('django', 2)"),

@@ -128,7 +128,7 @@ impl Operation for Claim {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<ClaimOutcome> {
         let Self { lane, window, limit, bytes_max, deadline, worker, lock, history } = self;
         // The lock is a statement of its own, so that the claim's snapshot is younger than it; the
-        // position is read before the transaction has an id (docs/VISIBILITY.md, section 4).
+        // position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
         let claim = ClaimReady { lane, window: window.clone(), limit, bytes_max, deadline, worker };
         let lock = match lock {
             LaneLock::Wait => (Some(LockLane { lane }), None),

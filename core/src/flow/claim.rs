@@ -151,7 +151,7 @@ impl Operation for ClaimLimited {
         let queue = || self.queue.clone();
         let check =
             (!receipts.is_empty()).then(|| CheckAttempts { queue: queue(), receipts, from: None });
-        // The position is read before the transaction has an id (docs/VISIBILITY.md, section 4).
+        // The position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
         let find = FindArrivals { queue: queue(), window: self.window.clone() };
         let (lanes, read, mut arrivals, checked) = tx
             .ask((LockLanes { queue: queue() }, ReadFlow { queue: queue() }, find, check))

@@ -141,7 +141,7 @@ async fn no_name_outlives_its_transaction() {
     assert_eq!(seen.left, BTreeSet::new());
 }
 
-/// A claim is one round trip (`docs/VISIBILITY.md`): all of it, from BEGIN to COMMIT, is sent before its first answer
+/// A claim is one round trip (`docs/internals/claim-protocol.md`): all of it, from BEGIN to COMMIT, is sent before its first answer
 /// is read.
 #[tokio::test]
 async fn a_claim_is_sent_before_an_answer_is_read() {

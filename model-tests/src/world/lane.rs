@@ -18,7 +18,7 @@ use super::rows::{Body, Claim, Deferred, Evidence, HeldKey, LaneRow, QueueRow, R
 use super::table::{Ranges, View};
 use super::{Applied, Done, Mutation, Raised, Stop, World};
 
-/// One act of a producer (docs/VISIBILITY.md, section 3): id, position, row.
+/// One act of a producer (docs/internals/claim-protocol.md, section 3): id, position, row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Stage {
     /// Read which segment is open. The answer may be stale when the row is inserted. `CursorRead`.

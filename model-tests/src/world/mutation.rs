@@ -5,7 +5,7 @@ use awa_core::{Gate, Reply, Step};
 macro_rules! mutations {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// One way in which the World, or the caller of a machine, breaks the protocol. Names such as B2
-        /// are explained in docs/VISIBILITY.md.
+        /// are explained in docs/internals/claim-protocol.md.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Mutation {
             /// None: the protocol holds.

@@ -14,6 +14,10 @@ const EXTENSIONS: [&str; 10] =
 const READERS_FILES: [&str; 3] =
     ["tests/jobs.rs", "migrations/0007_install_awa.sql", "migrations/0031_upgrade_awa.sql"];
 
+/// Files with checksummed SQL whose comments cite the claim protocol by its former name, `VISIBILITY.md`.
+const CHECKSUMMED: [&str; 3] =
+    ["migrations/sql/cached.sql", "migrations/sql/functions.sql", "sqlgen/src/cached/generate.rs"];
+
 /// The lines outside fenced code blocks.
 fn prose(text: &str) -> impl Iterator<Item = &str> {
     let mut in_block = false;
@@ -97,7 +101,10 @@ fn links_and_paths_in_the_docs_exist() {
 fn pages_that_the_code_cites_exist() {
     let (root, mut wrong) = (root(), Vec::new());
     for file in ["rs", "sql", "py", "tla"].iter().flat_map(|kind| sources(&root, kind)) {
-        let text = fs::read_to_string(&file).unwrap();
+        let mut text = fs::read_to_string(&file).unwrap();
+        if CHECKSUMMED.iter().any(|name| file.ends_with(name)) {
+            text = text.replace("VISIBILITY.md", "internals/claim-protocol.md");
+        }
         let pages = words(&text).filter(|word| word.starts_with("docs/") && word.ends_with(".md"));
         let missing = pages.filter(|page| !page.contains('*') && !root.join(page).exists());
         wrong.extend(missing.map(|page| format!("{}: {page}", file.display())));
@@ -107,8 +114,9 @@ fn pages_that_the_code_cites_exist() {
 
 #[test]
 fn dead_links_and_paths_are_reported() {
-    let page = root().join("docs/TESTING.md");
-    let links = "[a](../README.md) [b](gone.md) [c](#testing) [d](#gone) [e](https://example.org)";
+    let page = root().join("docs/internals/testing.md");
+    let links =
+        "[a](../../README.md) [b](gone.md) [c](#testing) [d](#gone) [e](https://example.org)";
     assert_eq!(broken_links(&page, links), ["gone.md", "#gone"]);
     let paths = "`core/src/step.rs`, `step.rs`, `core/gone`, render/gone.rs and gone.cfg. And/or.";
     let missing = missing_paths(&page, paths, &all_files());

@@ -257,7 +257,7 @@ fn sql_stands_only_in_sql_files() {
     }
 }
 
-/// PostgreSQL shows a value that nobody has drawn yet to those who read a sequence as a table: docs/VISIBILITY.md, A0.
+/// PostgreSQL shows a value that nobody has drawn yet to those who read a sequence as a table: docs/internals/claim-protocol.md, A0.
 #[test]
 fn no_statement_reads_a_sequence_as_a_table() {
     // Released migrations, and scripts that grant rights on sequences.
@@ -342,9 +342,9 @@ fn a_step_has_one_name_in_all_its_homes() {
     }
 }
 
-/// The requirements in docs/REQUIREMENTS.md. Each must be held, which means that a test cites it.
+/// The requirements in docs/internals/storage-requirements.md. Each must be held, which means that a test cites it.
 fn requirements() -> Vec<String> {
-    let text = fs::read_to_string(root().join("docs/REQUIREMENTS.md")).unwrap();
+    let text = fs::read_to_string(root().join("docs/internals/storage-requirements.md")).unwrap();
     let rows = text.lines().filter_map(|line| line.strip_prefix("| R"));
     rows.map(|row| format!("R{}", row.split_whitespace().next().unwrap())).collect()
 }

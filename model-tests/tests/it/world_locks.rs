@@ -37,7 +37,7 @@ fn xmax_follows_the_largest_finished_id_and_not_the_next() {
     }
     assert_eq!(snapshot(&mut w, C), snap(2, 2, &[]));
     assert_eq!((xid(&mut w, A), xid(&mut w, B)), (2, 3));
-    // Both are in flight and neither is in the list (A1 in docs/VISIBILITY.md).
+    // Both are in flight and neither is in the list (A1 in docs/internals/claim-protocol.md).
     assert_eq!(snapshot(&mut w, C), snap(2, 2, &[]));
     w.commit(B);
     assert_eq!(snapshot(&mut w, C), snap(2, 4, &[2]));

@@ -1,5 +1,5 @@
 -- Appends one job to its lane in the open segment, which may be stale. The column's default draws
--- the transaction's id, then the position (docs/VISIBILITY.md, section 3).
+-- the transaction's id, then the position (docs/internals/claim-protocol.md, section 3).
 -- $1 bigint: the lane. $2 text: the kind. $3 jsonb: args. $4 smallint: attempts given.
 -- $5 jsonb: payload or NULL.
 --

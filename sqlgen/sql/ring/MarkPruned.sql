@@ -1,4 +1,4 @@
--- Changes a slot's state from 'sealed' to 'pruned' in the {ring} ring (law 6 of docs/LAWS.md).
+-- Changes a slot's state from 'sealed' to 'pruned' in the {ring} ring (law 6 of docs/internals/invariants.md).
 --
 -- $1 int: the slot.
 -- Columns: exact boolean: the slot was there, and sealed.

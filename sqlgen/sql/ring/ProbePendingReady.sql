@@ -1,5 +1,5 @@
 -- Looks for an unclaimed row in the slot: a ready row of any generation that no evidence of the
--- slot covers (docs/VISIBILITY.md, G5). Each gap in a lane's evidence is one index probe, so the
+-- slot covers (docs/internals/claim-protocol.md, G5). Each gap in a lane's evidence is one index probe, so the
 -- cost grows with lanes and with gaps above the position up to which the evidence says that the
 -- lane is spent, not with rows. Under ExcludeWriters a miss stays a miss.
 --

@@ -1,4 +1,4 @@
-//! Determines which of a worker's windows are valid on a session (docs/VISIBILITY.md, section 9).
+//! Determines which of a worker's windows are valid on a session (docs/internals/claim-protocol.md, section 9).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! A claimer that knows in which segment its lane's jobs lie looks nowhere else, and misses
-//! nothing: for every kind of producer, and for rotations that are undone (docs/VISIBILITY.md,
+//! nothing: for every kind of producer, and for rotations that are undone (docs/internals/claim-protocol.md,
 //! section 8).
 
 use std::collections::BTreeMap;

@@ -233,7 +233,7 @@ async fn setting<O: awa::engine::Operation>(under_way: &Stepwise<O>, name: &str)
     under_way.sql.query_one(&format!("show {name}"), &[]).await.unwrap().get(0)
 }
 
-/// docs/VISIBILITY.md, section 4: a claim is on the disk before its jobs are begun, also where a role's commits don't wait for
+/// docs/internals/claim-protocol.md, section 4: a claim is on the disk before its jobs are begun, also where a role's commits don't wait for
 /// that; where they wait for more, so does a claim.
 #[tokio::test]
 async fn a_claim_commits_synchronously() {

@@ -137,8 +137,9 @@ impl Cluster {
     fn spawn(&self, mut command: Command, name: &str) -> Result<Child> {
         let log = File::options().create(true).append(true).open(self.log(name))?;
         let spawned = command.stdout(log.try_clone()?).stderr(log).spawn();
-        spawned
-            .with_context(|| format!("starting {:?}; see docs/TESTING.md", command.get_program()))
+        spawned.with_context(|| {
+            format!("starting {:?}; see docs/internals/testing.md", command.get_program())
+        })
     }
 
     fn log(&self, name: &str) -> PathBuf {

@@ -77,7 +77,7 @@ impl Prune {
     ///
     /// Each job is appended to the open segment under its own position, and the slot truncated, in
     /// one transaction. So readers find the job in exactly one place, and no claimer's window
-    /// becomes wrong (docs/VISIBILITY.md, section 10).
+    /// becomes wrong (docs/internals/claim-protocol.md, section 10).
     #[must_use]
     pub const fn with_waiting(mut self) -> Self {
         self.takes_waiting = true;

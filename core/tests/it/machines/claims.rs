@@ -68,7 +68,7 @@ fn window_after(script: Script) -> Window {
     }
 }
 
-/// docs/VISIBILITY.md, section 4: the lock in a statement of its own, the position before the transaction has
+/// docs/internals/claim-protocol.md, section 4: the lock in a statement of its own, the position before the transaction has
 /// an id, the id after the claim; all in one flush.
 #[test]
 fn a_claim_is_one_flush() {

@@ -121,17 +121,17 @@ async fn the_sql_reference_names_every_function_and_view() {
 fn every_rust_block_is_quoted_from_a_tested_file() {
     let sources: Vec<_> = files("examples/guide", "rs").into_iter().map(read).collect();
     let pages = ["docs/guide", "docs/reference", "docs/operations"].map(|d| files(d, "md"));
-    let others = ["SECURITY.md", "docs/COMING-FROM.md"].map(PathBuf::from);
     let mut checked = 0;
-    for page in pages.into_iter().flatten().chain(others) {
+    for page in pages.into_iter().flatten().chain([PathBuf::from("SECURITY.md")]) {
         let text = read(&page);
         for block in blocks(&text, "rust") {
             let is_quoted = sources.iter().any(|source| source.contains(&block));
             assert!(is_quoted, "{}: no file of examples/guide has\n{block}", page.display());
             checked += 1;
         }
-        let python = blocks(&text, "python");
-        assert!(python.is_empty(), "{}: only python/README.md has tested Python", page.display());
+        // python/tests/test_migrations.py runs the Django migration of this page.
+        let tested = usize::from(page.ends_with("operations/upgrades.md"));
+        assert_eq!(blocks(&text, "python").len(), tested, "{}: untested Python", page.display());
     }
     assert!(checked >= 10, "only {checked} blocks were found");
 }

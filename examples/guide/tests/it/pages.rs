@@ -20,7 +20,7 @@ const PROGRAMS: [(&str, &str); 16] = [
     ("retry", env!("CARGO_BIN_EXE_retry")),
     ("once", env!("CARGO_BIN_EXE_once")),
     ("schedule", env!("CARGO_BIN_EXE_schedule")),
-    ("export", env!("CARGO_BIN_EXE_export")),
+    ("checkpoint", env!("CARGO_BIN_EXE_checkpoint")),
     ("extend", env!("CARGO_BIN_EXE_extend")),
     ("result", env!("CARGO_BIN_EXE_result")),
     ("steps", env!("CARGO_BIN_EXE_steps")),
