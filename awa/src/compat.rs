@@ -1,4 +1,4 @@
-//! Deprecated names of release `3714838`. `docs/operations/upgrades.md` lists their replacements.
+//! Deprecated names of release v033. `docs/operations/upgrades.md` lists their replacements.
 //!
 //! Types that only moved are re-exported, not aliased: an alias can't be used as a constructor, and
 //! it would be ambiguous in a module that also imports `awa::engine::*`.

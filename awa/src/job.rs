@@ -208,7 +208,6 @@ impl Job {
 
     /// Limits how long each attempt may run, with microsecond precision. The worker's limit
     /// ([`Worker::deadline`](crate::Worker::deadline)) still applies, so this can only shorten it.
-    /// Workers of release `3714838` ignore this setting.
     ///
     /// # Errors
     /// The deadline is not between 1 ms and 100 years ([`limits::DELAY_MAX`]).

@@ -75,7 +75,7 @@ pub(crate) struct Turn {
 
 impl Turn {
     /// The name and JSON value of the payload member, if the mode needs one. `Started` has its own name, because workers of
-    /// release `618e84e` would take a `turn` for `InTurn`.
+    /// release v044 would take a `turn` for `InTurn`.
     pub(crate) fn mark(self) -> Option<(&'static str, String)> {
         let key = || self.key.0.map(|byte| format!("{byte:02x}")).concat();
         let turn = |replaced| (TURN, format!(r#"{{"key":"{}","replaced":{replaced}}}"#, key()));

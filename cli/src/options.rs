@@ -221,7 +221,7 @@ pub(crate) enum Command {
         #[arg(long)]
         in_advance: bool,
     },
-    /// Let workers of release 618e84e run again, before a rollback.
+    /// Let workers of release v044 run again, before a rollback.
     ///
     /// The first use of a feature that they would mishandle excludes them. While such a feature is
     /// still in use, this command lists it, changes nothing and exits with 3.

@@ -1,4 +1,4 @@
-//! Deprecated paths and names of release `3714838`. `docs/operations/upgrades.md` lists their replacements.
+//! Deprecated paths and names of release v033. `docs/operations/upgrades.md` lists their replacements.
 
 use alloc::format;
 use alloc::string::String;

@@ -38,7 +38,7 @@ mod words;
 mod worker;
 mod workflow;
 
-// Their items are documented at the root. Release `3714838` also had them under these paths.
+// Their items are documented at the root. Release v033 also had them under these paths.
 #[doc(hidden)]
 pub mod fault;
 #[doc(hidden)]

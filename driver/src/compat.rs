@@ -1,4 +1,4 @@
-//! Deprecated names of release `3714838`. `docs/operations/upgrades.md` lists their replacements.
+//! Deprecated names of release v033. `docs/operations/upgrades.md` lists their replacements.
 
 use std::borrow::Cow;
 use std::sync::Arc;

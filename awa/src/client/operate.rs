@@ -32,8 +32,8 @@ impl Client {
     ///   [`Attempt::cancelled`](crate::Attempt::cancelled) and has `grace` to return before it is
     ///   aborted.
     /// - [`CancelOutcome::Forced`]: its worker did not end the attempt within 10 s after the grace
-    ///   period (at least 21 s in total), because it is dead, frozen, or runs release `3714838`.
-    ///   The handler's result is rejected.
+    ///   period (at least 21 s in total), because it is dead or frozen. The handler's result is
+    ///   rejected.
     /// - [`CancelOutcome::AlreadyEnded`]: the job had already finished, or its handler succeeded in
     ///   the meantime. Also returned if this call cancelled the job but the `COMMIT` was not
     ///   acknowledged.

@@ -262,8 +262,7 @@ impl Client {
     /// When pausing all queues, such claims may still take jobs just after the call returns.
     ///
     /// A long pause uses disk space: a slot with more than 1,000 waiting jobs cannot be pruned, and
-    /// retains the history of every queue. Maintenance logs a warning about it. Workers of release
-    /// `3714838` ignore pauses.
+    /// retains the history of every queue. Maintenance logs a warning about it.
     ///
     /// # Errors
     /// Fails if:
@@ -310,8 +309,7 @@ impl Client {
     /// still ordinary `failed` jobs for counting, listing, retrying and discarding.
     ///
     /// Use this for queues with many failures, which would otherwise be copied each time their slot
-    /// is pruned. Existing failures, and any that workers of release `3714838` write to the job
-    /// ring, move to dead-letter storage when their slot is pruned.
+    /// is pruned. Existing failures move to dead-letter storage when their slot is pruned.
     ///
     /// # Errors
     /// Fails if the queue is not declared.
@@ -330,8 +328,7 @@ impl Client {
     /// Each job is copied once, about a day after it completes. Excluding args, that costs about 10
     /// µs of server time, 320 bytes of WAL and 200 bytes of disk per job. At 100 jobs per second,
     /// 14 days hold 120 million jobs; for much higher rates, have handlers write to your own table
-    /// ([`Attempt::begin`](crate::Attempt::begin)). A maintenance leader running release `3714838`
-    /// ignores this setting.
+    /// ([`Attempt::begin`](crate::Attempt::begin)).
     ///
     /// # Errors
     /// Fails if the queue is not declared.

@@ -36,8 +36,7 @@ impl<'a, Out> OnJobs<'a, Out> {
     /// See [`Enqueue::tx`](crate::Enqueue::tx) for the accepted types.
     ///
     /// - A job to be cancelled is not started by any claim that begins after the commit.
-    /// - The maintenance leader does the rest within about 2 s. A leader running release `3714838`
-    ///   leaves requests pending until a newer worker takes over.
+    /// - The maintenance leader does the rest within about 2 s.
     /// - Requests for the same job are applied in order, each exactly once.
     ///
     /// Returns an id for each request. For a day, `select awa.request_outcome(ID)` returns its

@@ -489,7 +489,7 @@ impl Client {
     }
 
     /// Whether this is an unaccepted copy from a dump during which Awa pruned, so that jobs may be
-    /// missing. Prunes by release `618e84e` are not detected.
+    /// missing.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -512,7 +512,7 @@ impl Client {
 
     /// Whether the installation is activated.
     ///
-    /// The first use of a feature that release `618e84e` would mishandle activates the
+    /// The first use of a feature that release v044 would mishandle activates the
     /// installation. Programs of that release can then still enqueue and read jobs, but cannot claim
     /// jobs, start a worker or lead. While one of them works or leads, the feature fails with
     /// [`UserError::OlderPrograms`](crate::UserError::OlderPrograms).
@@ -523,7 +523,7 @@ impl Client {
         self.run_settled(ReadActivation).await
     }
 
-    /// Lets workers of release `618e84e` run again, unless a feature is still in use. First stop
+    /// Lets workers of release v044 run again, unless a feature is still in use. First stop
     /// the code that uses such features: their next use activates the installation again.
     ///
     /// # Errors

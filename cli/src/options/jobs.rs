@@ -108,7 +108,7 @@ impl Which {
     }
 }
 
-/// How release `3714838` named one job.
+/// How release v033 named one job.
 #[derive(Debug, Args)]
 pub(crate) struct JobFlag {
     /// Deprecated: pass the job id as an argument.

@@ -1,4 +1,4 @@
-//! Flags of release `3714838` that later releases replaced.
+//! Flags of release v033 that later releases replaced.
 
 use serde_json::json;
 

@@ -56,7 +56,6 @@ impl fmt::Display for JobKey {
 /// key and the wait. Each further copy waits twice as long, up to about 20 s, so a constantly busy
 /// key or a long transaction causes a run that often.
 ///
-/// This needs workers newer than release `618e84e`, and for `Started` newer Rust producers too.
 /// All jobs of the key must use the same mode.
 ///
 /// # `InTurn` and `Replaced`
@@ -70,8 +69,7 @@ impl fmt::Display for JobKey {
 /// - A replaced job is listed and counted as waiting until a worker claims and cancels it. If it is
 ///   then retried manually, it takes its turn with the others.
 /// - If replacements arrive faster than jobs start, the key can wait indefinitely.
-/// - Jobs that use another mode for the same key do not wait for their turn, and neither do workers
-///   of release `3714838`.
+/// - Jobs that use another mode for the same key do not wait for their turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Until {
     /// Held while the job is `scheduled`, `available` or `retryable`, but not while it is

@@ -1,4 +1,4 @@
-//! Names of release `3714838` that later releases replaced.
+//! Names of release v033 that later releases replaced.
 #![allow(deprecated)]
 
 use std::borrow::Cow;

@@ -145,7 +145,7 @@ async fn yielding_is_bounded_by_stored_age_and_growth() {
     assert_eq!(log.count(&format!("no longer yields to pg_dump (process {pid})")), 2);
 }
 
-/// Bare operations stand for release `618e84e`, which runs the same statements without yielding.
+/// Bare operations stand for release v044, which runs the same statements without yielding.
 #[tokio::test]
 async fn a_readers_hold_stops_all_truncation_and_nothing_else() {
     let bench = sealed().await;

@@ -196,7 +196,7 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
     assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
     leader.shutdown().await;
 
-    // Release `618e84e` takes over like this.
+    // Release v044 takes over like this.
     let takeover = "update S.leadership set holder = 7, expires_at = now() + interval '1 h'";
     bench.execute(takeover).await;
     assert_eq!(findings(&bench, Problem::OlderLeader).await.len(), 1);

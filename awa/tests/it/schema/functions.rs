@@ -11,7 +11,7 @@ use crate::common::{WAIT_MAX, as_role, connect, fresh_schema, grant, make_role, 
 const PRODUCER: &str = "awa tests early producer";
 const OWNER: &str = "awa tests functions owner";
 
-/// The producer grants of release `3714838`.
+/// The producer grants of release v033.
 const PRODUCER_GRANTS_V033: &str = r#"
     grant usage on schema awa to "awa tests early producer";
     grant select on awa.schema_migrations, awa.queues, awa.queue_lanes, awa.queue_ring_state,
@@ -20,7 +20,7 @@ const PRODUCER_GRANTS_V033: &str = r#"
     grant usage, select on sequence awa.position_seq to "awa tests early producer";
     grant usage on sequence awa.open_segment_seq, awa.strays_seq to "awa tests early producer""#;
 
-/// Restores `enqueue`, and the version of the functions, as release `618e84e` has them.
+/// Restores `enqueue`, and the version of the functions, as release v044 has them.
 const BACK_TO_FUNCTIONS_8: &str = "
     create or replace function awa.enqueue(
       queue text, kind text, args jsonb default '{}', priority int default 2,
@@ -66,7 +66,7 @@ impl Database {
         self.admin.query_one(query, &[]).await.unwrap().get(0)
     }
 
-    /// Installs the schema of release `3714838` as [`OWNER`], with the queue `q`.
+    /// Installs the schema of release v033 as [`OWNER`], with the queue `q`.
     async fn install_v033(&self) {
         let script = awa::migration_script(&SchemaName::new("awa").unwrap());
         let (v033, _) = script.split_once("-- v034:").unwrap();
@@ -199,7 +199,7 @@ async fn new_function_bodies_keep_the_privileges_that_the_owner_set() {
     }
 }
 
-/// Release `618e84e` left new functions to a superuser that migrated. The owner's service still starts.
+/// Release v044 left new functions to a superuser that migrated. The owner's service still starts.
 #[tokio::test]
 async fn functions_of_another_role_are_left_to_it() {
     let db = Database::new().await;

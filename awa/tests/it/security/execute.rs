@@ -14,7 +14,7 @@ pub(super) const ROLES: [(&str, Access); 4] = [
     ("execute_maintainer", Access::Maintainer),
 ];
 
-/// The functions of release `618e84e`.
+/// The functions of release v044.
 const RELEASED: &str = "can_be_read cancel claim_error concat counts digest_text end_of_period enqueue
     enqueue_job enqueue_keyed enqueue_once functions_version hold_keys insert_job is_open job_state keep_token
     key_holders notify_workers read_token request_outcome retake_keys retry take_keys take_turn tell_rotation";

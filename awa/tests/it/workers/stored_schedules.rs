@@ -67,7 +67,7 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
     for number in 0..20 {
         set(&bench, &format!("'s{number}', '{YEARLY}', {JOB}")).await.unwrap();
     }
-    // What a worker of release 618e84e reads: nothing is due.
+    // What a worker of release v044 reads: nothing is due.
     let unaware = bench.client.schedules().await.unwrap();
     assert!(unaware.iter().all(|schedule| schedule.next_at == limits::RUN_AT_MAX));
     // An occurrence passes before any worker starts.
@@ -253,7 +253,7 @@ async fn skipping_excludes_older_programs() {
     client.set_schedule("s", skipping()).await.unwrap();
     let blockers = vec![("schedules that skip overlapping runs".to_owned(), 1)];
     assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::InUse(blockers));
-    // Release 618e84e fires with this operation, which would ignore the previous job.
+    // Release v044 fires with this operation, which would ignore the previous job.
     let seen = status(&bench, "s").await.schedule;
     let older = FireSchedule { due: vec![bench.now().await], next_at: seen.next_at, seen };
     let error = format!("{:#}", client.run(older).await.unwrap_err());

@@ -42,9 +42,9 @@ enum How {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mutant {
-    /// Outcomes name only their receipts, as in release `618e84e`.
+    /// Outcomes name only their receipts, as in release v044.
     ReceiptOnly,
-    /// Orphans wait for their deadline, as in release `618e84e`.
+    /// Orphans wait for their deadline, as in release v044.
     NeverReconciles,
     /// The reconciler learns of a claim only from its response.
     ClaimInFlightUnseen,
