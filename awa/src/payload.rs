@@ -1,4 +1,4 @@
-//! A job's payload: the JSON object that holds everything but its args. docs/internals/storage.md
+//! A job's payload: the JSON object that holds everything but its args. docs/reference/payload.md
 //! describes the members.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! Decides whether a claimed job may start. A worker gathers the inputs and carries out the verdicts.
+//! Decides whether a claimed job has its key's turn or was cancelled, and how a claim recovers from
+//! unreadable rows. A worker gathers the inputs and carries out the verdicts.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
