@@ -40,7 +40,7 @@ use std::time::Duration;
 use awa_driver::core::ask::{FindLanes, ReadHandles};
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
-use awa_driver::core::{Lane, LaneId, Operation, QueueName, Refusal, UserError};
+use awa_driver::core::{Lane, Operation, QueueName, Refusal, UserError};
 use awa_driver::leadership::Leader;
 use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Repeats, Sql};
 
@@ -118,7 +118,6 @@ struct Shared {
     sql: Sql,
     embedded: Embedded,
     lanes: Mutex<BTreeMap<QueueName, Arc<[Lane]>>>,
-    moved: tokio::sync::Mutex<MovedLanes>,
     options: ClientOptions,
     wakes: wake::Wakes,
     commits: commits::Commits,
@@ -141,9 +140,6 @@ impl fmt::Debug for Shared {
     }
 }
 
-/// Lanes that no longer exist, each with its replacement, or with its queue's name if it has none.
-type MovedLanes = BTreeMap<LaneId, Result<LaneId, QueueName>>;
-
 /// Makes a [`Connector`] of a connection string, or takes the caller's.
 fn connector(place: impl TryInto<Connector, Error: Into<Error>>) -> Result<Connector, Error> {
     place.try_into().map_err(Into::into)
@@ -156,7 +152,6 @@ impl Client {
             driver,
             sql,
             lanes: Mutex::default(),
-            moved: tokio::sync::Mutex::default(),
             options,
             wakes: wake::Wakes::default(),
             commits: commits::Commits::default(),
@@ -311,24 +306,16 @@ impl Client {
     }
 
     /// Looks up all known queues again, because the tables were truncated and queues declared anew.
-    /// Returns for each lane that no longer exists its replacement, or its queue's name if it has
-    /// none. Concurrent callers get the same answers.
-    pub(crate) async fn renew_lanes(&self) -> Result<MovedLanes, Error> {
-        let mut moved = self.shared.moved.lock().await;
+    pub(crate) async fn renew_lanes(&self) -> Result<(), Error> {
         let known = self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        for (queue, lanes) in known {
+        for queue in known.into_keys() {
             let found = self.run_settled(FindLanes { queue: queue.clone() }).await?;
-            for lane in lanes.iter().filter(|lane| !found.contains(lane)) {
-                let same = |new: &&Lane| (new.priority, new.shard) == (lane.priority, lane.shard);
-                let new = found.iter().find(same).map(|new| new.lane);
-                moved.insert(lane.lane, new.ok_or_else(|| queue.clone()));
-            }
             if found.is_empty() {
                 self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner).remove(&queue);
             }
             self.remember(queue, found);
         }
-        Ok(moved.clone())
+        Ok(())
     }
 
     /// The lanes of a declared queue.

@@ -72,7 +72,7 @@ where
     fn into_future(self) -> Self::IntoFuture {
         let Self { client, request, transaction, answer } = self;
         Box::pin(
-            async move { Ok(answer(Sender { client, transaction }.enqueue(request?).await?)?) },
+            async move { Ok(answer(Sender::new(client, transaction).enqueue(request?).await?)?) },
         )
     }
 }
@@ -104,7 +104,7 @@ impl<'a, Tx: Executor + 'a> IntoFuture for Track<'a, Tx> {
     fn into_future(self) -> Self::IntoFuture {
         let Self { client, request, transaction } = self;
         Box::pin(async move {
-            Ok(client.tracked(Sender { client, transaction }.track(request?).await?.handle))
+            Ok(client.tracked(Sender::new(client, transaction).track(request?).await?.handle))
         })
     }
 }
@@ -139,7 +139,7 @@ impl<'a, Tx: Executor + 'a> IntoFuture for NewBatch<'a, Tx> {
     fn into_future(self) -> Self::IntoFuture {
         let Track { client, request, transaction } = self.0;
         Box::pin(async move {
-            let batch = Sender { client, transaction }.track(request?).await?;
+            let batch = Sender::new(client, transaction).track(request?).await?;
             Ok(Batch::new(client.tracked(batch.handle), batch.follow_up))
         })
     }

@@ -1,7 +1,7 @@
 //! Assigns a request's jobs to lanes, stores them with the cheapest statement that fits, and notifies
 //! workers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa_driver::core::ask::{FindOpenLanes, TrackJobs};
@@ -10,8 +10,8 @@ use awa_driver::core::ops::{
 };
 use awa_driver::core::promise::{Tracked, TrackedJob, Tracking};
 use awa_driver::core::{
-    DueTime, Field, Instant, JobId, KeyedNewJob, Lane, LaneId, NewJob, Operation, Refusal, Shard,
-    UserError, Xid, check_name, limits,
+    DueTime, Field, Instant, JobId, KeyedNewJob, Lane, LaneId, NewJob, Operation, QueueName,
+    Refusal, Shard, UserError, Xid, check_name, limits,
 };
 use awa_driver::{Error, Executor, Mismatch};
 
@@ -31,13 +31,28 @@ const WAIT_CONNECTED_MS: u32 = 50;
 
 /// Sends one request, in the caller's transaction if there is one.
 pub(crate) struct Sender<'a, Tx = OwnTransaction> {
-    pub(super) client: &'a Client,
-    pub(super) transaction: Option<Tx>,
+    client: &'a Client,
+    transaction: Option<Tx>,
+    /// What each lane was chosen for, so that it can be chosen again if it no longer exists.
+    chosen: BTreeMap<LaneId, Destination>,
+}
+
+/// Where a job asks to go.
+struct Destination {
+    queue: QueueName,
+    priority: i16,
+    shard: Shard,
+}
+
+impl<'a, Tx> Sender<'a, Tx> {
+    pub(super) const fn new(client: &'a Client, transaction: Option<Tx>) -> Self {
+        Self { client, transaction, chosen: BTreeMap::new() }
+    }
 }
 
 impl<'a> Sender<'a> {
     pub(crate) const fn alone(client: &'a Client) -> Self {
-        Self { client, transaction: None }
+        Self::new(client, None)
     }
 
     pub(super) async fn copy(mut self, Untracked { jobs, .. }: Untracked) -> Result<u64, Error> {
@@ -187,15 +202,18 @@ impl<Tx: Executor> Sender<'_, Tx> {
     }
 
     async fn place(&mut self, job: JobParts) -> Result<NewJob, Error> {
-        let (lane, payload) = (self.lane(&job).await?, job.payload());
+        let payload = job.payload();
+        let to = Destination { queue: job.queue, priority: job.priority, shard: Shard(job.shard) };
+        let lane = self.lane(&to).await?;
+        self.chosen.entry(lane).or_insert(to);
         Ok(NewJob::new(lane, job.kind, job.args, job.max_attempts.into(), payload)?)
     }
 
     /// Prefers the caller's transaction: behind a pooler, transactions that wait for a further
     /// connection could take the last one from each other.
-    async fn lane(&mut self, job: &JobParts) -> Result<LaneId, Error> {
-        let (client, queue) = (self.client, &job.queue);
-        let lane = |lanes: &[Lane]| lane_of(queue, lanes, job.priority.into(), Shard(job.shard));
+    async fn lane(&mut self, to: &Destination) -> Result<LaneId, Error> {
+        let (client, queue) = (self.client, &to.queue);
+        let lane = |lanes: &[Lane]| lane_of(queue, lanes, to.priority.into(), to.shard);
         if let Some(Ok(lane)) = client.known_lanes(queue).map(|known| lane(&known)) {
             return Ok(lane);
         }
@@ -272,18 +290,25 @@ impl<Tx: Executor> Sender<'_, Tx> {
                 }
                 (Ok(Err(_)), None) => tries += 1,
                 (Err(error), _) if has_lost_lanes(&error) && !is_renewed => {
-                    let moved = client.renew_lanes().await?;
-                    for job in jobs.each() {
-                        let lane = moved.get(&job.lane).cloned().unwrap_or(Ok(job.lane));
-                        job.lane = lane.map_err(|queue| UserError::UnknownQueue {
-                            queue: queue.as_str().to_owned(),
-                        })?;
-                    }
+                    self.place_again(&mut jobs).await?;
                     is_renewed = true;
                 }
                 (Err(error), _) => return Err(error),
             }
         }
+    }
+
+    /// Assigns the jobs to the lanes that exist now.
+    async fn place_again(&mut self, jobs: &mut impl Placed) -> Result<(), Error> {
+        self.client.renew_lanes().await?;
+        let mut renewed = BTreeMap::new();
+        for (lane, to) in std::mem::take(&mut self.chosen) {
+            renewed.insert(lane, self.lane(&to).await?);
+        }
+        for job in jobs.each() {
+            job.lane = renewed[&job.lane];
+        }
+        Ok(())
     }
 
     /// Wakes the lanes' workers once the jobs are committed. Without an `xid`, nothing was stored.

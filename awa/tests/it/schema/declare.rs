@@ -61,3 +61,25 @@ async fn concurrent_declarations_keep_the_most_shards() {
     assert_eq!(bench.number("select shards from S.queues where queue = 'new'").await, 3);
     assert_eq!(bench.number("select count(*) from S.queue_lanes where queue = 'new'").await, 12);
 }
+
+/// The second job refreshes the client's lanes after the first job was assigned to a stale one.
+#[tokio::test]
+async fn an_enqueue_follows_a_queue_that_was_recreated_with_other_shards() {
+    let bench = Bench::new().await;
+    let recreate = async |shards| {
+        bench.execute("truncate S.queues, S.queue_lanes").await;
+        bench.another_client().await.declare_queue("q", shards).await.unwrap();
+    };
+    let jobs = || [0, 1].map(|shard| crate::common::job(0).shard(shard));
+    recreate(2).await;
+    bench.client.enqueue_many(jobs()).await.unwrap();
+    recreate(3).await;
+    let members = [0, 2].map(|shard| crate::common::job(0).shard(shard));
+    bench.client.batch(members).await.unwrap();
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 2);
+
+    recreate(1).await;
+    let error = bench.client.enqueue_many(jobs()).await.unwrap_err();
+    let is_unknown = matches!(error.as_user_error(), Some(awa::UserError::UnknownShard { .. }));
+    assert!(is_unknown, "{error}");
+}
