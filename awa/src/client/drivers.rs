@@ -83,7 +83,6 @@ impl Client {
         Self { process: Process::new(Some(host)), ..self }
     }
 
-    /// The same client, with its installation's name in logs and metrics.
     /// Returns a client that attaches the current trace context to every job that it enqueues.
     ///
     /// `current` returns a W3C Trace Context `traceparent`. It is called when the enqueue method is
@@ -111,6 +110,7 @@ impl Client {
         Self { traces: Traces(Some(Arc::new(current))), ..self }
     }
 
+    /// The same client, with its installation's name in logs and metrics.
     pub(crate) fn named(self, name: Arc<str>) -> Self {
         Self { process: self.process.for_installation(name), ..self }
     }
