@@ -9,9 +9,11 @@ use awa_driver::core::ask::{
     DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters, MarkRemoved, ReadManyCounts,
     ReadPauses, ReadRemovals, ReopenQueue,
 };
-use awa_driver::core::ops::{CountQueue, PauseOutcome, RemoveQueue, SurveyQueues};
+use awa_driver::core::ops::{
+    Ask, CountQueue, End, Ended, PauseOutcome, RemoveQueue, SurveyQueues, Transaction,
+};
 use awa_driver::core::{
-    JobId, JobTimes, Lane, Pause, QueueCounts, QueueName, UserError, WrongCounts,
+    JobId, JobTimes, Lane, Operation, Pause, QueueCounts, QueueName, UserError, WrongCounts,
 };
 use tokio::time::Instant;
 
@@ -20,6 +22,23 @@ use super::pause::OnQueue;
 
 /// Waiting jobs for which counts are kept for a second: counting them takes about a twentieth of that.
 const KEPT_A_SECOND: i64 = 100_000;
+
+/// A query and then an operation, in one transaction.
+#[derive(Clone)]
+struct Then<Q, O>(Q, O);
+
+impl<Q: Ask, O: Operation> Operation for Then<Q, O> {
+    type Outcome = (Q::Answer, O::Outcome);
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let answer = tx.ask(self.0).await?;
+        match self.1.run(tx).await {
+            Ok(outcome) => Ok((answer, outcome)),
+            Err(End::With(outcome)) => Err(End::With((answer, outcome))),
+            Err(End::Stop(stop)) => Err(stop.into()),
+        }
+    }
+}
 
 /// A queue's status, from [`Client::queues`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -176,12 +195,21 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn queues(&self) -> Result<Vec<QueueStatus>, Error> {
-        let removed: BTreeMap<_, _> = self.run_settled(ReadRemovals).await?.into_iter().collect();
+        Ok(self.queues_with(None::<ReadRemovals>).await?.0)
+    }
+
+    /// Like [`Client::queues`], and also answers `other` in the first transaction.
+    pub(crate) async fn queues_with<Q: Ask + Clone>(
+        &self,
+        other: Q,
+    ) -> Result<(Vec<QueueStatus>, Q::Answer), Error> {
         let large = &self.shared.large_counts;
         let mut counted = large.known();
         let known = counted.keys().cloned().collect();
         let survey = SurveyQueues { silent_after: self.heartbeats().silent_after, known };
-        let (listed, pauses, reported, counts) = self.run_settled(survey).await?;
+        let ((removed, answer), (listed, pauses, reported, counts)) =
+            self.run_settled(Then((ReadRemovals, other), survey)).await?;
+        let removed: BTreeMap<_, _> = removed.into_iter().collect();
         let mut counts: Vec<_> =
             counts.into_iter().filter_map(|(queue, counts)| Some((queue, counts?))).collect();
         let others = listed.iter().map(|listed| &listed.queue);
@@ -225,7 +253,7 @@ impl Client {
                 queue: listed.queue,
             })
         });
-        Ok(status.collect())
+        Ok((status.collect(), answer))
     }
 
     /// Returns the exact job counts of several queues, in the order given, from a single query and

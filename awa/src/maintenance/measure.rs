@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use awa_driver::core::ask::ReadLimits;
 use awa_driver::core::runtime::policy::RingReport;
 use awa_driver::core::{Ring, SlotState};
 use metrics::{Gauge, counter, gauge};
@@ -92,10 +93,11 @@ pub(super) async fn report(client: Client, mut stats: watch::Receiver<Maintenanc
     while stats.wait_for(|stats| stats.leading && !stats.rings.is_empty()).await.is_ok() {
         let (mut gauges, mut limits) = (Gauges::of(&client), limits::LimitGauges::default());
         loop {
-            match client.queues().await {
-                Ok(queues) => {
+            match client.queues_with(ReadLimits).await {
+                Ok((queues, limited)) => {
                     queues.iter().for_each(|status| gauges.queue(status));
-                    if let Err(error) = limits.report(&client, &queues, &mut names).await {
+                    if let Err(error) = limits.report(&client, &queues, &limited, &mut names).await
+                    {
                         client.log_failed("reading limits for metrics", &error);
                     }
                 }

@@ -39,7 +39,10 @@ impl Shared {
         let looked = self.look_for_silent().await;
         let overdue = self.rescue_overdue().await;
         let silent = self.rescue_silent().await;
-        let cancelled = self.force_cancels().await;
+        let cancelled = match looked {
+            Ok(false) => 0,
+            Ok(true) | Err(_) => self.force_cancels().await,
+        };
         looked?;
         let (overdue, silent) = (overdue?, silent?);
         let next_due = overdue.next_due.into_iter().chain(silent.next_due).min();

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{FindSilent, ReadDeclaredLeases, ReadHistory, WaitBriefly};
+use awa_driver::core::ask::{
+    FindDueCancels, FindSilent, ReadDeclaredLeases, ReadHistory, WaitBriefly,
+};
 use awa_driver::core::ops::{FindSilentAttempts, InHistory, RescueOne, RescueSilent, Rescued};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::runtime::silence::{Silence, Sweep};
-use awa_driver::core::{HistoryId, SilentWorker, WorkerId, limits};
+use awa_driver::core::{HistoryId, Refusal, SilentWorker, WorkerId, limits};
 
 use super::Shared;
 use crate::client::Client;
@@ -25,16 +27,36 @@ impl Shared {
         }
     }
 
-    /// Looks for workers that may be dead.
-    pub(super) async fn look_for_silent(&self) -> Result<(), Error> {
-        self.look_for_silent_by(&self.client).await
+    /// Looks for workers that may be dead. Returns whether cancellations may be due: checking that in the same
+    /// transaction saves an idle leader one.
+    pub(super) async fn look_for_silent(&self) -> Result<bool, Error> {
+        let silent = FindSilent { after: self.silence().reported_after() };
+        match self.client.run((WaitBriefly, silent, FindDueCancels { limit: 1 })).await {
+            Ok(Ok(((), found, due))) => {
+                self.note_silent(&self.client, Ok(Ok(found))).await.map(|()| !due.is_empty())
+            }
+            Err(error) if error.is_connection() || error.is_not_leading() => {
+                self.note_silent(&self.client, Err(error)).await.map(|()| true)
+            }
+            // A lock or an error in the table of cancellations must not stop rescues.
+            Ok(Err(_)) | Err(_) => self.look_for_silent_by(&self.client).await.map(|()| true),
+        }
     }
 
     async fn look_for_silent_by(&self, client: &Client) -> Result<(), Error> {
         let after = self.silence().reported_after();
-        let looked = match client.run((WaitBriefly, FindSilent { after })).await {
-            Ok(Ok(((), found))) if found.is_empty() => Ok(Ok((found, None, Vec::new()))),
-            Ok(Ok(((), found))) => {
+        let found = client.run((WaitBriefly, FindSilent { after })).await;
+        self.note_silent(client, found.map(|found| found.map(|((), found)| found))).await
+    }
+
+    async fn note_silent(
+        &self,
+        client: &Client,
+        found: Result<Result<Vec<SilentWorker>, Refusal>, Error>,
+    ) -> Result<(), Error> {
+        let looked = match found {
+            Ok(Ok(found)) if found.is_empty() => Ok(Ok((found, None, Vec::new()))),
+            Ok(Ok(found)) => {
                 let steps = (WaitBriefly, ReadHistory { creates: true }, ReadDeclaredLeases);
                 let read = client.run(steps).await;
                 read.map(|read| read.map(|((), history, leases)| (found, history, leases)))

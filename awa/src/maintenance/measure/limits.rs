@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::flow::{GroupStatus, Limits};
+use awa_driver::core::flow::{GroupStatus, LimitedQueue, Limits};
 use tokio::time::Instant;
 
 use super::Gauges;
@@ -57,9 +57,9 @@ impl LimitGauges {
         &mut self,
         client: &Client,
         queues: &[QueueStatus],
+        limited: &[LimitedQueue],
         names: &mut Names,
     ) -> Result<(), Error> {
-        let limited = client.limited_queues().await?;
         let limited: BTreeMap<_, _> =
             limited.iter().filter_map(|of| Some((&of.queue, of.limits.as_ref()?))).collect();
         let (mut gauges, mut backlogged) = (Gauges::of(client), Vec::new());

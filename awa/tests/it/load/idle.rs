@@ -215,10 +215,13 @@ mod slow {
     /// leader's lease and the heartbeats. Two such workers are compared, one of which idles for longer, so that neither
     /// figure holds what starting costs, when it looks more often, and stopping. One of them may happen to need more connections than the other:
     /// the transactions that each connection begins with are left out.
+    ///
+    /// Both spans exceed a minute, by when every periodic task has run and prepared its statements, which takes
+    /// transactions too. They differ by a multiple of every task's interval, so the count doesn't depend on phase.
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "slow tier"]
     async fn an_idle_worker_does_next_to_nothing() {
-        let (short, long) = (Duration::from_secs(16), Duration::from_secs(34));
+        let (short, long) = (Duration::from_secs(66), Duration::from_secs(186));
         let (less, more) = tokio::join!(idled_for(short), idled_for(long));
         let seconds = (long - short).as_secs() as i64;
         let sessions = more.sessions - less.sessions;
@@ -232,10 +235,8 @@ mod slow {
         println!("idle: {transactions} transactions, {wal_bytes} bytes of WAL in {seconds} s");
         assert!(transactions <= 2 * seconds, "{transactions} transactions in {seconds} s");
         assert!(transactions > 0, "it does look for work");
-        for done in [less, more] {
-            assert!(done.wal_bytes <= 16 << 10, "{done:?}");
-            assert_eq!(done.rows_written, 0, "{done:?}");
-        }
+        assert!(less.wal_bytes <= 16 << 10 && wal_bytes <= 16 << 10, "{less:?} {more:?}");
+        assert_eq!((less.rows_written, more.rows_written), (0, 0));
     }
 
     /// H33, R032-11: one failure and one success, and then nothing, for the default floor and longer, under the
