@@ -301,10 +301,12 @@ impl<Tx: Executor> Sender<'_, Tx> {
     /// Assigns the jobs to the lanes that exist now.
     async fn place_again(&mut self, jobs: &mut impl Placed) -> Result<(), Error> {
         self.client.renew_lanes().await?;
-        let mut renewed = BTreeMap::new();
-        for (lane, to) in std::mem::take(&mut self.chosen) {
-            renewed.insert(lane, self.lane(&to).await?);
+        let (chosen, mut renewed) = (std::mem::take(&mut self.chosen), BTreeMap::new());
+        for (lane, to) in &chosen {
+            renewed.insert(*lane, self.lane(to).await?);
         }
+        // A scheduled job that became due meanwhile is stored again, from its first assignment.
+        self.chosen = chosen;
         for job in jobs.each() {
             job.lane = renewed[&job.lane];
         }
