@@ -1345,10 +1345,13 @@ declare
     when declare_queue.shards is null then 'shards must not be null'
     when declare_queue.shards not between 1 and {SHARDS_MAX} then format('shards is %s; it must lie between 1 and {SHARDS_MAX}', declare_queue.shards)
   end;
+  seqscan constant text := current_setting('enable_seqscan');
 begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
+  -- At SERIALIZABLE, checking a lane's foreign key by a scan would lock all queues. The session keeps that plan for every level.
+  perform set_config('enable_seqscan', 'off', true);
   -- A new queue needs no read, whose predicate lock would conflict with the declaration of any other queue.
   if current_setting('transaction_isolation') = 'serializable' then
     declare
@@ -1369,6 +1372,7 @@ begin
       is_new := found;
       perform set_config('lock_timeout', waits, true);
       if is_new then
+        perform set_config('enable_seqscan', seqscan, true);
         return declare_queue.shards;
       end if;
     exception when serialization_failure or lock_not_available then
@@ -1392,6 +1396,7 @@ begin
   if exists (select from {schema}.removed_queues r where r.queue = declare_queue.queue) then
     delete from {schema}.removed_queues r where r.queue = declare_queue.queue;
   end if;
+  perform set_config('enable_seqscan', seqscan, true);
   return (select max(l.enqueue_shard) + 1 from {schema}.queue_lanes l where l.queue = declare_queue.queue);
 end
 {quote};

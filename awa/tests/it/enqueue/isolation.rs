@@ -58,12 +58,27 @@ struct Pairs {
 impl Pairs {
     async fn new() -> Self {
         let bench = Bench::new().await;
+        // Conflicts depend on query plans, so only the test may change the statistics.
+        let frozen = "select format('alter table %s set (autovacuum_enabled = off)', oid::regclass) from pg_class
+                       where relnamespace = 'tested_schema'::regnamespace and relkind = 'r'";
+        bench.sql.batch_execute(&bench.texts(frozen).await.join(";")).await.unwrap();
         let sessions = [common::connect_to(&bench).await, common::connect_to(&bench).await];
         for session in &sessions {
             // The other transaction is not going to end, so any wait for it is a conflict.
             session.batch_execute("set statement_timeout = '30 s'").await.unwrap();
         }
         Self { bench, sessions, number: 0 }
+    }
+
+    /// With statistics that show small tables. The planner prefers to scan those, which locks them whole at `SERIALIZABLE`.
+    async fn analyzed() -> Self {
+        let mut pairs = Self::new().await;
+        for call in &CALLS[..OF_ANY_LEVEL] {
+            let statement = pairs.prepare(call).await;
+            pairs.sessions[0].batch_execute(&statement).await.unwrap();
+        }
+        pairs.bench.execute("analyze").await;
+        pairs
     }
 
     /// Creates what `call` refers to, and returns its statement.
@@ -117,8 +132,8 @@ impl Pairs {
 }
 
 /// Tries each ordered pair of `calls`. With `are_mixed`, each transaction then makes the other's call too.
-async fn assert_no_conflicts(level: &str, calls: &[&str], are_mixed: bool) {
-    let (mut pairs, mut conflicts) = (Pairs::new().await, Vec::new());
+async fn assert_no_conflicts(mut pairs: Pairs, level: &str, calls: &[&str], are_mixed: bool) {
+    let mut conflicts = Vec::new();
     for &first in calls {
         for &second in calls {
             let calls = &[first, second, second, first][..if are_mixed { 4 } else { 2 }];
@@ -135,12 +150,16 @@ async fn assert_no_conflicts(level: &str, calls: &[&str], are_mixed: bool) {
 
 #[tokio::test]
 async fn no_two_calls_conflict_at_serializable() {
-    assert_no_conflicts("serializable", &CALLS[..OF_ANY_LEVEL], false).await;
+    for pairs in [Pairs::new().await, Pairs::analyzed().await] {
+        assert_no_conflicts(pairs, "serializable", &CALLS[..OF_ANY_LEVEL], false).await;
+    }
 }
 
 #[tokio::test]
 async fn calls_for_jobs_can_be_mixed_at_serializable() {
-    assert_no_conflicts("serializable", &CALLS[..OF_JOBS], true).await;
+    for pairs in [Pairs::new().await, Pairs::analyzed().await] {
+        assert_no_conflicts(pairs, "serializable", &CALLS[..OF_JOBS], true).await;
+    }
 }
 
 /// The functions for applications are those with a comment.
@@ -233,12 +252,13 @@ mod slow {
     #[tokio::test]
     #[ignore = "slow tier"]
     async fn all_calls_can_be_mixed_at_repeatable_read() {
-        assert_no_conflicts("repeatable read", &CALLS[..OF_ANY_LEVEL], true).await;
+        assert_no_conflicts(Pairs::new().await, "repeatable read", &CALLS[..OF_ANY_LEVEL], true)
+            .await;
     }
 
     #[tokio::test]
     #[ignore = "slow tier"]
     async fn all_calls_can_be_mixed_at_read_committed() {
-        assert_no_conflicts("read committed", &CALLS, true).await;
+        assert_no_conflicts(Pairs::new().await, "read committed", &CALLS, true).await;
     }
 }
