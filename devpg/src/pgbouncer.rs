@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -51,6 +51,8 @@ pub struct PgBouncer {
     lifeline: Option<ChildStdin>,
     directory: PathBuf,
     pool_size: u32,
+    /// Two callers that each took some of the server connections would wait for each other.
+    inspecting: Mutex<()>,
 }
 
 impl PgBouncer {
@@ -100,7 +102,7 @@ impl PgBouncer {
         let spawned = |source| DevPgError::Spawn { program: PathBuf::from(SHELL), source };
         let mut shell = command.spawn().map_err(spawned)?;
         let (lifeline, reports) = (shell.stdin.take(), shell.stdout.take());
-        let pooler = Self { shell, lifeline, directory, pool_size };
+        let pooler = Self { shell, lifeline, directory, pool_size, inspecting: Mutex::new(()) };
         let mut report = String::new();
         if let Some(mut reports) = reports {
             // The script closes its output after it has reported the result of the start.
@@ -162,6 +164,7 @@ impl PgBouncer {
             detail: format!("looking at its server connections: {error}"),
         };
         let socket = self.socket();
+        let _turn = self.inspecting.lock().unwrap_or_else(PoisonError::into_inner);
         // Each transaction keeps one server connection, so that all of them are seen.
         let mut sessions = Vec::new();
         let mut found = Vec::new();

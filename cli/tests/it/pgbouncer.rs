@@ -6,13 +6,19 @@ use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
-use awa_devpg::PgBouncer;
+use awa_devpg::{PgBouncer, Server};
 
 use crate::common::{Bench, Ended, WAIT_MAX};
 
 const PRODUCERS: usize = 12;
 const JOBS_EACH: usize = 40;
 const WORKERS: usize = 3;
+
+/// An installation behind a PgBouncer of its own, because looking for leftovers occupies all server connections.
+fn pooled(flags: &'static [&'static str]) -> (Bench, PgBouncer) {
+    let pooler = PgBouncer::start(Server::exclusive().unwrap(), 4).unwrap();
+    (Bench::at(pooler.url(), flags), pooler)
+}
 
 fn ended(child: Child) -> Ended {
     let ended: Ended = child.wait_with_output().unwrap().into();
@@ -25,7 +31,7 @@ fn ended(child: Child) -> Ended {
 #[ignore = "needs PgBouncer: .ci/run runs them"]
 fn each_job_runs_once_where_processes_share_connections() {
     for flags in [&["--behind-pooler"][..], &[]] {
-        let bench = Bench::pooled(flags);
+        let (bench, pooler) = pooled(flags);
         let lines = "{\"kind\":\"k\"}\n".repeat(JOBS_EACH);
         let marks = std::env::temp_dir().join(format!("awa-test-{}", bench.schema));
         let file = marks.with_extension("ndjson");
@@ -56,7 +62,7 @@ fn each_job_runs_once_where_processes_share_connections() {
         assert_eq!(ran.len(), jobs, "{flags:?}");
         let counts = ["completed", "total"].map(|state| bench.count(state));
         assert_eq!(counts, [jobs as i64; 2], "{flags:?}");
-        assert_eq!(PgBouncer::shared().unwrap().leftovers().unwrap(), Vec::<String>::new());
+        assert_eq!(pooler.leftovers().unwrap(), Vec::<String>::new());
     }
 }
 
@@ -65,7 +71,7 @@ fn each_job_runs_once_where_processes_share_connections() {
 #[ignore = "needs PgBouncer: .ci/run runs them"]
 fn a_worker_says_once_that_it_polls() {
     for flags in [&["--behind-pooler"][..], &[]] {
-        let bench = Bench::pooled(flags);
+        let (bench, _pooler) = pooled(flags);
         bench.enqueue("{\"kind\":\"k\"}");
         let mark = std::env::temp_dir().join(format!("awa-test-{}", bench.schema));
         let exec = format!("until test -e '{}'; do sleep 0.05; done", mark.display());
@@ -90,9 +96,9 @@ fn a_worker_says_once_that_it_polls() {
 #[ignore = "needs PgBouncer: .ci/run runs them"]
 fn the_demo_is_refused() {
     for flags in [&["--behind-pooler"][..], &[]] {
-        let bench = Bench::pooled(flags);
+        let (bench, pooler) = pooled(flags);
         let demo = bench.command(&["demo", "--database-url", &bench.url]).output().unwrap();
         Ended::from(demo).fails(1, &["pooler", "connect to the server directly"]);
-        assert_eq!(PgBouncer::shared().unwrap().leftovers().unwrap(), Vec::<String>::new());
+        assert_eq!(pooler.leftovers().unwrap(), Vec::<String>::new());
     }
 }

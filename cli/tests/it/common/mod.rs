@@ -121,12 +121,6 @@ impl Bench {
         bench
     }
 
-    /// An installation behind the PgBouncer that all tests share.
-    pub fn pooled(flags: &'static [&'static str]) -> Self {
-        let pooler = PgBouncer::shared().unwrap_or_else(|e| panic!("{e}"));
-        Self::at(pooler.url(), flags)
-    }
-
     /// An installation that the command itself migrates, in any database.
     pub fn at(url: String, flags: &'static [&'static str]) -> Self {
         let bench = Self { url, schema: unique_name(), flags, _pooler: None };

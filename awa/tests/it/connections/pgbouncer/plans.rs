@@ -31,10 +31,12 @@ impl Single {
         let worker = Worker::new(client).queue("q", 1).maintenance(None);
         let working = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
         soon("the job completes", working.watch().wait_for(|s| s.completed == 1)).await.unwrap();
-        working.shutdown(WAIT_MAX).await.unwrap();
+        // Asked before the shutdown: PgBouncer closes the server connection if a client leaves during a query, or if it is idle.
         let prepared = "select exists (select from pg_prepared_statements where statement like '%ready_claim_attempt_batches%')";
         let pooled = awa::connect(&self.url).await.unwrap();
-        pooled.query_typed(prepared, &[]).await.unwrap()[0].get(0)
+        let is_prepared = pooled.query_typed(prepared, &[]).await.unwrap()[0].get(0);
+        working.shutdown(WAIT_MAX).await.unwrap();
+        is_prepared
     }
 
     /// Whether this PgBouncer replaces the names of prepared statements.
