@@ -7,7 +7,7 @@ use awa::tokio_postgres::Client;
 use awa_devpg::{Options, Server};
 
 use crate::common::commands::{Marks, ended};
-use crate::common::{Bench, Ended, WAIT_MAX, awa, signal, unique_name, until};
+use crate::common::{Bench, Ended, awa, signal, unique_name, until, wait};
 
 /// The kind of the jobs whose slot is about to be pruned.
 const KIND: &str = "must_survive";
@@ -87,12 +87,9 @@ async fn empty_database(server: &Server) -> Bench {
     bench_at(server, &name)
 }
 
-async fn until_true(session: &Client, query: &str) {
-    let begun = std::time::Instant::now();
-    while !session.query_one(query, &[]).await.unwrap().get::<_, bool>(0) {
-        assert!(begun.elapsed() < WAIT_MAX, "in vain: {query}");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+#[track_caller]
+fn until_true(session: &Client, query: &str) -> impl Future<Output = ()> {
+    wait::until(query, async move || session.query_one(query, &[]).await.unwrap().get(0))
 }
 
 /// The manual's only shell block that contains `words`.

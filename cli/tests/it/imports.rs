@@ -82,11 +82,8 @@ async fn between_passes<T>(
         "select count(*) from pg_locks where not granted and relation = '{}.job_keys'::regclass",
         bench.schema
     );
-    let begun = std::time::Instant::now();
-    while holder.query_one(&query, &[]).await.unwrap().get::<_, i64>(0) < waiting {
-        assert!(begun.elapsed() < crate::common::WAIT_MAX);
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-    }
+    let waiters = async || holder.query_one(&query, &[]).await.unwrap().get::<_, i64>(0);
+    crate::common::wait::until(&query, async || waiters().await >= waiting).await;
     meanwhile();
     holder.rollback().await.unwrap();
     started

@@ -9,8 +9,8 @@ use std::time::Duration;
 use awa_devpg::{Options, Server};
 
 use crate::common::{
-    Holder, Scratch, ask, assert_gone, children, directory_of, eventually, program, signal, state,
-    try_to_ask,
+    Holder, Scratch, ask, assert_gone, children, directory_of, program, signal, state, try_to_ask,
+    until_blocking,
 };
 
 fn private(options: Options) -> Server {
@@ -83,9 +83,7 @@ fn a_frozen_server_is_gone_when_its_owner_is_killed() {
     holder.child.kill().unwrap();
     holder.child.wait().unwrap();
     assert_gone(&directory);
-    eventually("its children end", || {
-        children.iter().all(|pid| state(*pid).is_none()).then_some(())
-    });
+    until_blocking("its children end", || children.iter().all(|pid| state(*pid).is_none()));
 }
 
 #[test]
@@ -140,7 +138,7 @@ fn a_standby_follows_and_a_promoted_one_has_every_commit() {
     assert_eq!(ask(&by_tcp, "select pg_is_in_recovery()"), "t");
     ask(primary.url(), "create table t as select 1 as a");
     assert!(try_to_ask(&by_tcp, "create table u ()").is_err(), "it is read-only");
-    eventually("the standby shows it", || try_to_ask(&by_tcp, "select a from t").ok());
+    until_blocking("the standby shows it", || try_to_ask(&by_tcp, "select a from t").is_ok());
     for a in 2..=50 {
         ask(primary.url(), &format!("insert into t values ({a})"));
     }

@@ -14,8 +14,8 @@ use tokio_postgres::error::SqlState;
 
 use crate::common;
 use crate::common::{
-    Holder, Scratch, ask, assert_gone, bin_of, chmod, copy_of_program, directory_of, eventually,
-    is_root, nobody, output, processes_naming, program, signal, try_to_ask,
+    Holder, Scratch, ask, assert_gone, bin_of, chmod, copy_of_program, directory_of, is_root,
+    nobody, output, processes_naming, program, signal, try_to_ask, until_blocking,
 };
 
 /// Starts a private server, even if the tests' environment names another.
@@ -58,7 +58,7 @@ fn dropping_ends_a_server_with_busy_sessions() {
     let url = server.url().to_owned();
     let session = thread::spawn(move || try_to_ask(&url, "/* busy */ select pg_sleep(600)"));
     let busy = "select count(*) from pg_stat_activity where query like '/* busy */%'";
-    eventually("the session is busy", || (ask(server.url(), busy) == "1").then_some(()));
+    until_blocking("the session is busy", || ask(server.url(), busy) == "1");
     // An open file outlasts its directory.
     let mut log = fs::File::open(directory.join("log")).unwrap();
     drop(server);
@@ -183,13 +183,14 @@ fn an_owner_that_is_killed_while_it_starts_leaves_nothing() {
         let mut command = program(&scratch);
         command.stdin(Stdio::piped()).stdout(Stdio::null());
         let mut owner = command.spawn().unwrap();
-        let directory = eventually(&format!("{moment} is there"), || {
-            let directory = scratch.0.join(scratch.names().first()?);
-            directory.join(moment).exists().then_some(directory)
+        let mut directory = None;
+        until_blocking(&format!("{moment} is there"), || {
+            directory = scratch.names().first().map(|name| scratch.0.join(name));
+            directory.as_ref().is_some_and(|directory| directory.join(moment).exists())
         });
         owner.kill().unwrap();
         owner.wait().unwrap();
-        assert_gone(&directory);
+        assert_gone(&directory.unwrap());
         assert_eq!(scratch.names(), Vec::<String>::new(), "{moment:?}");
     }
 }
@@ -215,7 +216,7 @@ fn what_is_left_running_runs_until_it_is_told_to_stop() {
     server.leave_running().unwrap();
     assert_eq!(ask(&url, "select 1"), "1");
     signal("INT", pid.into());
-    eventually("the server ends", || processes_naming(&directory).is_empty().then_some(()));
+    until_blocking("the server ends", || processes_naming(&directory).is_empty());
     std::fs::remove_dir_all(directory).unwrap();
 }
 

@@ -11,7 +11,7 @@ use awa_devpg::{Options, Server};
 use tokio::time::timeout;
 use tokio_postgres::{Client, NoTls};
 
-use crate::common::{ask, eventually, try_to_ask};
+use crate::common::{ask, try_to_ask, until_blocking};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -233,14 +233,14 @@ fn a_server_does_not_learn_that_a_swallowed_client_has_gone() {
             where query like 'begin; select ''vanished%' and state = 'idle in transaction'";
         ask(server().url(), sql)
     };
-    eventually("the session is there", || (sessions() == "1").then_some(()));
+    until_blocking("the session is there", || sessions() == "1");
     let swallowed = proxy.on(ToServer, |m| m.sql() == "gone", Flow::Swallow);
     client.write_all(b"Q\0\0\0\x09gone\0").unwrap();
     assert!(swallowed.wait(MINUTE));
     drop(client);
     assert_eq!(sessions(), "1");
     proxy.set(Connections::Open, ToServer, Flow::Pass);
-    eventually("the server has learnt it", || (sessions() == "0").then_some(()));
+    until_blocking("the server has learnt it", || sessions() == "0");
 }
 
 #[test]

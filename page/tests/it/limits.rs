@@ -6,6 +6,7 @@ use awa::{Failure, Job, Limit, Limits, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
+use crate::common::wait::until;
 use crate::common::{Bench, HOSTILE, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,12 +20,7 @@ async fn a_throttled_queue_shows_its_groups_and_needs_no_attention() {
     let jobs = client.enqueue_many([job.clone(), job]).await.unwrap();
     let worker = Worker::new(client.clone()).queue("mail", 1).maintenance(None);
     let worker = worker.fallback(|_| async { Ok::<_, Failure>(()) }).start().await.unwrap();
-    let parked = async {
-        while client.wait_reason(jobs[1]).await.unwrap().is_none() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, parked).await.unwrap();
+    until("the job is parked", async || client.wait_reason(jobs[1]).await.unwrap().is_some()).await;
     let age = "update tested_schema.deferred_jobs set due_at = due_at - interval '1 h'";
     bench.sql.batch_execute(age).await.unwrap();
 

@@ -5,6 +5,7 @@ use awa_page::Settings;
 use axum::Router;
 use tokio::io::AsyncBufReadExt as _;
 
+use crate::common::wait::{pause, soon, until};
 use crate::common::{Bench, HOSTILE, Site, WAIT_MAX};
 
 /// A reader's rights suffice for all pages, and no name or error gets into them as HTML.
@@ -280,10 +281,10 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
                 break preview;
             }
             assert!(preview.body.contains("match"), "{preview:?}");
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            pause().await;
         }
     };
-    let preview = tokio::time::timeout(WAIT_MAX, counted).await.unwrap();
+    let preview = soon(told, counted).await;
     let field = |name: &str| {
         let (_, value) = preview.body.split_once(&format!(r#"name="{name}" value=""#)).unwrap();
         value.split('"').next().unwrap().to_owned()
@@ -394,16 +395,11 @@ async fn reasons_of_hidden_kinds_are_left_out() {
             .await
             .unwrap();
     }
-    let both_are_found = async {
-        loop {
-            let all = bench.client.diagnose().await.unwrap();
-            if all.iter().filter(|finding| finding.problem == Problem::UnknownKind).count() == 2 {
-                break;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, both_are_found).await.unwrap();
+    until("both unknown kinds are found", async || {
+        let all = bench.client.diagnose().await.unwrap();
+        all.iter().filter(|finding| finding.problem == Problem::UnknownKind).count() == 2
+    })
+    .await;
     working.shutdown(WAIT_MAX).await.unwrap();
     let hidden_kinds = vec!["secret".to_owned()];
     let site = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;

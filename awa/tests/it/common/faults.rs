@@ -6,23 +6,8 @@ use awa::{Client, ClientOptions, Error};
 use awa_devpg::proxy::Proxy;
 use awa_devpg::{Options, Server};
 
-use super::{Bench, SCHEMA, WAIT_MAX, exclusive, of_database};
-
-/// Runs `future`, which must end within the time limit.
-pub async fn soon<T>(what: &str, future: impl IntoFuture<Output = T>) -> T {
-    let ended = tokio::time::timeout(WAIT_MAX, future).await;
-    ended.unwrap_or_else(|_| panic!("{what}: nothing within {WAIT_MAX:?}"))
-}
-
-/// Polls until a condition holds.
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let polling = async {
-        while !holds().await {
-            super::pause().await;
-        }
-    };
-    soon(what, polling).await;
-}
+pub use super::wait::{soon, until};
+use super::{Bench, SCHEMA, exclusive, of_database};
 
 /// A server of the test's own, whatever `$DATABASE_URL` says.
 pub fn private(settings: &[(&str, &str)]) -> Server {

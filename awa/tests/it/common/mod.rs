@@ -6,10 +6,11 @@ pub mod faults;
 pub mod log;
 mod staged;
 pub mod stepwise;
+#[path = "../../../../devpg/tests/it/common/wait.rs"]
+pub mod wait;
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use awa::engine::ask::{CarryForward, FoldRollup, SurveyTerminal};
 use awa::engine::ops::{
@@ -24,10 +25,7 @@ use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
 use awa_devpg::{PgBouncer, Server};
 
 pub use staged::Staged;
-
-/// Time limit of one wait: generous, since a machine may have a slow day. A test binary has a limit of its own
-/// (`.cargo/run-with-limit`), for waits without this one.
-pub const WAIT_MAX: Duration = Duration::from_secs(180);
+pub use wait::{WAIT_MAX, pause};
 
 /// The schema of [`Bench::new`]. It isn't `awa`, so that a hard-coded name fails.
 pub const SCHEMA: &str = "tested_schema";
@@ -187,11 +185,6 @@ async fn plain(url: &str) -> tokio_postgres::Client {
 /// The server that the calling test has to itself.
 pub fn exclusive() -> &'static Server {
     Server::exclusive().unwrap_or_else(|e| panic!("{e}"))
-}
-
-/// Sleeps between two polls of a condition.
-pub async fn pause() {
-    tokio::time::sleep(Duration::from_millis(10)).await;
 }
 
 /// A schema's name that no other test uses.
@@ -408,12 +401,7 @@ pub async fn connect_to(bench: &Bench) -> tokio_postgres::Client {
 impl Bench {
     /// Waits until `n` sessions of this database wait for a lock.
     pub async fn blocked(&self, n: i64) {
-        let waiting = async {
-            while self.ungranted().await < n {
-                pause().await;
-            }
-        };
-        tokio::time::timeout(WAIT_MAX, waiting).await.expect("sessions wait for a lock");
+        wait::until("sessions wait for a lock", async || self.ungranted().await >= n).await;
     }
 
     /// Sessions of this database that wait for a lock; for one on the database itself nobody does, but those

@@ -9,7 +9,7 @@ use awa::engine::{Operation, Refusal, Reply, Step};
 use awa::tokio_postgres::Client;
 use awa_driver::{Embedded, Error, Sql};
 
-use super::{Bench, WAIT_MAX, connect_to};
+use super::{Bench, connect_to, wait};
 
 /// An operation under way in a transaction on a connection of its own.
 pub struct Stepwise<O: Operation> {
@@ -146,12 +146,9 @@ impl Bench {
     }
 
     /// Waits until a query's number fulfils `is_so`.
-    pub async fn until(&self, query: &str, is_so: impl Fn(i64) -> bool) {
-        let waited = std::time::Instant::now();
-        while !is_so(self.number(query).await) {
-            assert!(waited.elapsed() < WAIT_MAX, "waited in vain for: {query}");
-            super::pause().await;
-        }
+    #[track_caller]
+    pub fn until(&self, query: &str, is_so: impl Fn(i64) -> bool) -> impl Future<Output = ()> {
+        wait::until(query, async move || is_so(self.number(query).await))
     }
 
     /// Ends a session, and waits until it is gone.

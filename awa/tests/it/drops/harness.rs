@@ -4,11 +4,10 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
-use std::time::Duration;
 
 use awa::tokio_postgres::{Client, Statement};
 
-const WAIT_MAX: Duration = Duration::from_secs(180);
+use crate::common::WAIT_MAX;
 
 /// Where a call is dropped. Each poll has two cuts: right after it returns `Pending`, when its
 /// request may be unsent, and when the call is woken, with the response unread.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use awa::tokio_postgres::{Client, Error};
 use awa::{Access, SchemaName};
 
-use crate::common::{WAIT_MAX, as_role, connect, fresh_schema, grant, make_role, of_database, url};
+use crate::common::wait::until;
+use crate::common::{as_role, connect, fresh_schema, grant, make_role, of_database, url};
 
 const PRODUCER: &str = "awa tests early producer";
 const OWNER: &str = "awa tests functions owner";
@@ -80,12 +81,7 @@ impl Database {
     async fn until_waiting(&self, sessions: i64) {
         let waiting = "select count(*) from pg_locks l join pg_database d on d.oid = l.database
                         where not l.granted and d.datname = current_database()";
-        let wait = async {
-            while self.number(waiting).await < sessions {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(WAIT_MAX, wait).await.unwrap();
+        until("sessions wait for a lock", async || self.number(waiting).await >= sessions).await;
     }
 
     /// For each function its signature, and the properties that a statement binds once.

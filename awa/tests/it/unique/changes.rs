@@ -11,8 +11,7 @@ use awa::tokio_postgres::Transaction;
 use awa::{EnqueueOutcome, Job, JobId, RunningWorker, Until, Worker};
 use futures_util::future::join_all;
 
-use crate::common::faults::soon;
-use crate::common::{self, Bench, connect_to, job};
+use crate::common::{Bench, connect_to, job, wait};
 
 const MODES: [Until; 2] = [Until::Started, Until::InTurn];
 
@@ -80,12 +79,8 @@ impl Rows {
     async fn until_seen(&self, versions: &[(i64, i64)]) {
         let is_seen =
             |(id, version): &(i64, i64)| self.seen.lock().unwrap().get(id) >= Some(version);
-        soon("a handler reads each row's version", async {
-            while !versions.iter().all(is_seen) {
-                common::pause().await;
-            }
-        })
-        .await;
+        wait::until("a handler reads each row's version", async || versions.iter().all(is_seen))
+            .await;
     }
 
     /// Eight producers update the rows for `duration`. While they continue, handlers must catch up with every row.

@@ -1,17 +1,17 @@
 //! The built command against a private server, with an installation of its own for each test.
 
 pub mod commands;
+#[path = "../../../../devpg/tests/it/common/wait.rs"]
+pub mod wait;
 
 use std::io::Write as _;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
 
 use awa_devpg::{PgBouncer, Server};
 use serde_json::Value;
 
-/// Time limit of one wait: generous, since a machine may have a slow day.
-pub const WAIT_MAX: Duration = Duration::from_secs(180);
+pub use wait::{WAIT_MAX, until_blocking as until};
 
 /// The schema of [`Bench::new`]. It isn't `awa`, so that a hard-coded name fails.
 const SCHEMA: &str = "tested_schema";
@@ -73,15 +73,6 @@ pub fn awa(args: &[&str]) -> Command {
 /// Runs the command without a server to its end.
 pub fn run(args: &[&str]) -> Ended {
     awa(args).output().unwrap().into()
-}
-
-/// Polls until `is_so` returns true.
-pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < WAIT_MAX, "in vain: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// A name for a schema or a file that no other test uses.

@@ -1,6 +1,8 @@
 //! Helpers that the tests share: a scratch directory, the program in its own process, and queries
 //! to a server and to the operating system.
 
+mod wait;
+
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader, Read};
@@ -8,12 +10,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+
+pub(crate) use wait::until_blocking;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_awa-devpg");
-/// Time limit of one wait: generous, for a slow machine.
-const WAIT_MAX: Duration = Duration::from_secs(180);
 
 /// A directory that any user may write to, like the temporary one; removed when dropped.
 pub(crate) struct Scratch(pub(crate) PathBuf);
@@ -143,22 +143,10 @@ pub(crate) fn directory_of(url: &str) -> PathBuf {
     PathBuf::from(url.strip_prefix("host=").unwrap().split(' ').next().unwrap())
 }
 
-/// Waits until `look` returns a value.
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_MAX;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "not within {WAIT_MAX:?}: {what}");
-        thread::sleep(Duration::from_millis(2));
-    }
-}
-
 /// Waits until the directory and all processes that name it are gone.
 pub(crate) fn assert_gone(directory: &Path) {
-    eventually(&format!("{} is gone", directory.display()), || {
-        (!directory.exists() && processes_naming(directory).is_empty()).then_some(())
+    until_blocking(&format!("{} is gone", directory.display()), || {
+        !directory.exists() && processes_naming(directory).is_empty()
     });
 }
 

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::common::Site;
+use crate::common::{Site, wait};
 
 /// Chromium without a window, and the process that drives it.
 pub struct Browser {
@@ -100,13 +100,8 @@ impl Browser {
 
     /// Waits until an expression is true in the page.
     pub async fn until(&self, expression: &str) {
-        let is_so = async {
-            while self.run(&format!("return !!({expression})")).await != json!(true) {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
-        };
-        let within = tokio::time::timeout(crate::common::WAIT_MAX, is_so).await;
-        assert!(within.is_ok(), "in vain: {expression}");
+        let script = format!("return !!({expression})");
+        wait::until(expression, async || self.run(&script).await == json!(true)).await;
     }
 
     /// Waits for the first element that an XPath finds, and clicks it with the mouse.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use awa::{Attempt, Failure, Job, JobId, Worker};
 use awa_page::Settings;
 
+use super::wait::{pause, soon};
 use super::{Answer, Bench, Site, WAIT_MAX};
 
 pub const HOUR: Duration = Duration::from_secs(3_600);
@@ -51,15 +52,17 @@ impl Answer {
 impl Site {
     /// Requests a page until it contains `part`.
     pub async fn until(self, path: &str, part: &str) -> Answer {
-        let begun = tokio::time::Instant::now();
-        loop {
-            let page = self.get(path).await;
-            if page.body.contains(part) {
-                return page;
+        let polling = async {
+            loop {
+                let page = self.get(path).await;
+                if page.body.contains(part) {
+                    return page;
+                }
+                assert_eq!(page.status, 202, "{part}: {page:?}");
+                pause().await;
             }
-            assert!(page.status == 202 && begun.elapsed() < WAIT_MAX, "{part}: {page:?}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        };
+        soon(&format!("{path} contains {part:?}"), polling).await
     }
 
     /// Counts the jobs of a filter, presses `button` and waits for the result.

@@ -1,10 +1,11 @@
 //! A server with an installation of its own for each test, the page on it, and HTTP as a browser sends it.
 
 pub mod forms;
+#[path = "../../../../devpg/tests/it/common/wait.rs"]
+pub mod wait;
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, Failure, Job, JobId, RoleName, SchemaName, Worker};
@@ -13,8 +14,7 @@ use awa_page::Settings;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Time limit of one wait: generous, since a machine may have a slow day.
-pub const WAIT_MAX: Duration = Duration::from_secs(180);
+pub use wait::WAIT_MAX;
 
 /// One server is enough, since no test here depends on the others' transactions.
 static SERVER: LazyLock<Server> = LazyLock::new(|| {
@@ -86,7 +86,7 @@ impl Bench {
         let release = async {
             while self.sql.query(waited, &[]).await.unwrap().is_empty() {
                 self.sql.batch_execute("select pg_stat_clear_snapshot()").await.unwrap();
-                tokio::time::sleep(Duration::from_millis(10)).await;
+                wait::pause().await;
             }
             self.sql.batch_execute("rollback").await.unwrap();
         };

@@ -1,10 +1,13 @@
 //! Test servers, and their addresses as `sqlx` reads them.
 
-use std::time::Duration;
+#[path = "../../../../devpg/tests/it/common/wait.rs"]
+pub mod wait;
 
 use awa::Client;
 use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::{Config, config::Host};
+
+pub(crate) use wait::{WAIT_MAX, until};
 
 /// Converts a connection string as for `psql` into a URL.
 pub(crate) fn url(server: &str) -> String {
@@ -19,9 +22,6 @@ pub(crate) fn url(server: &str) -> String {
     format!("postgres:///{database}?host={host}&port={port}&user={user}")
 }
 
-/// The time limit of one wait.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(120);
-
 /// Returns a private server with the queue `default`.
 pub(crate) async fn installed() -> Server {
     let options = Options { ignore_database_url: true, ..Options::default() };
@@ -29,14 +29,4 @@ pub(crate) async fn installed() -> Server {
     awa::migrate(server.url(), "awa").await.unwrap();
     Client::connect(server.url(), "awa").await.unwrap().declare_queue("default", 1).await.unwrap();
     server
-}
-
-/// Polls until `holds` returns true.
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let polled = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(tokio::time::timeout(WAIT_MAX, polled).await.is_ok(), "timed out waiting until {what}");
 }
