@@ -13,6 +13,8 @@ use awa_core::{
     BatchId, Ending, JobId, Place, Receipt, RunLease, Slot, Span, limits::CLAIM_ROWS_MAX,
 };
 
+use crate::dice::Dice;
+
 /// Success of the job with this number, of one of a few claims.
 fn of(claim: u64, number: u64) -> Finished {
     let receipt = Receipt {
@@ -288,17 +290,6 @@ fn a_drain_waits_for_no_company_and_says_when_it_is_empty() {
     let late = flush(&mut batcher, ms(5));
     stored(&mut batcher, late);
     assert_eq!(batcher.poll(ms(5)), Some(BatcherAction::Drained));
-}
-
-/// A fixed sequence of numbers that look random.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
 }
 
 /// The expected contents of a batcher: each shard's items in order.

@@ -12,6 +12,8 @@ use awa_core::runtime::scheduler::{
 };
 use awa_core::{LaneId, Priority, Shard, Span};
 
+use crate::dice::Dice;
+
 const LANE: LaneId = LaneId(1);
 /// Microseconds that transactions take.
 const ROUND_TRIP: u64 = 100;
@@ -79,7 +81,7 @@ struct Simulation {
     load: Load,
     events: BTreeMap<(u64, u64), Event>,
     numbered: u64,
-    random: u64,
+    dice: Dice,
     workers: Vec<Scheduler>,
     /// Jobs that a worker claimed and that have no place yet, by when they were committed.
     waiting: Vec<VecDeque<u64>>,
@@ -111,7 +113,7 @@ impl Simulation {
             load,
             events: BTreeMap::new(),
             numbered: 0,
-            random: 7,
+            dice: Dice(7),
             workers: (0..load.workers as u64).map(scheduler).collect(),
             waiting: vec![VecDeque::new(); load.workers],
             listeners: vec![(Listening::default(), true); load.workers],
@@ -139,8 +141,7 @@ impl Simulation {
 
     /// An exponential distribution.
     fn between_jobs(&mut self) -> u64 {
-        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let part = ((self.random >> 33) as f64 + 1.0) / f64::from(1_u32 << 31);
+        let part = (self.dice.below(1 << 31) as f64 + 1.0) / f64::from(1_u32 << 31);
         (-part.ln() * self.load.every_us as f64) as u64
     }
 

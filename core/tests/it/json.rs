@@ -4,6 +4,8 @@ use awa_core::json::{Shape, check, is_too_deep, keep_error_text};
 use awa_core::limits::{ARGS_BYTES_MAX, ARGS_DEPTH_MAX, ERROR_BYTES_MAX};
 use awa_core::{Field, JsonReason, UserError};
 
+use crate::dice::Dice;
+
 fn fails(text: &str, reason: JsonReason, path: &str, line: usize, column: usize) {
     let field = Field::Args;
     let expected = UserError::Json { field, path: path.to_owned(), reason, line, column };
@@ -246,26 +248,15 @@ fn a_long_key_is_cut_in_the_path() {
     fails(&exact, JsonReason::Syntax, &format!("$.{}", "k".repeat(64)), 1, 69);
 }
 
-/// A fixed sequence of numbers that look random.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % n
-    }
-}
-
 fn value(dice: &mut Dice, depth: usize, out: &mut String) {
     let scalars =
         ["0", "-1.5e3", "true", "null", "\"é😀\"", r#""\u00e9\ud83d\ude00""#, "\"\"", "1e9"];
-    match dice.below(if depth == 0 { 1 } else { 3 }) {
-        0 => out.push_str(scalars[dice.below(scalars.len())]),
+    match dice.index(if depth == 0 { 1 } else { 3 }) {
+        0 => out.push_str(scalars[dice.index(scalars.len())]),
         kind => {
             let (open, close) = if kind == 1 { ('[', ']') } else { ('{', '}') };
             out.push(open);
-            for n in 0..dice.below(4) {
+            for n in 0..dice.index(4) {
                 out.push_str(if n > 0 { " ,\n" } else { "" });
                 out.push_str(if kind == 2 { "\"k\" : " } else { "" });
                 value(dice, depth - 1, out);
@@ -286,9 +277,9 @@ fn generated_json_is_accepted_and_broken_json_never_panics() {
         value(&mut dice, 6, &mut text);
         assert!(check(&text).is_ok(), "{text:?}");
         let cuts: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
-        let from = dice.below(cuts.len());
-        let to = cuts.get(from + dice.below(4)).copied().unwrap_or(text.len());
-        text.replace_range(cuts[from]..to, splices[dice.below(splices.len())]);
+        let from = dice.index(cuts.len());
+        let to = cuts.get(from + dice.index(4)).copied().unwrap_or(text.len());
+        text.replace_range(cuts[from]..to, splices[dice.index(splices.len())]);
         match check(&text) {
             Ok(_) => accepted += 1,
             Err(UserError::Json { path, line, column, .. }) => {
@@ -355,10 +346,10 @@ fn any_bytes_give_storable_text() {
         "é".as_bytes(),
     ];
     for _ in 0..300 {
-        let len = ERROR_BYTES_MAX - 40 + dice.below(80);
+        let len = ERROR_BYTES_MAX - 40 + dice.index(80);
         let mut bytes = Vec::new();
         while bytes.len() < len {
-            bytes.extend_from_slice(pieces[dice.below(pieces.len())]);
+            bytes.extend_from_slice(pieces[dice.index(pieces.len())]);
         }
         let kept = keep_error_text(&bytes);
         assert!(kept.len() <= ERROR_BYTES_MAX && !kept.contains('\0'));

@@ -7,6 +7,7 @@ mod attempt;
 mod batcher;
 mod contention;
 mod deaths;
+mod dice;
 mod json;
 mod machines;
 mod maintenance_schedule;

@@ -11,6 +11,8 @@ use awa_core::{
     Generation, Instant, Ring, RingView, Segment, Slot, SlotLoad, SlotState, SlotView, Span,
 };
 
+use crate::dice::Dice;
+
 const HOUR: u64 = 3600;
 
 fn at(s: u64) -> Instant {
@@ -378,17 +380,6 @@ fn any_floor_and_any_window_are_safe() {
                 assert!(matches!(decided, Ok(RingAction::Prune { .. })), "{decided:?}");
             }
         }
-    }
-}
-
-/// A fixed sequence of numbers that look random.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
     }
 }
 

@@ -9,16 +9,7 @@ use awa_core::runtime::scheduler::{
 };
 use awa_core::{LaneId, Priority, Shard, Span};
 
-/// A fixed sequence of numbers that look random.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
-}
+use crate::dice::Dice;
 
 const QUEUES: u64 = 3;
 const LANES: u64 = 4;

@@ -1,6 +1,8 @@
 //! Large workflows whose worker processes are killed throughout, judged by the handlers' own logs.
 
 pub mod crew;
+#[path = "../../../../core/tests/it/dice.rs"]
+mod dice;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -132,13 +134,9 @@ mod slow {
     async fn a_random_graph_runs_no_job_early_and_loses_none() {
         const JOBS: usize = 1_000;
         let bench = Bench::new().await;
-        let mut state = 7_u64;
-        let mut below = |end: usize| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) as usize % end
-        };
+        let mut dice = dice::Dice(7);
         let parents: Vec<Vec<_>> =
-            (0..JOBS).map(|n| (0..below(5).min(n)).map(|_| below(n)).collect()).collect();
+            (0..JOBS).map(|n| (0..dice.index(5).min(n)).map(|_| dice.index(n)).collect()).collect();
         // The graph grows while it runs, so parents finish before, during and after an enqueue.
         let enqueue = async {
             let mut handles: Vec<Handle> = Vec::new();

@@ -7,6 +7,7 @@ use awa_core::LaneId;
 use awa_core::runtime::scheduler::{QueueNo, Scheduler, SchedulerConfig};
 
 use super::{claim, claimed, finish, ms, polled, queues};
+use crate::dice::Dice;
 
 #[test]
 fn priorities_go_first_and_no_lane_waits_longer_than_stated() {
@@ -75,11 +76,10 @@ fn several_workers_keep_no_lane_waiting_longer_than_stated() {
         }
         let bound = schedulers[0].longest_wait(QueueNo(0)) * workers as u64;
         let (mut waits, mut longest) = ([0; 4], 0);
-        let mut random = 7_u64;
+        let mut dice = Dice(7);
         for _ in 0..100 * bound {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             // The first worker makes half of all claims.
-            let worker = ((random >> 33) as usize % (2 * workers)).saturating_sub(workers);
+            let worker = dice.index(2 * workers).saturating_sub(workers);
             let scheduler = &mut schedulers[worker];
             let (LaneId(lane), rows) = claim(scheduler, ms(0));
             claimed(scheduler, lane, rows, true, ms(0));
