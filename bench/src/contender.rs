@@ -18,6 +18,7 @@ pub(crate) use peer::{Peer, PeerProducer, RIVER};
 pub(crate) use plain::{NOTIFYING_ENQUEUE, Notifying, Plain, PlainWorker};
 pub(crate) use single::{Shape, SingleProducer, Via};
 
+use crate::chance::Chance;
 use crate::lab::Place;
 
 /// A kind of job that does nothing.
@@ -34,13 +35,8 @@ pub(crate) fn queue_name(queue: usize) -> String {
 pub(crate) fn args(bytes: usize, number: u64) -> String {
     const FRAME: usize = r#"{"n":00000000,"pad":""}"#.len();
     let mut text = format!(r#"{{"n":{:08},"pad":""#, 10_000_000 + number % 90_000_000);
-    let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    for _ in FRAME..bytes {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        text.push(char::from(b'a' + (state % 26) as u8));
-    }
+    let mut chance = Chance::new(number, 0);
+    text.extend((FRAME..bytes).map(|_| char::from(b'a' + chance.below(26) as u8)));
     text.push_str("\"}");
     text
 }

@@ -4,6 +4,7 @@
 #![allow(clippy::print_stdout)]
 
 mod calls;
+mod chance;
 mod chart;
 mod conditions;
 mod contender;

@@ -7,7 +7,6 @@
 mod admin;
 mod auditor;
 mod backup;
-mod chance;
 mod change;
 mod clock;
 mod crew;
@@ -39,6 +38,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
+use crate::chance::Chance;
 use admin::Admin;
 use auditor::{Auditor, Tally, Violation, Wrong};
 use backup::{Backup, Register};
@@ -164,7 +164,7 @@ impl Soak {
         Producers::new(proxied.to_owned(), Arc::clone(&told), events)
             .spawn(&mut busy, seed, &stopped);
         for sequence in 200..200 + PRODUCERS {
-            let (url, chance) = (proxied.to_owned(), chance::Chance::new(seed, sequence));
+            let (url, chance) = (proxied.to_owned(), Chance::new(seed, sequence));
             busy.spawn(workflows::produce(url, chance, Arc::clone(&told), stopped.clone()));
         }
         busy.spawn(load::operate(url.to_owned(), seed, Arc::clone(&told), stopped.clone()));

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::soak::chance::Chance;
+use crate::chance::Chance;
 use crate::soak::clock::At;
 use crate::soak::events::{Event, Events};
 use crate::soak::load::Told;

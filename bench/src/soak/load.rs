@@ -10,8 +10,8 @@ use awa::{Client, Error, Job, JobFilter, JobId, Kind, TerminalFilter};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::chance::Chance;
 use crate::soak::auditor::TRASH;
-use crate::soak::chance::Chance;
 use crate::soak::worker::{Args, KINDS};
 use crate::soak::{DEADLINE, FAILED_RETENTION, OPERATED_QUEUES, SCHEMA};
 

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
-use crate::soak::chance::Chance;
+use crate::chance::Chance;
 
 /// Something that goes wrong around the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

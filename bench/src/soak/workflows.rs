@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::soak::chance::Chance;
+use crate::chance::Chance;
 use crate::soak::clock::At;
 use crate::soak::load::Told;
 use crate::soak::worker::Notes;
