@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use awa::Worker;
-use awa::engine::Ring;
+use awa::engine::{Ring, counted};
 
 use crate::contender::{Contender, Ours, queue_name};
 use crate::meter::{Cost, since};
-use crate::report::{Sample, short};
+use crate::report::Sample;
 use crate::scenario::history::{Ending, forget_claims, rotate};
 use crate::scenario::{Bench, SMALL, fill, measured};
 
@@ -35,8 +35,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
 }
 
 async fn one(bench: &mut Bench, held: u64) -> Result<()> {
-    let failures = if held == 1 { "failure" } else { "failures" };
-    let case = format!("{} {failures} held, each second", short(held as f64));
+    let case = format!("{} held, each second", counted(held, "failure"));
     if bench.skips(format!("{SCENARIO}: {case}")) {
         return Ok(());
     }

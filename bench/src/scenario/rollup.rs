@@ -3,7 +3,7 @@
 
 use anyhow::{Result, bail, ensure};
 use awa::engine::ops::{Rollup, RollupOutcome};
-use awa::engine::{ClaimedJob, Ring, Slot, limits};
+use awa::engine::{ClaimedJob, Ring, Slot, counted, limits};
 
 use crate::contender::{Contender, Ours, failure};
 use crate::lab::Place;
@@ -43,8 +43,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
 
 async fn one(bench: &mut Bench, case: Case) -> Result<()> {
     let (deltas, queues) = (short(case.deltas as f64), case.queues);
-    let name =
-        format!("{deltas} deltas, {queues} {}", if queues == 1 { "queue" } else { "queues" });
+    let name = format!("{deltas} deltas, {}", counted(queues as u64, "queue"));
     if bench.skips(format!("{SCENARIO}: {name}")) {
         return Ok(());
     }
