@@ -6,11 +6,9 @@
 //! text: equal text and an equal dump on two storages mean that the two agree.
 
 mod action;
-mod attempts;
-mod cancel;
-mod deaths;
+mod admin;
+mod attempt;
 mod features;
-mod moves;
 mod observe;
 mod on_world;
 pub mod op;
@@ -20,7 +18,7 @@ mod play;
 #[cfg(feature = "random")]
 pub mod random;
 pub mod scenario;
-mod schedules;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -10,52 +10,32 @@
 //! It is a plain value: equal Worlds behave alike, however they came about.
 
 mod activation;
+mod admin;
 mod attempt;
-mod cancel;
-mod carry;
 mod check;
-mod content;
-mod dead_letter;
-mod death;
+mod claim;
 mod dispatch;
 mod dump;
 mod flow;
 mod ghost;
-mod history;
-mod identity;
 mod installation;
 mod job;
 mod json;
-mod key;
+mod keys;
 mod lane;
-mod lease;
-mod limits;
 mod lock;
-mod moves;
 mod mutation;
-mod operator;
-mod parking;
-mod pause;
-mod progress;
-mod promise;
 mod property;
-mod prune;
-mod removal;
-mod request;
-mod retention;
 mod ring;
 mod rows;
 mod schedule;
 mod sequences;
 mod session;
-mod sha256;
 mod table;
 mod table_locks;
 mod times;
-mod unique;
-mod wake_up;
 mod worker;
-mod yielding;
+mod workflow;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,7 +45,7 @@ use awa_core::{Generation, Opening, Readers, Segment};
 use awa_core::{Instant, JobId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Step, Xid};
 
 pub use check::invariant;
-pub(crate) use history::Rewind;
+pub(crate) use claim::history::Rewind;
 pub use lane::Stage;
 pub use lock::SessionId;
 pub use mutation::Mutation;
@@ -151,7 +131,7 @@ pub struct World {
     deleted: i64,
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
-    history: history::History,
+    history: claim::history::History,
     older_worker: Option<SessionId>,
     /// History variables, if [`World::record_history`] was called.
     ghost: Option<Arc<ghost::Ghost>>,
@@ -190,7 +170,7 @@ impl World {
             enqueued: 0,
             deleted: 0,
             readers: None,
-            history: history::History::default(),
+            history: claim::history::History::default(),
             older_worker: None,
             ghost: None,
         };

@@ -18,7 +18,7 @@ use awa_core::{
 };
 
 use super::action::{Action, KEYS, Verb};
-use super::attempts::Also;
+use super::attempt::Also;
 use super::op::{How, LaneName, Whose};
 use super::operate::heard;
 use super::play::{Player, Said, Wrong, queue_name};

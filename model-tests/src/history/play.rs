@@ -12,7 +12,7 @@ use awa_core::{
     Segment, Span, Step, UserError, WorkerId,
 };
 
-use super::attempts::Also;
+use super::attempt::Also;
 use super::features::Memory;
 use super::op::{Batch, LaneName, Op, Which};
 use super::{Acts, Storage, Trouble};
@@ -80,7 +80,7 @@ pub struct Player<S> {
     pub(super) to_cancel: BTreeSet<ReceiptId>,
     /// The progress that attempts leave at their end.
     pub(super) progress: BTreeMap<ReceiptId, String>,
-    pub(super) suspects: super::deaths::Suspects,
+    pub(super) suspects: super::attempt::deaths::Suspects,
     /// Every job ever enqueued, in the order of commits.
     pub(super) jobs: Vec<i64>,
     /// Attempts that the worker knows to be open, and all that it ever had.
@@ -138,7 +138,7 @@ impl<S: Storage> Player<S> {
             windows: Windows::default(),
             worker: None,
             progress: BTreeMap::new(),
-            suspects: super::deaths::Suspects::default(),
+            suspects: super::attempt::deaths::Suspects::default(),
             jobs: Vec::new(),
             open: Vec::new(),
             ever: Vec::new(),

@@ -1,5 +1,10 @@
 //! Ends of attempts: close, hand back, rescue.
 
+mod death;
+mod identity;
+pub(super) mod lease;
+mod progress;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

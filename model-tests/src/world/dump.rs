@@ -13,7 +13,7 @@ use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, S
 
 use super::World;
 use super::json::without_times;
-use super::key::KEY_STATES;
+use super::keys::KEY_STATES;
 use super::rows::{Body, FlowRow, Installation, Link, Taken};
 use super::table::Ranges;
 

@@ -1,5 +1,9 @@
 //! The state of limited queues: flows, groups, ordering keys and attempts.
 
+mod limits;
+pub(super) mod parking;
+mod sha256;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -9,9 +13,9 @@ use awa_core::flow::{
 use awa_core::{JobId, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
 
 use super::attempt::CLAIMS;
+use super::flow::parking::keys_of;
 use super::job::ready_of;
 use super::lock::{Key, Rel, SessionId};
-use super::parking::keys_of;
 use super::rows::FlowRow;
 use super::table::View;
 use super::{Done, Mutation, World};

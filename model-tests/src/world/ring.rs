@@ -1,5 +1,10 @@
 //! The rings: cursors, slots, gates, exclusion, `TRUNCATE`.
 
+mod carry;
+mod prune;
+mod retention;
+mod yielding;
+
 use std::sync::Arc;
 
 use awa_core::{

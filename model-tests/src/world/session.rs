@@ -30,7 +30,7 @@ pub(crate) struct Txn {
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,
     /// The leases that the last `WaitBriefly` saw.
-    pub(crate) earlier_leases: Option<super::lease::Deadlines>,
+    pub(crate) earlier_leases: Option<super::attempt::lease::Deadlines>,
     /// The open receipts of the slot when `CountClaims` last ran.
     pub(crate) earlier_open: Option<Vec<awa_core::ReceiptId>>,
     /// Whether the installation was activated when an older worker read the position.

@@ -1,0 +1,4 @@
+//! Cancellations, requests and moves of jobs.
+
+mod cancel;
+mod moves;

@@ -1,0 +1,52 @@
+//! Lists jobs by their args and tags.
+
+use awa_core::{ContentFilter, FoundJob, JobRow, ListFilter, Reply};
+
+use crate::world::json::{has_tag, member_text, printed};
+use crate::world::lock::SessionId;
+use crate::world::{Done, World};
+
+/// Hexadecimal digits in the random part of a handle or signal token.
+const SECRET_DIGITS: usize = 32;
+
+fn without_secrets(mut text: &str) -> String {
+    let mut kept = String::new();
+    while let Some((before, after)) = text.split_once('_') {
+        kept += before;
+        let name = kept.trim_end_matches(|c: char| c.is_ascii_digit());
+        let is_handle = name.len() < kept.len()
+            && ["job_", "batch_", "signal_"].iter().any(|prefix| name.ends_with(prefix));
+        let digits = after.bytes().take_while(u8::is_ascii_hexdigit).count();
+        text = if is_handle && digits >= SECRET_DIGITS { &after[SECRET_DIGITS..] } else { after };
+        kept.push('_');
+    }
+    kept + text
+}
+
+fn fits(content: &ContentFilter, row: &JobRow) -> bool {
+    let in_args = |text: &String| {
+        let args = printed(row.args.as_deref().unwrap_or_default());
+        args.contains(text) && without_secrets(&args).contains(text)
+    };
+    let in_tags = |tag: &String| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
+    content.args.as_ref().is_none_or(in_args) && content.tag.as_ref().is_none_or(in_tags)
+}
+
+impl World {
+    pub(crate) fn search(
+        &mut self,
+        s: SessionId,
+        filter: &ListFilter,
+        content: &ContentFilter,
+    ) -> Done<Reply> {
+        let found = |(mut row, carries_key): (JobRow, bool)| {
+            let args = row.args.take().map(|args| printed(&args));
+            let args = args.filter(|args| args.len() <= FoundJob::ARGS_READ_BYTES_MAX);
+            let start = args.map(|args| args.chars().take(FoundJob::ARGS_START_CHARS).collect());
+            let turn = row.payload.take().and_then(|payload| member_text(&payload, "turn"));
+            FoundJob::new(row, start, carries_key || turn.is_some())
+        };
+        let page = self.page(s, filter, |row| fits(content, row))?;
+        Ok(Reply::JobsSearched(page.into_iter().map(|listed| listed.map(found)).collect()))
+    }
+}

@@ -1,0 +1,65 @@
+//! Progress that attempts leave to the next ones.
+
+use std::sync::Arc;
+
+use awa_core::{Receipt, Reply, WorkerId};
+
+use crate::world::World;
+use crate::world::json::{printed, with_progress};
+use crate::world::lock::SessionId;
+use crate::world::rows::{Body, Saved, Taken};
+
+impl World {
+    pub(crate) fn leave_progress(
+        &mut self,
+        s: SessionId,
+        of: &[(Receipt, Option<String>)],
+    ) -> Reply {
+        let view = self.view(s);
+        let left = of.iter().filter_map(|(attempt, value)| {
+            let own = (attempt.job, attempt.run_lease);
+            let stored = || {
+                let mut saved = self.tables.saved.seen(&view);
+                saved.find(|p| (p.job, p.run_lease) == own).map(|p| p.value.clone())
+            };
+            value.as_deref().map(printed).or_else(stored).map(|value| (own, value))
+        });
+        let left = left.collect();
+        self.txn(s).left_progress = left;
+        Reply::Marked
+    }
+
+    pub(crate) fn save_progress(
+        &mut self,
+        s: SessionId,
+        worker: WorkerId,
+        of: &[(Receipt, Option<String>)],
+    ) -> Reply {
+        let view = self.view(s);
+        let locked = self.tables.workers.seen(&view).any(|w| w.process.worker == worker);
+        for (attempt, value) in of.iter().filter(|_| locked) {
+            let (by, job, run_lease) = (self.xid(s), attempt.job, attempt.run_lease);
+            self.tables.saved.take(&view, by, |p| (p.job, p.run_lease) == (job, run_lease));
+            if let Some(value) = value.as_deref().map(printed) {
+                self.tables.saved.insert(by, Saved { job, run_lease, worker, value });
+            }
+        }
+        Reply::Tried { locked }
+    }
+
+    /// The body of a job whose attempt ends without success, with the progress that the attempt leaves.
+    pub(crate) fn progressed(
+        &mut self,
+        s: SessionId,
+        taken: &Taken,
+        body: &Arc<Body>,
+    ) -> Arc<Body> {
+        match self.txn(s).left_progress.get(&(taken.job, taken.run_lease)) {
+            Some(progress) => {
+                let payload = Some(with_progress(body.payload.as_deref(), progress));
+                Arc::new(Body { payload, ..(**body).clone() })
+            }
+            None => Arc::clone(body),
+        }
+    }
+}

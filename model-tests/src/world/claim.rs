@@ -1,0 +1,3 @@
+//! What claims need besides their lanes, which are in `lane.rs`.
+
+pub(super) mod history;

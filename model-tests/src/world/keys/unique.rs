@@ -1,0 +1,80 @@
+//! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
+
+use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, UniqueEnqueue};
+
+use crate::world::lock::{Key, Mode, SessionId};
+use crate::world::rows::KeyRow;
+use crate::world::{Done, Stop, World};
+
+impl World {
+    /// Applied again after a wait, it starts over with the locks that it has.
+    pub(in crate::world) fn enqueue_unique(
+        &mut self,
+        s: SessionId,
+        jobs: &[KeyedNewJob],
+        token: Option<&KeptToken>,
+        shares: bool,
+    ) -> Done<UniqueEnqueue> {
+        if self.txn(s).repeatable {
+            return Ok(UniqueEnqueue::WrongIsolation("repeatable read".to_owned()));
+        }
+        if let Some(kept) = token
+            && !self.take_keys(s, &[kept.token], false)?.is_empty()
+            && let Reply::TokenRead(Some((of, jobs))) = self.read_token(s, kept.token)
+        {
+            return Ok(UniqueEnqueue::Repeated { of, jobs });
+        }
+        let key = |job: &KeyedNewJob| job.key.map(|(key, _)| key);
+        let mut keys: Vec<_> = jobs.iter().filter_map(key).collect();
+        keys.sort();
+        let holders = self.take_keys(s, &keys, shares)?;
+        let holder = |job| holders.iter().find(|(held, _)| Some(*held) == key(job));
+        let new: Vec<_> = jobs.iter().filter(|job| holder(job).is_none()).cloned().collect();
+        let xid = (!new.is_empty()).then(|| self.xid(s));
+        let mut ids = if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new)? };
+        ids.reverse();
+        let outcome = |job| match holder(job) {
+            Some((_, holder)) => Some((*holder, false)),
+            None => Some((ids.pop()?, true)),
+        };
+        let jobs: Vec<_> = jobs.iter().filter_map(outcome).collect();
+        if let Some(kept) = token {
+            self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
+        }
+        Ok(UniqueEnqueue::Done { jobs, xid })
+    }
+
+    /// Share-locks those of the keys that coalesce jobs.
+    pub(in crate::world) fn share_keys(&mut self, s: SessionId, keys: &[JobKey]) -> Done<()> {
+        for key in keys {
+            let coalesces =
+                |row: &KeyRow| row.key == *key && matches!(row.until, "started" | "turn");
+            if self.tables.keys.one(&self.view(s), coalesces).is_some() {
+                self.locks.take(s, Key::Sharers(*key), Mode::Share).map_err(Stop::Waits)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::world) fn await_producers(
+        &mut self,
+        s: SessionId,
+        key: JobKey,
+        job: JobId,
+    ) -> Done<Reply> {
+        let is_own = |row: &KeyRow| row.key == key && row.job == Some(job);
+        if self.tables.keys.one(&self.view(s), is_own).is_none() {
+            return Ok(Reply::Locked);
+        }
+        // Both are one row lock, so neither is held while waiting for the other.
+        let both = [Key::Job(key), Key::Sharers(key)];
+        let on: Vec<_> =
+            both.iter().flat_map(|lock| self.locks.in_way(s, lock, Mode::Exclusive)).collect();
+        let locked = if on.is_empty() {
+            both.into_iter().try_for_each(|lock| self.lock(s, lock))
+        } else {
+            Err(Stop::Waits(on))
+        };
+        self.bounded(s, locked)
+    }
+}

@@ -1,0 +1,4 @@
+//! Promises, and the jobs that wait for them.
+
+mod promise;
+mod wake_up;

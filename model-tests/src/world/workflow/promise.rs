@@ -1,0 +1,499 @@
+//! Promises: registrations, signals, steps and their outcomes.
+//!
+//! A registration's row lock has two keys. `FOR KEY SHARE` shares [`Key::Registration`], updates take [`Key::Promise`],
+//! `FOR SHARE` shares that, and the sweep's `FOR UPDATE` takes both.
+
+use awa_core::limits::{PROMISE_CHECKED_AFTER, PROMISES_KEPT_FOR, RUN_AT_MAX};
+use awa_core::promise::{
+    BatchProgress, Entry, Handle, Promise, PromiseKind, PromiseOutcome, Settlement, SignalOutcome,
+    Tracked, TrackedJob, Tracking, Watch,
+};
+use awa_core::{
+    Asked, AttemptId, Instant, JobId, JobState, KeyedNewJob, NewJob, Receipt, Reply, RunLease,
+    Span, UniqueEnqueue, UserError,
+};
+
+use crate::world::attempt::CLAIMS;
+use crate::world::json::{self, with_member};
+use crate::world::lane::stored;
+use crate::world::lock::{Key, Mode, SessionId};
+use crate::world::rows::{Done as DoneRow, Link, PromiseRow};
+use crate::world::table::View;
+use crate::world::{Done, Mutation, Stop, World};
+
+impl World {
+    pub(in crate::world) fn promise(
+        &self,
+        view: &View,
+        job: JobId,
+        name: &str,
+    ) -> Option<PromiseRow> {
+        self.tables.promises.one(view, |row| row.promise.job == job && row.promise.name == name)
+    }
+
+    fn named_by(&self, view: &View, handle: Handle) -> Option<PromiseRow> {
+        self.tables.promises.one(view, |row| row.promise.handle == Some(handle))
+    }
+
+    /// Inserts a row, or replaces the one with its key.
+    pub(in crate::world) fn put_promise(&mut self, s: SessionId, row: PromiseRow) {
+        let (by, view, new) = (self.xid(s), self.view(s), &row.promise);
+        self.tables
+            .promises
+            .take(&view, by, |r| (r.promise.job, &r.promise.name) == (new.job, &new.name));
+        self.tables.promises.insert(by, row);
+    }
+
+    pub(in crate::world) fn link(&mut self, s: SessionId, link: Link) {
+        let by = self.xid(s);
+        self.tables.links.insert(by, link);
+    }
+
+    /// An unsettled promise. The World has no randomness: secrets differ by time, and between the promises of a job.
+    fn new_promise(
+        &self,
+        s: SessionId,
+        (job, name): (JobId, &str),
+        kind: PromiseKind,
+        has_secret: bool,
+    ) -> PromiseRow {
+        let view = self.view(s);
+        let earlier = self.tables.promises.seen(&view).filter(|row| row.promise.job == job).count();
+        let secret = has_secret.then(|| ((self.now.unix_us() as u128) << 32) | earlier as u128);
+        let check_at = name.is_empty().then(|| self.now.after(PROMISE_CHECKED_AFTER));
+        let promise = Promise::new(job, name.to_owned(), kind, secret);
+        PromiseRow { promise, run_lease: RunLease(0), settled_at: None, check_at }
+    }
+
+    fn register(&mut self, s: SessionId, job: JobId, kind: PromiseKind) -> Handle {
+        let row = self.new_promise(s, (job, ""), kind, true);
+        let handle = row.promise.handle.unwrap_or_else(|| unreachable!("it has a secret"));
+        self.put_promise(s, row);
+        handle
+    }
+
+    /// The registration of a job or batch, locked against the sweep.
+    fn pin(&mut self, s: SessionId, handle: Handle) -> Done<Option<PromiseRow>> {
+        if self.mutation != Mutation::ParentNotPinned {
+            self.locks.take(s, Key::Registration(handle.id()), Mode::Share).map_err(Stop::Waits)?;
+        }
+        Ok(self.named_by(&self.view(s), handle).filter(|row| row.promise.name.is_empty()))
+    }
+
+    pub(in crate::world) fn track_jobs(
+        &mut self,
+        s: SessionId,
+        tracking: &Tracking,
+    ) -> Done<Result<Tracked, UserError>> {
+        let Tracking { jobs, parents, opens_batch, follow_up, joins, .. } = tracking;
+        for handle in parents.iter().chain(joins).copied() {
+            if self.pin(s, handle)?.is_none() {
+                return Ok(Err(UserError::UnknownHandle { handle }));
+            }
+        }
+        self.activate(s)?;
+        if let Some(batch) = joins {
+            if self.mutation != Mutation::BatchNotLocked {
+                let key = Key::Promise(batch.id(), String::new());
+                self.locks.take(s, key, Mode::Share).map_err(Stop::Waits)?;
+            }
+            let row = self.named_by(&self.view(s), *batch);
+            if row.is_none_or(|row| row.promise.outcome.is_some()) {
+                return Ok(Err(UserError::BatchFinished));
+            }
+        }
+        let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s)));
+        let needs: Vec<_> = parents.iter().map(|parent| parent.id()).collect();
+        let mut handle = batch;
+        // Jobs that are due get their ids first.
+        let (due, later): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.run_at.is_none());
+        for job in due.into_iter().chain(later) {
+            let new = match self.track_one(s, job, &needs, tracking)? {
+                Ok(new) => new,
+                Err(holder) => {
+                    let handle =
+                        self.promise(&self.view(s), holder, "").and_then(|row| row.promise.handle);
+                    let handle = handle.ok_or(UserError::UntrackedHolder { job: holder });
+                    return Ok(handle.map(|handle| Tracked::new(handle, None, None)));
+                }
+            };
+            match batch {
+                Some(batch) => {
+                    self.link(s, Link::Need { job: batch.id(), on: new.id(), gates: true })
+                }
+                None => handle = Some(new),
+            }
+        }
+        let handle = handle.unwrap_or_else(|| panic!("nothing to track"));
+        let follow_up =
+            follow_up.as_ref().map(|job| self.track_one(s, job, &[handle.id()], tracking));
+        Ok(Ok(Tracked::new(handle, follow_up.transpose()?.and_then(Result::ok), self.own(s))))
+    }
+
+    fn open_batch(&mut self, s: SessionId) -> Handle {
+        let id = JobId(self.draw_position().0);
+        self.link(s, Link::Watch(Watch::new(id, None, id, "")));
+        self.link(s, Link::WakeUp(self.number_wake_up(s), vec![id]));
+        self.register(s, id, PromiseKind::Batch)
+    }
+
+    /// `Err`: the holder of the job's key.
+    fn track_one(
+        &mut self,
+        s: SessionId,
+        tracked: &TrackedJob,
+        needs: &[JobId],
+        Tracking { key, .. }: &Tracking,
+    ) -> Done<Result<Handle, JobId>> {
+        let (mark, run_at) = if needs.is_empty() {
+            ("true", tracked.run_at)
+        } else {
+            (r#""after""#, Some(RUN_AT_MAX))
+        };
+        let payload = Some(with_member(tracked.job.payload.as_deref(), "tracked", mark));
+        let job = NewJob { payload, ..tracked.job.clone() };
+        let job = match (key, run_at) {
+            (Some((key, until, _)), _) => {
+                let keyed = KeyedNewJob { job, run_at, key: Some((*key, *until)) };
+                let UniqueEnqueue::Done { jobs, .. } =
+                    self.enqueue_unique(s, &[keyed], None, true)?
+                else {
+                    panic!("a unique key needs a read committed transaction");
+                };
+                match jobs[0] {
+                    (job, true) => job,
+                    (holder, false) => return Ok(Err(holder)),
+                }
+            }
+            (None, Some(at)) => self.defer(s, [(&job, at, None)].into_iter())?[0],
+            (None, None) => self.enqueue(s, None, [(&job, None)].into_iter())?[0],
+        };
+        if let Some((hook, on_cancel)) = &tracked.hook {
+            let body = self.body(hook, self.now, None)?;
+            self.link(s, Link::Hook { job, on_cancel: *on_cancel, lane: hook.lane, body });
+        }
+        for on in needs.iter().copied().collect::<std::collections::BTreeSet<_>>() {
+            self.link(s, Link::Need { job, on, gates: true });
+        }
+        if let Some(first) = needs.iter().min() {
+            self.link(s, Link::Watch(Watch::new(job, Some(RunLease(0)), *first, "")));
+            self.append_wake_up(s, &[*first]);
+        }
+        Ok(Ok(self.register(s, job, PromiseKind::Job)))
+    }
+
+    pub(in crate::world) fn send_signal(
+        &mut self,
+        s: SessionId,
+        token: Handle,
+        value: &str,
+    ) -> Done<Reply> {
+        let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
+        self.locks.take(s, Key::Registration(token.id()), Mode::Share).map_err(Stop::Waits)?;
+        let row = self.named_by(&self.view(s), token);
+        let Some(mut row) = row.filter(|row| row.promise.kind == PromiseKind::Signal) else {
+            return rejected(SignalOutcome::UnknownToken);
+        };
+        if row.promise.outcome == Some(PromiseOutcome::TimedOut) {
+            return rejected(SignalOutcome::TimedOut);
+        } else if row.promise.outcome.is_some() {
+            return rejected(SignalOutcome::Duplicate);
+        }
+        if self.mutation != Mutation::SignalUnlocked {
+            self.lock(s, Key::Promise(token.id(), row.promise.name.clone()))?;
+        }
+        (row.promise.outcome, row.promise.value) =
+            (Some(PromiseOutcome::Completed), Some(stored(value)?));
+        self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
+        self.link(s, Link::WakeUp(self.number_wake_up(s), vec![token.id()]));
+        Ok(Reply::SignalSent { outcome: SignalOutcome::Accepted, xid: self.own(s) })
+    }
+
+    pub(in crate::world) fn hold_attempt(
+        &mut self,
+        s: SessionId,
+        receipt: &Receipt,
+    ) -> Done<Reply> {
+        if self.mutation != Mutation::StepUnfenced {
+            self.locks.take(s, Key::Fence(receipt.batch), Mode::Share).map_err(Stop::Waits)?;
+            self.lock(s, Key::Attempt(receipt.id()))?;
+        }
+        Ok(Reply::Locked)
+    }
+
+    pub(in crate::world) fn write_promise(
+        &mut self,
+        s: SessionId,
+        attempt: &AttemptId,
+        entry: &Entry,
+    ) -> Done<Result<bool, UserError>> {
+        self.read(s, CLAIMS)?;
+        let (view, job) = (self.view(s), attempt.receipt.job);
+        let open = self.proved(s, &view, &self.closed(&view), &attempt.receipt);
+        if open.is_none_or(|(claim, _)| claim.claimed_at != attempt.claimed_at) {
+            return Ok(Err(UserError::AttemptEnded));
+        }
+        self.activate(s)?;
+        let mut awaited = None;
+        if let Some(handle) = entry.awaits {
+            let Some(row) = self.pin(s, handle)? else {
+                return Ok(Err(UserError::UnknownHandle { handle }));
+            };
+            awaited = Some(row.promise);
+        }
+        let before = self.promise(&self.view(s), job, &entry.name);
+        let is_signal = entry.kind == PromiseKind::Signal;
+        let mut row = before
+            .clone()
+            .unwrap_or_else(|| self.new_promise(s, (job, &entry.name), entry.kind, is_signal));
+        let promise = &mut row.promise;
+        if promise.outcome.is_none() && promise.kind == entry.kind {
+            if entry.kind == PromiseKind::Step {
+                (promise.outcome, promise.value) = (
+                    Some(PromiseOutcome::Completed),
+                    entry.value.as_deref().map(stored).transpose()?,
+                );
+            } else if let Some(timeout) = entry.timeout {
+                let is_over = *promise.deadline.get_or_insert(self.now.after(timeout)) <= self.now;
+                let (outcome, value) =
+                    awaited.clone().map_or((None, None), |p| (p.outcome, p.value));
+                (promise.outcome, promise.value) =
+                    (outcome.or(is_over.then_some(PromiseOutcome::TimedOut)), value);
+            }
+            row.settled_at = promise.outcome.map(|_| self.now);
+        }
+        if before.as_ref() != Some(&row) {
+            let locked = self.lock(s, Key::Promise(job, entry.name.clone()));
+            self.bounded(s, locked)?;
+            self.put_promise(s, row);
+        }
+        let is_needed = |on| {
+            self.tables
+                .links
+                .seen(&view)
+                .any(|l| matches!(l, Link::Need { job: j, on: o, .. } if (*j, *o) == (job, on)))
+        };
+        if let Some(on) = awaited.map(|p| p.job).filter(|on| !is_needed(*on)) {
+            self.link(s, Link::Need { job, on, gates: false });
+        }
+        Ok(Ok(before.is_none()))
+    }
+
+    fn is_replaced(&self, row: &PromiseRow, by: RunLease) -> bool {
+        let is_later = row.run_lease < by || self.mutation == Mutation::CarriedFailureSettles;
+        row.promise.outcome.is_none_or(|outcome| outcome != PromiseOutcome::Completed && is_later)
+    }
+
+    pub(in crate::world) fn settle_jobs(
+        &mut self,
+        s: SessionId,
+        settlements: &[Settlement],
+    ) -> Done<()> {
+        for settlement in settlements {
+            self.lock(s, Key::Promise(settlement.job, String::new()))?;
+        }
+        let mut settlements = Vec::from_iter(settlements);
+        settlements.sort_by_key(|settlement| settlement.job);
+        let mut tracked = Vec::new();
+        for Settlement { job, run_lease, outcome, value, .. } in settlements {
+            let check_at = Some(self.now.after(PROMISES_KEPT_FOR));
+            let new = || PromiseRow {
+                check_at,
+                ..self.new_promise(s, (*job, ""), PromiseKind::Job, false)
+            };
+            let mut row = self.promise(&self.view(s), *job, "").unwrap_or_else(new);
+            if !self.is_replaced(&row, *run_lease) {
+                continue;
+            }
+            (row.promise.outcome, row.promise.value) =
+                (Some(*outcome), value.as_deref().map(stored).transpose()?);
+            tracked.extend(row.promise.handle.map(Handle::id));
+            self.put_promise(
+                s,
+                PromiseRow { run_lease: *run_lease, settled_at: Some(self.now), ..row },
+            );
+            self.fire_hook(s, *job, *outcome, value.as_deref())?;
+        }
+        if !tracked.is_empty() {
+            self.link(s, Link::WakeUp(self.number_wake_up(s), tracked));
+        }
+        Ok(())
+    }
+
+    fn fire_hook(
+        &mut self,
+        s: SessionId,
+        parent: JobId,
+        outcome: PromiseOutcome,
+        error: Option<&str>,
+    ) -> Done<()> {
+        let is_due = |link: &Link| {
+            matches!(link, Link::Hook { job, on_cancel, .. } if *job == parent
+                && (outcome == PromiseOutcome::Failed || *on_cancel && outcome == PromiseOutcome::Cancelled))
+        };
+        let (by, view) = (self.xid(s), self.view(s));
+        let due = if self.mutation == Mutation::HookKept {
+            Vec::from_iter(self.tables.links.one(&view, is_due))
+        } else {
+            self.tables.links.take(&view, by, is_due)
+        };
+        for link in due {
+            let Link::Hook { lane, body, .. } = link else { continue };
+            let of = format!(
+                r#"{{"job":{parent},"state":"{outcome}","error":{}}}"#,
+                error.unwrap_or("null")
+            );
+            let payload = Some(with_member(body.payload.as_deref(), "hook_of", &of));
+            let kind =
+                awa_core::Kind::existing(&body.kind).unwrap_or_else(|error| panic!("{error}"));
+            let hook = NewJob {
+                lane,
+                kind,
+                args: body.args.clone(),
+                max_attempts: body.max_attempts,
+                payload,
+            };
+            let id = self.defer(s, [(&hook, self.now, None)].into_iter())?[0];
+            self.link(s, Link::Watch(Watch::new(id, Some(RunLease(0)), parent, "")));
+        }
+        Ok(())
+    }
+
+    /// The trigger on `done_entries`.
+    pub(in crate::world) fn settle_ended(&mut self, s: SessionId, done: &DoneRow) -> Done<()> {
+        let outcome = match done.state {
+            JobState::Failed => PromiseOutcome::Failed,
+            JobState::Cancelled => PromiseOutcome::Cancelled,
+            _ => return Ok(()),
+        };
+        let row = self.promise(&self.view(s), done.job, "");
+        if row.is_none_or(|row| {
+            row.promise.handle.is_none() || !self.is_replaced(&row, done.run_lease)
+        }) {
+            return Ok(());
+        }
+        let payload = done.body.as_ref().map_or(&done.payload, |body| &body.payload);
+        let error = payload.as_deref().and_then(json::last_error).map(|error| json::quoted(&error));
+        let mut settlement = Settlement::completed(done.job, done.run_lease, error);
+        settlement.outcome = outcome;
+        self.settle_jobs(s, &[settlement])
+    }
+
+    pub(in crate::world) fn cancel_batch(
+        &mut self,
+        s: SessionId,
+        batch: Handle,
+        grace: Span,
+    ) -> Done<Reply> {
+        let mut settlement = Settlement::completed(batch.id(), RunLease(0), None);
+        settlement.outcome = PromiseOutcome::Cancelled;
+        self.settle_jobs(s, &[settlement])?;
+        let outcome =
+            self.promise(&self.view(s), batch.id(), "").and_then(|row| row.promise.outcome);
+        if outcome == Some(PromiseOutcome::Completed) {
+            return Ok(Reply::BatchCancelled { members: 0 });
+        }
+        let members = self.parents(&self.view(s), batch.id());
+        let open = members.iter().filter(|p| p.outcome != Some(PromiseOutcome::Completed));
+        self.append_requests(
+            s,
+            &Vec::from_iter(open.map(|member| (member.job, Asked::Cancel { grace }))),
+        );
+        Ok(Reply::BatchCancelled {
+            members: members.iter().filter(|p| p.outcome.is_none()).count() as i64,
+        })
+    }
+
+    /// The registrations at the other end of the gating needs that `end` selects, by id.
+    fn related(&self, view: &View, end: impl Fn(JobId, JobId) -> Option<JobId>) -> Vec<Promise> {
+        let ends = self.tables.links.seen(view).filter_map(|link| match link {
+            Link::Need { job, on, gates: true } => end(*job, *on),
+            _ => None,
+        });
+        ends.filter_map(|job| Some(self.promise(view, job, "")?.promise)).collect()
+    }
+
+    pub(in crate::world) fn parents(&self, view: &View, of: JobId) -> Vec<Promise> {
+        self.related(view, |job, on| (job == of).then_some(on))
+    }
+
+    fn promises_read(&self, promises: impl IntoIterator<Item = Promise>) -> Reply {
+        let promises: Vec<_> = promises.into_iter().collect();
+        let now: Option<Instant> = (!promises.is_empty()).then_some(self.now);
+        Reply::PromisesRead { now, promises }
+    }
+
+    pub(in crate::world) fn read_handles(&self, s: SessionId, handles: &[Handle]) -> Reply {
+        let view = self.view(s);
+        let all = self.tables.promises.seen(&view).map(|row| &row.promise);
+        self.promises_read(all.filter(|p| p.handle.is_some_and(|h| handles.contains(&h))).cloned())
+    }
+
+    pub(in crate::world) fn read_members(
+        &self,
+        s: SessionId,
+        batch: Handle,
+        after: JobId,
+        limit: i64,
+    ) -> Reply {
+        let view = self.view(s);
+        let members = self.named_by(&view, batch).map(|_| self.parents(&view, batch.id()));
+        self.promises_read(
+            members.into_iter().flatten().filter(|p| p.job > after).take(limit as usize),
+        )
+    }
+
+    pub(in crate::world) fn count_members(&self, s: SessionId, batch: Handle) -> Reply {
+        let members = self.parents(&self.view(s), batch.id());
+        let count = |outcome| members.iter().filter(|p| p.outcome == outcome).count() as i64;
+        let mut progress = BatchProgress::default();
+        (progress.pending, progress.completed) =
+            (count(None), count(Some(PromiseOutcome::Completed)));
+        progress.failed = count(Some(PromiseOutcome::Failed));
+        progress.cancelled = count(Some(PromiseOutcome::Cancelled));
+        Reply::MembersCounted(progress)
+    }
+
+    pub(in crate::world) fn read_journal(
+        &self,
+        s: SessionId,
+        job: JobId,
+        name: Option<&str>,
+    ) -> Reply {
+        let view = self.view(s);
+        let all = self.tables.promises.seen(&view).map(|row| &row.promise);
+        self.promises_read(
+            all.filter(|p| p.job == job && name.is_none_or(|name| p.name == name)).cloned(),
+        )
+    }
+
+    pub(in crate::world) fn read_related(
+        &self,
+        s: SessionId,
+        of: JobId,
+        parents: bool,
+        limit: i64,
+    ) -> Reply {
+        let view = self.view(s);
+        let mut all = if parents {
+            self.parents(&view, of)
+        } else {
+            self.related(&view, |job, on| (on == of).then_some(job))
+        };
+        all.truncate(limit as usize);
+        all.iter_mut().for_each(|promise| promise.value = None);
+        self.promises_read(all)
+    }
+
+    pub(in crate::world) fn read_awaited(&self, s: SessionId, job: JobId) -> Reply {
+        let view = self.view(s);
+        let watch = self
+            .tables
+            .deferred
+            .one(&view, |d| d.job == job)
+            .and_then(|d| self.suspension(&view, &d));
+        self.promises_read(
+            watch.and_then(|w| self.promise(&view, w.on_job, &w.on_name)).map(|row| row.promise),
+        )
+    }
+}

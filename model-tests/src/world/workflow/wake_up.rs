@@ -1,0 +1,241 @@
+//! Watches, wake-ups and the sweep of promises.
+
+use std::collections::BTreeSet;
+
+use awa_core::limits::RUN_AT_MAX;
+use awa_core::promise::{DuePromise, PromiseKind, PromiseOutcome, Watch};
+use awa_core::{Instant, JobId, JobState, Reply, RunLease, Span};
+
+use crate::world::job::PLACES;
+use crate::world::lock::{Key, Mode, SessionId};
+use crate::world::rows::{Deferred, Link, PromiseRow};
+use crate::world::table::View;
+use crate::world::{Done, Mutation, World};
+
+fn is_watch_of(link: &Link, job: JobId) -> bool {
+    matches!(link, Link::Watch(watch) if watch.job == job)
+}
+
+impl World {
+    fn watches<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Watch> {
+        self.tables.links.seen(view).filter_map(|link| match link {
+            Link::Watch(watch) => Some(watch),
+            _ => None,
+        })
+    }
+
+    /// The watch of a deferred job that is suspended.
+    pub(in crate::world) fn suspension(&self, view: &View, d: &Deferred) -> Option<Watch> {
+        let may_be =
+            d.attempted_at.is_some() || d.run_at > RUN_AT_MAX.before(Span::from_secs(86_400));
+        let is_own = |w: &&Watch| w.job == d.job && w.run_lease == Some(d.run_lease);
+        (may_be && d.state == JobState::Scheduled && d.parked.is_none())
+            .then(|| self.watches(view).find(is_own).cloned())?
+    }
+
+    /// Whether a wake-up or a review is waiting.
+    pub(in crate::world) fn has_promise_work(&self, view: &View) -> bool {
+        self.tables.links.seen(view).any(|link| matches!(link, Link::WakeUp(..)))
+            || self
+                .tables
+                .promises
+                .seen(view)
+                .any(|row| row.check_at.is_some_and(|at| at <= self.now))
+    }
+
+    /// Stands in for a row's address, which tells equal wake-ups apart: its writer, and a number that none of its rows has.
+    pub(in crate::world) fn number_wake_up(&self, s: SessionId) -> (SessionId, u32) {
+        let numbers = self.tables.links.versions().filter_map(|link| match link {
+            Link::WakeUp((by, number), _) if *by == s => Some(number + 1),
+            _ => None,
+        });
+        (s, numbers.max().unwrap_or(0))
+    }
+
+    /// Appends the wake-up of a watch.
+    pub(in crate::world) fn append_wake_up(&mut self, s: SessionId, jobs: &[JobId]) -> Reply {
+        if self.mutation != Mutation::WatchWithoutWakeUp {
+            self.link(s, Link::WakeUp(self.number_wake_up(s), jobs.to_vec()));
+        }
+        Reply::Executed
+    }
+
+    pub(in crate::world) fn store_watches(
+        &mut self,
+        s: SessionId,
+        watches: &[Watch],
+    ) -> Done<Reply> {
+        watches.iter().try_for_each(|watch| self.lock(s, Key::Watch(watch.job)))?;
+        for watch in watches {
+            let (by, view) = (self.xid(s), self.view(s));
+            self.tables.links.take(&view, by, |link| is_watch_of(link, watch.job));
+            self.tables.links.insert(by, Link::Watch(watch.clone()));
+        }
+        Ok(Reply::Executed)
+    }
+
+    pub(in crate::world) fn take_wake_ups(&mut self, s: SessionId, limit: i64) -> Reply {
+        let view = self.view(s);
+        let all: Vec<_> = self
+            .tables
+            .links
+            .seen(&view)
+            .filter(|l| matches!(l, Link::WakeUp(..)))
+            .cloned()
+            .collect();
+        let (mut jobs, mut left) = (BTreeSet::new(), limit);
+        for link in &all {
+            let Link::WakeUp(address, of) = link else { continue };
+            if left > 0 && self.lock(s, Key::WakeUp(*address)).is_ok() {
+                let by = self.xid(s);
+                self.tables.links.take(&view, by, |other| other == link);
+                jobs.extend(of);
+                left -= 1;
+            }
+        }
+        Reply::JobsFound(Vec::from_iter(jobs))
+    }
+
+    pub(in crate::world) fn lock_watches(
+        &mut self,
+        s: SessionId,
+        on: &[JobId],
+        limit: i64,
+    ) -> Reply {
+        let view = self.view(s);
+        let is_due = |w: &&Watch| {
+            let row =
+                on.contains(&w.on_job).then(|| self.promise(&view, w.on_job, &w.on_name)).flatten();
+            row.is_some_and(|PromiseRow { promise: p, .. }| {
+                p.outcome.is_some() || p.kind == PromiseKind::Batch && w.job == w.on_job
+            })
+        };
+        let due: Vec<_> = self.watches(&view).filter(is_due).cloned().collect();
+        let mut locked = Vec::new();
+        for watch in due.into_iter().take(limit as usize) {
+            let is_free = self.lock(s, Key::Watch(watch.job)).is_ok()
+                && (watch.run_lease.is_some()
+                    || self.lock(s, Key::Promise(watch.job, String::new())).is_ok());
+            if is_free || self.mutation != Mutation::SkippedWatchForgotten {
+                locked.push((watch, is_free));
+            }
+        }
+        Reply::WatchesLocked(locked)
+    }
+
+    pub(in crate::world) fn find_open_needs(
+        &self,
+        s: SessionId,
+        after: &[(JobId, JobId)],
+    ) -> Reply {
+        let view = self.view(s);
+        let next = |(job, after): &(JobId, JobId)| {
+            let open = self.parents(&view, *job).into_iter().filter(|p| p.outcome.is_none());
+            Some((*job, open.map(|p| p.job).min_by_key(|need| (need <= after, *need))?))
+        };
+        Reply::NeedsFound(after.iter().filter_map(next).collect())
+    }
+
+    fn is_deferred_with(&self, view: &View, job: JobId, lease: Option<RunLease>) -> bool {
+        let is_any = self.mutation == Mutation::ResumesAnyLease && lease.is_some();
+        self.tables
+            .deferred
+            .seen(view)
+            .any(|d| d.job == job && d.parked.is_none() && (is_any || Some(d.run_lease) == lease))
+    }
+
+    /// A row that another session holds may be replaced by the time that session ends, and PostgreSQL's delete then misses it.
+    /// The World skips it instead of waiting, which leaves the same work to `DropWatches`.
+    pub(in crate::world) fn resume_jobs(
+        &mut self,
+        s: SessionId,
+        jobs: &[(JobId, RunLease)],
+    ) -> Done<Reply> {
+        let mut moved = Vec::new();
+        for (job, lease) in jobs {
+            let is_held = self.locks.held_by_other(s, &Key::Deferred(*job));
+            if !is_held
+                && self.is_deferred_with(&self.view(s), *job, Some(*lease))
+                && let Reply::Moved(promoted) = self.promote_job(s, *job)?
+            {
+                moved.extend(promoted);
+            }
+        }
+        Ok(Reply::Moved(moved))
+    }
+
+    pub(in crate::world) fn drop_watches(&mut self, s: SessionId, jobs: &[JobId]) -> Reply {
+        let (by, view) = (self.xid(s), self.view(s));
+        let searches = self.mutation != Mutation::MissedResumeForgotten;
+        let remains = |w: &&Watch| {
+            searches && jobs.contains(&w.job) && self.is_deferred_with(&view, w.job, w.run_lease)
+        };
+        let kept: Vec<_> = self.watches(&view).filter(remains).cloned().collect();
+        let is_dropped = |link: &Link| matches!(link, Link::Watch(w) if jobs.contains(&w.job) && !kept.contains(w));
+        self.tables.links.take(&view, by, is_dropped);
+        Reply::JobsFound(Vec::from_iter(kept.iter().map(|w| w.on_job).collect::<BTreeSet<_>>()))
+    }
+
+    pub(in crate::world) fn lock_due_promises(&mut self, s: SessionId, limit: i64) -> Done<Reply> {
+        self.read(s, PLACES)?;
+        let view = self.view(s);
+        let is_due = |row: &&PromiseRow| row.check_at.is_some_and(|at| at <= self.now);
+        let rows: Vec<_> = self.tables.promises.seen(&view).filter(is_due).cloned().collect();
+        let mut due = Vec::new();
+        for PromiseRow { promise, settled_at, .. } in rows {
+            let keys = [Key::Registration(promise.job), Key::Promise(promise.job, String::new())];
+            let is_held =
+                keys.iter().any(|key| !self.locks.in_way(s, key, Mode::Exclusive).is_empty());
+            if is_held || due.len() as i64 == limit {
+                continue;
+            }
+            keys.into_iter().try_for_each(|key| self.lock(s, key))?;
+            let is_ignored = promise.outcome == Some(PromiseOutcome::Completed)
+                || self.mutation == Mutation::SweepIgnoresRetries && promise.outcome.is_some();
+            let place = self.places_of(&view, &|job| job == promise.job && !is_ignored).pop();
+            let is_batch = promise.kind == PromiseKind::Batch;
+            let mut review =
+                DuePromise::new(promise.job, is_batch, settled_at, place.map(|place| place.state));
+            review.watches = self.watches(&view).find(|w| w.job == promise.job).map(|w| w.on_job);
+            due.push(review);
+        }
+        Ok(Reply::DuePromisesLocked { now: (!due.is_empty()).then_some(self.now), due })
+    }
+
+    pub(in crate::world) fn expire_promises(&mut self, s: SessionId, jobs: &[JobId]) -> Reply {
+        let (by, view) = (self.xid(s), self.view(s));
+        let needed = self.tables.links.seen(&view).filter_map(|link| match link {
+            Link::Need { on, .. } => Some(*on),
+            _ => None,
+        });
+        let needed: BTreeSet<_> = needed.collect();
+        let is_batch = |job| {
+            self.promise(&view, job, "").is_some_and(|row| row.promise.kind == PromiseKind::Batch)
+        };
+        let gone: Vec<_> =
+            jobs.iter().filter(|job| !(needed.contains(job) && is_batch(**job))).collect();
+        self.tables.links.take(&view, by, |link| match link {
+            Link::Need { job, .. } | Link::Hook { job, .. } | Link::Watch(Watch { job, .. }) => {
+                gone.contains(&job)
+            }
+            Link::WakeUp(..) => false,
+        });
+        self.tables.promises.take(&view, by, |PromiseRow { promise: p, .. }| {
+            jobs.contains(&p.job) && !(p.name.is_empty() && needed.contains(&p.job))
+        });
+        Reply::Executed
+    }
+
+    pub(in crate::world) fn postpone_reviews(
+        &mut self,
+        s: SessionId,
+        until: &[(JobId, Instant)],
+    ) -> Reply {
+        for (job, at) in until {
+            if let Some(row) = self.promise(&self.view(s), *job, "") {
+                self.put_promise(s, PromiseRow { check_at: Some(*at), ..row });
+            }
+        }
+        Reply::Executed
+    }
+}
