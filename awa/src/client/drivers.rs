@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use awa_driver::core::SchemaName;
 use awa_driver::core::ask::ReadHome;
-use awa_driver::core::{JobId, SchemaName};
 use awa_driver::{
     BoxFuture, Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql,
 };
@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout};
 
 use super::traces::Traces;
 use super::{Client, ClientOptions, connector};
-use crate::installations::JobRef;
 use crate::process::{Host, Process};
 
 /// The longest wait for a connection of a borrowed pool, which may have no limit of its own.
@@ -213,12 +212,6 @@ impl Client {
     ) -> Vec<(&'static str, String)> {
         let named = self.installation().map(|name| ("installation", name));
         labels.iter().copied().chain(named).map(|(name, value)| (name, value.to_owned())).collect()
-    }
-
-    /// Refers to a job of this installation.
-    #[must_use]
-    pub fn job_ref(&self, job: JobId) -> JobRef {
-        JobRef { installation: self.installation().map(str::to_owned), job }
     }
 }
 

@@ -16,6 +16,7 @@ use awa_driver::core::ops::{
     RotateOutcome, Yielding,
 };
 use awa_driver::core::rules::Floor;
+use awa_driver::core::runtime::policy::RingPolicyConfig;
 use awa_driver::core::{
     BatchId, Clearance, DeactivateOutcome, Instant, Miscount, Operation, OverdueAttempt, Refusal,
     Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
@@ -25,7 +26,6 @@ use tokio::sync::{oneshot, watch};
 
 use super::hold::{PruningHold, keep};
 use super::{Client, TRIES};
-use crate::maintenance::Maintenance;
 
 const FEEDBACK_POLL: Duration = Duration::from_millis(250);
 
@@ -55,9 +55,10 @@ fn warn_overridden(reader: &Yield) {
 impl Client {
     /// Returns the stored retention.
     ///
-    /// Each process that starts with a non-default [`Maintenance::failed_retention`]
-    /// or [`Maintenance::dead_letter_retention`] raises the stored value to its own. Automatic pruning
-    /// uses the longer of the stored value and the leader's setting.
+    /// Each process that starts with a non-default
+    /// [`Maintenance::failed_retention`](crate::Maintenance::failed_retention) or
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention) raises the stored
+    /// value to its own. Automatic pruning uses the longer of the stored value and the leader's setting.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -546,7 +547,11 @@ impl Client {
 }
 
 pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
-    prune_of(ring, slot, Maintenance::default().retention_of(ring)).with_stored_retention()
+    let retention = match ring {
+        Ring::Queue | Ring::Lease | Ring::Claim => Floor::DEFAULT.span(),
+        Ring::DeadLetter => RingPolicyConfig::DEAD_LETTER_RETENTION_DEFAULT,
+    };
+    prune_of(ring, slot, retention.into()).with_stored_retention()
 }
 
 /// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.

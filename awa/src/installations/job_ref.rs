@@ -6,14 +6,15 @@ use std::str::FromStr;
 use awa_driver::core::{JobId, UserError};
 
 use super::check_name;
-use crate::Attempt;
+use crate::attempt::Attempt;
+use crate::client::Client;
 
 /// A job's id with the name of its installation, written as `eu/42`. Ids repeat between
 /// installations. Without a name, it is written as the id alone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobRef {
-    pub(crate) installation: Option<String>,
-    pub(crate) job: JobId,
+    installation: Option<String>,
+    job: JobId,
 }
 
 impl JobRef {
@@ -47,6 +48,14 @@ impl FromStr for JobRef {
         let job = id.parse().map_err(|_| UserError::NotJobRef { text: text.to_owned() })?;
         name.map(check_name).transpose()?;
         Ok(Self { installation: name.map(str::to_owned), job: JobId(job) })
+    }
+}
+
+impl Client {
+    /// Refers to a job of this installation.
+    #[must_use]
+    pub fn job_ref(&self, job: JobId) -> JobRef {
+        JobRef { installation: self.installation().map(str::to_owned), job }
     }
 }
 

@@ -19,7 +19,7 @@ const RETRY_LONGEST: Duration = Duration::from_secs(60);
 
 impl Maintenance {
     /// The retention of failed jobs in slots of `ring`.
-    pub(crate) const fn retention_of(&self, ring: Ring) -> Duration {
+    pub(super) const fn retention_of(&self, ring: Ring) -> Duration {
         match ring {
             Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention,
             Ring::DeadLetter => self.dead_letter_retention,
