@@ -1,5 +1,6 @@
 //! An attempt, as its handler sees it. `worker/run.rs` runs attempts.
 
+pub(crate) mod cancels;
 mod context;
 pub(crate) mod extend;
 mod progress;

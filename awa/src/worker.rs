@@ -1,7 +1,7 @@
 //! Runs jobs: the [`Worker`], its health and statistics, and the types for layers and observers.
 
 mod blocking;
-pub(crate) mod cancels;
+mod cancels;
 mod claims;
 pub(crate) mod completions;
 mod connections;

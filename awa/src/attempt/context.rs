@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::{Instant, JobId, WorkerId};
 
+use super::cancels::Cancels;
 use super::progress_store::{Progress, ProgressStore};
 use super::stop::{Deadline, StopSignal, Stopping};
 use crate::client::Client;
 use crate::handler::states::States;
 use crate::job::held::HeldJob;
-use crate::worker::cancels::Cancels;
 use crate::workflow::journal::Journal;
 use crate::workflow::wake_ups::WakeUps;
 

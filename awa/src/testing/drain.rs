@@ -18,13 +18,13 @@ use awa_driver::core::{
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::attempt::cancels::Cancels;
 use crate::attempt::{Attempt, WorkerContext};
 use crate::client::Client;
 use crate::handler::states::States;
 use crate::job::held::HeldJob;
 use crate::job::{Job, JobParts};
 use crate::worker::Worker;
-use crate::worker::cancels::Cancels;
 use crate::worker::completions::Ends;
 use crate::worker::heartbeat::describe;
 use crate::worker::holdings::Holdings;

@@ -23,11 +23,11 @@ use tokio::time::Instant;
 use tracing::instrument::{Instrument as _, WithSubscriber as _};
 
 use self::route::Route;
+use crate::attempt::cancels::Cancels;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::blocking;
-use crate::worker::cancels::Cancels;
 use crate::worker::holdings::Holdings;
 use crate::worker::measure::Connected;
 use crate::worker::times::Times;

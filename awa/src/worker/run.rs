@@ -247,4 +247,4 @@ fn span(attempt: &Attempt, queue: &QueueName, payload: &Payload<'_>) -> tracing:
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;

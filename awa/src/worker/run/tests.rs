@@ -17,8 +17,8 @@ use tracing_subscriber::filter::LevelFilter;
 
 use super::report::UNSUPPORTED_KINDS_MAX;
 use super::*;
+use crate::attempt::cancels::Cancels;
 use crate::client::{Client, ClientOptions};
-use crate::worker::cancels::Cancels;
 
 /// A log in memory.
 #[derive(Clone, Default)]
