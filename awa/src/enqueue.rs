@@ -11,8 +11,8 @@ use awa_driver::Error;
 use awa_driver::core::ask::{FindHolders, FreeKeys};
 use awa_driver::core::ops::{CancelOutcome, EnqueueOutcome};
 use awa_driver::core::{Field, JobId, Kind, QueueName, UserError};
-pub use pending::{Enqueue, NewBatch, Track};
-use request::{TrackRequest, Untracked};
+pub use pending::Enqueue;
+use request::Untracked;
 use send::Sender;
 
 use crate::client::Client;
@@ -20,6 +20,8 @@ use crate::job::Job;
 use crate::job::digest::key_digest;
 
 /// # Enqueueing jobs
+///
+/// See also [`Client::track`] and [`Client::batch`].
 impl Client {
     /// Enqueues a job and notifies workers. `job` is a [`Job`] or any [`JobArgs`](crate::JobArgs)
     /// type. The job is committed when the future resolves. To enqueue in your own transaction, use
@@ -143,39 +145,6 @@ impl Client {
     /// Same as [`Client::enqueue`]. Also rejects jobs that have a run time or a unique key.
     pub async fn copy(&self, jobs: Vec<Job>) -> Result<u64, Error> {
         Sender::alone(self).copy(Untracked::new(self, jobs)?).await
-    }
-
-    /// Enqueues a job whose outcome can be awaited, or that has [parents](Job::after) or a
-    /// [failure hook](Job::on_failure).
-    ///
-    /// ```no_run
-    /// # async fn invoice(client: awa::Client) -> Result<(), Box<dyn std::error::Error>> {
-    /// let job = client.track(awa::Job::new("invoice", &42)).await?;
-    /// let total: u64 = job.result(std::time::Duration::from_secs(30)).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// The first tracked job or batch [activates](Client::is_activated) the installation.
-    /// If a tracked job holds the same unique key, nothing is stored and that job is returned.
-    ///
-    /// # Errors
-    /// Same as [`Client::enqueue`]. Also fails, storing nothing, if a parent is unknown or an
-    /// untracked job holds the unique key.
-    pub fn track(&self, job: impl Into<Job>) -> Track<'_> {
-        Track::new(self, TrackRequest::single(self, job.into()))
-    }
-
-    /// Enqueues up to 100,000 jobs atomically as a batch, which finishes once all of them have,
-    /// whatever their outcomes. Add a follow-up with [`NewBatch::then`]. Members can
-    /// [add members](crate::Attempt::add_members) while they run.
-    ///
-    /// # Errors
-    /// Same as [`Client::enqueue`]. Members cannot have unique keys or parents.
-    pub fn batch<J: Into<Job>>(&self, members: impl IntoIterator<Item = J>) -> NewBatch<'_> {
-        let mut request = TrackRequest::members(self, members);
-        request.iter_mut().for_each(|request| request.tracking.opens_batch = true);
-        NewBatch(Track::new(self, request))
     }
 
     /// Finds the newest job of `kind` with this unique key, if that job still holds the key or is

@@ -8,6 +8,7 @@ pub(crate) mod relations;
 mod signal;
 mod step_transaction;
 mod steps;
+mod track;
 mod tracked;
 mod waits;
 pub(crate) mod wake_ups;
@@ -20,12 +21,12 @@ use awa_driver::core::{Field, UserError, json};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use crate::enqueue::{NewBatch, Track};
 pub use crate::payload::FailedJob;
 pub use inspect::Workflow;
 pub use signal::SendSignal;
 pub use step_transaction::StepTransaction;
 pub use steps::StepError;
+pub use track::{NewBatch, Track};
 pub use tracked::{Batch, JobResult, ResultError, Tracked};
 pub use waits::Signal;
 

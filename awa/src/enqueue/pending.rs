@@ -5,13 +5,12 @@ use std::pin::Pin;
 
 use awa_driver::core::UserError;
 use awa_driver::core::ops::EnqueueOutcome;
-use awa_driver::{BoxFuture, Error, Executor};
+use awa_driver::{Error, Executor};
 
-use super::request::{TrackRequest, Untracked};
+use super::request::Untracked;
 use super::send::Sender;
 use crate::client::{Client, OwnTransaction};
 use crate::job::Job;
-use crate::workflow::{Batch, Tracked};
 
 /// A pending enqueue. Await it, optionally after attaching your own transaction with
 /// [`Enqueue::tx`].
@@ -74,73 +73,5 @@ where
         Box::pin(
             async move { Ok(answer(Sender::new(client, transaction).enqueue(request?).await?)?) },
         )
-    }
-}
-
-/// A pending [`Client::track`]. Await it, optionally after attaching your own transaction.
-#[must_use = "nothing is enqueued until this is awaited"]
-pub struct Track<'a, Tx = OwnTransaction> {
-    client: &'a Client,
-    request: Result<TrackRequest, UserError>,
-    transaction: Option<Tx>,
-}
-
-impl<'a> Track<'a> {
-    pub(super) const fn new(client: &'a Client, request: Result<TrackRequest, UserError>) -> Self {
-        Self { client, request, transaction: None }
-    }
-
-    /// Enqueues in the caller's transaction, like [`Enqueue::tx`](crate::Enqueue::tx). The job's
-    /// result cannot be read before the commit.
-    pub fn tx<Tx: Executor>(self, transaction: Tx) -> Track<'a, Tx> {
-        Track { client: self.client, request: self.request, transaction: Some(transaction) }
-    }
-}
-
-impl<'a, Tx: Executor + 'a> IntoFuture for Track<'a, Tx> {
-    type Output = Result<Tracked, Error>;
-    type IntoFuture = BoxFuture<'a, Self::Output>;
-
-    fn into_future(self) -> Self::IntoFuture {
-        let Self { client, request, transaction } = self;
-        Box::pin(async move {
-            Ok(client.tracked(Sender::new(client, transaction).track(request?).await?.handle))
-        })
-    }
-}
-
-/// A pending [`Client::batch`]. Await it, optionally after adding a follow-up or attaching your own
-/// transaction.
-#[must_use = "nothing is enqueued until this is awaited"]
-pub struct NewBatch<'a, Tx = OwnTransaction>(pub(super) Track<'a, Tx>);
-
-impl<'a> NewBatch<'a> {
-    /// Enqueues in the caller's transaction, like [`Enqueue::tx`](crate::Enqueue::tx).
-    pub fn tx<Tx: Executor>(self, transaction: Tx) -> NewBatch<'a, Tx> {
-        NewBatch(self.0.tx(transaction))
-    }
-}
-
-impl<Tx> NewBatch<'_, Tx> {
-    /// Adds a job that runs once after all members have finished, whatever their outcomes. It reads
-    /// those from [`Attempt::batch`](crate::Attempt::batch), and cannot have a unique key, a run
-    /// time or parents.
-    pub fn then(self, follow_up: impl Into<Job>) -> Self {
-        let Track { client, request, transaction } = self.0;
-        let request = request.and_then(|request| request.then(client, follow_up.into()));
-        Self(Track { client, request, transaction })
-    }
-}
-
-impl<'a, Tx: Executor + 'a> IntoFuture for NewBatch<'a, Tx> {
-    type Output = Result<Batch, Error>;
-    type IntoFuture = BoxFuture<'a, Self::Output>;
-
-    fn into_future(self) -> Self::IntoFuture {
-        let Track { client, request, transaction } = self.0;
-        Box::pin(async move {
-            let batch = Sender::new(client, transaction).track(request?).await?;
-            Ok(Batch::new(client.tracked(batch.handle), batch.follow_up))
-        })
     }
 }

@@ -61,7 +61,7 @@ impl TrackRequest {
         Ok((&self.members[self.members.len() - 1].job, parents))
     }
 
-    pub(super) fn single(client: &Client, job: Job) -> Result<Self, UserError> {
+    pub(crate) fn single(client: &Client, job: Job) -> Result<Self, UserError> {
         let mut request = Self::default();
         let (parts, parents) = request.push(client, job)?;
         if !parents.is_empty() && parts.due != Due::Now {
@@ -88,7 +88,7 @@ impl TrackRequest {
         Ok(request)
     }
 
-    pub(super) fn then(mut self, client: &Client, job: Job) -> Result<Self, UserError> {
+    pub(crate) fn then(mut self, client: &Client, job: Job) -> Result<Self, UserError> {
         if std::mem::replace(&mut self.has_follow_up, true) {
             return unsupported("a batch has one follow-up: track further jobs with Job::after");
         }

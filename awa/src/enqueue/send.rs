@@ -45,7 +45,7 @@ struct Destination {
 }
 
 impl<'a, Tx> Sender<'a, Tx> {
-    pub(super) const fn new(client: &'a Client, transaction: Option<Tx>) -> Self {
+    pub(crate) const fn new(client: &'a Client, transaction: Option<Tx>) -> Self {
         Self { client, transaction, chosen: BTreeMap::new() }
     }
 }
@@ -159,7 +159,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
         Ok(done.jobs)
     }
 
-    pub(super) async fn track(mut self, mut request: TrackRequest) -> Result<Tracked, Error> {
+    pub(crate) async fn track(mut self, mut request: TrackRequest) -> Result<Tracked, Error> {
         let mut names = None;
         if let [Member { job, .. }] = request.members.as_slice()
             && let Some((key, until)) = job.held_key()?

@@ -39,9 +39,6 @@ pub struct Batch {
     follow_up: Option<Handle>,
 }
 
-/// # Workflows
-///
-/// See also [`Client::track`] and [`Client::batch`].
 impl Client {
     /// The tracked job with this handle. Parse a [`Handle`] from text with [`str::parse`].
     #[must_use]
@@ -164,7 +161,7 @@ impl From<&Batch> for Handle {
 }
 
 impl Batch {
-    pub(crate) const fn new(tracked: Tracked, follow_up: Option<Handle>) -> Self {
+    pub(super) const fn new(tracked: Tracked, follow_up: Option<Handle>) -> Self {
         Self { tracked, follow_up }
     }
 
