@@ -14,7 +14,7 @@ mod looks;
 mod pins;
 mod privileges;
 mod retention;
-mod ring;
+pub(crate) mod ring;
 mod scene;
 mod schedules;
 mod server;
@@ -40,7 +40,7 @@ pub use crate::error_summary::error_summary;
 pub use activity::{ActivitySample, JobError};
 pub use finding::{Finding, Problem, Severity};
 pub use jobs::UnsupportedKind;
-pub use ring::{RingOutlook, SlotPin};
+use ring::RingOutlook;
 pub use worker_status::WorkerStatus;
 
 /// Thresholds for [`Client::diagnose_with`].

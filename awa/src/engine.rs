@@ -27,7 +27,7 @@ pub use awa_driver::{
 };
 
 pub use crate::client::{PruneReport, installations, lock_schema_name};
-pub use crate::doctor::{RingOutlook, SlotPin};
+pub use crate::doctor::ring::{RingOutlook, SlotPin};
 pub use crate::job::digest::{JobsDigester, token_digest};
 pub use crate::payload::{AttemptError, Payload};
 pub use crate::process::{Host, TaskGate, gated};

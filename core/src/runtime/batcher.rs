@@ -165,6 +165,7 @@ impl Flush {
     }
 
     /// Whether storing the outcomes appends wake-ups, which the worker should then serve.
+    #[doc(hidden)]
     #[must_use]
     pub fn appends_wake_ups(&self) -> bool {
         self.items.iter().any(|item| item.effects.as_deref().is_some_and(Effects::appends_wake_up))
