@@ -9,7 +9,6 @@ use awa_driver::core::ops::{CancelClaimed, ClaimOutcome};
 use awa_driver::core::{ClaimedJob, Refusal};
 use tokio::time::Instant;
 
-pub(super) use crate::attempt::cancels::Cancels;
 use crate::client::Client;
 
 /// Pause before it is asked again whether claimed jobs are cancelled.

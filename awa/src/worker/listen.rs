@@ -10,9 +10,9 @@ use awa_driver::listen::{Notification, Notified, subscribe_directly};
 use awa_driver::{Error, Sessions, Subscription};
 use tokio::sync::mpsc::Sender;
 
+use crate::attempt::cancels::Cancels;
 use crate::client::Client;
 use crate::clock::HostClock;
-use crate::worker::cancels::Cancels;
 use crate::worker::connections::Bypass;
 use crate::workflow::wake_ups::WakeUps;
 
