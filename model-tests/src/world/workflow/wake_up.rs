@@ -215,9 +215,8 @@ impl World {
         let gone: Vec<_> =
             jobs.iter().filter(|job| !(needed.contains(job) && is_batch(**job))).collect();
         self.tables.links.take(&view, by, |link| match link {
-            Link::Need { job, .. } | Link::Hook { job, .. } | Link::Watch(Watch { job, .. }) => {
-                gone.contains(&job)
-            }
+            Link::Need { job, .. } => gone.contains(&job),
+            Link::Hook { job, .. } | Link::Watch(Watch { job, .. }) => jobs.contains(job),
             Link::WakeUp(..) => false,
         });
         self.tables.promises.take(&view, by, |PromiseRow { promise: p, .. }| {
