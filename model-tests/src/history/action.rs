@@ -108,8 +108,10 @@ actions! {
     Join "join" { batch: u16 = RECENT }
     /// Cancels a batch.
     CancelBatch "cancel-batch" { batch: u16 = RECENT }
-    /// Writes a promise of a recent attempt, which `suspends` if the promise is unsettled.
-    Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false] }
+    /// Writes a promise of a recent attempt, which `suspends` if the promise is unsettled. A `lost` attempt has the
+    /// same receipt but was claimed at another time, as after a failover.
+    Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false],
+        lost: bool = RARELY }
     /// Sends a signal.
     Signal "signal" { token: u16 = RECENT, value: u32 = SMALL }
     /// Serves wake-ups once.
@@ -134,6 +136,9 @@ actions! {
     Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }
     /// Claims from a queue, whether or not it is limited.
     Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
+
+    /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` jobs.
+    Carry "carry" { waiting: bool = EITHER }
 
     /// Fires the first schedule unless its last job is live.
     FireAlone "fire-alone" {}

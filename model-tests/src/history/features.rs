@@ -8,13 +8,14 @@ use std::time::Duration;
 use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
 use awa_core::flow::{Limit, Limits, Rate};
 use awa_core::ops::{
-    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FireAlone, LimitedOutcome, Record,
+    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FireAlone, LimitedOutcome, Prune, Record,
     ServeWakeUps, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
+use awa_core::rules::Floor;
 use awa_core::{
-    JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Span, Step, Until,
-    Window, WorkerId,
+    JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Ring, Span, Step,
+    Until, Window, WorkerId,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -104,8 +105,8 @@ impl<S: Storage> Player<S> {
             }
             Verb::Join { batch } => return self.join_batch(batch, acts),
             Verb::CancelBatch { batch } => return self.cancel_batch(batch, acts),
-            Verb::Record { attempt, kind, on, suspends } => {
-                return self.record(attempt, kind, on, suspends, acts);
+            Verb::Record { attempt, kind, on, suspends, lost } => {
+                return self.record((attempt, lost), kind, on, suspends, acts);
             }
             Verb::Signal { token, value } => match recent(&self.memory.signals, token) {
                 Some(token) => Step::SendSignal { token, value: value.to_string() },
@@ -136,6 +137,7 @@ impl<S: Storage> Player<S> {
             Verb::Work { queue, rows, checks_all } => {
                 return self.work(queue, rows, checks_all, acts);
             }
+            Verb::Carry { waiting } => return self.carry(waiting, acts),
             Verb::FireAlone {} => return self.fire_alone(acts),
             Verb::Unschedule { queue } => Step::RemoveSchedule { name: format!("{queue}/2") },
             Verb::Maintain { dead_letters, retention_s, only_raises } => {
@@ -293,14 +295,17 @@ impl<S: Storage> Player<S> {
 
     fn record(
         &mut self,
-        attempt: u16,
+        (attempt, is_lost): (u16, bool),
         kind: PromiseKind,
         on: u16,
         suspends: bool,
         acts: &mut Acts,
     ) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        let (attempt, own) = (self.identity(&job), job.receipt.job);
+        let (mut attempt, own) = (self.identity(&job), job.receipt.job);
+        if is_lost {
+            attempt.claimed_at = attempt.claimed_at.after(DELAY);
+        }
         let mut entry = Entry::new(kind.as_str(), kind);
         entry.value = (kind == PromiseKind::Step).then(|| on.to_string());
         entry.timeout = (kind != PromiseKind::Step).then_some(DELAY);
@@ -346,6 +351,16 @@ impl<S: Storage> Player<S> {
         }
     }
 
+    fn carry(&mut self, waiting: bool, acts: &mut Acts) -> Said {
+        let oldest = |ring| Prune::oldest(ring, Floor::new(Span::FOREVER));
+        let prune = if waiting {
+            oldest(Ring::Queue).with_waiting()
+        } else {
+            oldest(Ring::Claim).with_receipts()
+        };
+        Ok(self.ask(prune, acts).map(|outcome| outcome.to_string()))
+    }
+
     fn fire_alone(&mut self, acts: &mut Acts) -> Said {
         let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
         let Some(seen) = stored.into_iter().next() else { return nothing() };
@@ -363,8 +378,11 @@ impl<S: Storage> Player<S> {
             steps.push(Step::CountGroups { queue: queue.clone(), limit });
             steps.push(Step::ReadCounts { queue });
         }
-        let members = |batch| Step::ReadMembers { batch, after: JobId(0), limit };
-        steps.extend(recent(&self.memory.batches, 0).map(members));
+        if let Some(batch) = recent(&self.memory.batches, 0) {
+            // The first page, and the page after the first member.
+            let pages = [0, batch.id().0 + 1].map(JobId);
+            steps.extend(pages.map(|after| Step::ReadMembers { batch, after, limit }));
+        }
         for job in self.jobs.iter().rev().take(3).map(|job| JobId(*job)) {
             steps.extend([
                 Step::LoadJob { job },

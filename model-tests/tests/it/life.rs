@@ -39,6 +39,7 @@ fn event(op: &Op) -> Option<Event> {
             Some("work") => Some(Event::Claimed),
             Some("record" | "throttle") => Some(Event::Snoozed),
             Some("wake") => Some(Event::Due),
+            Some("carry") => Some(Event::Pruned),
             Some(_) | None => None,
         },
         Op::Crash(_, op) => event(op),
@@ -100,8 +101,10 @@ fn cause(op: &Op, from: Option<JobState>, to: Option<JobState>) -> Option<Event>
     }
 }
 
-/// Histories that chance doesn't make: it discards only by kind and queue, cancels no job that runs, and has no worker die.
-const OTHERS: [&[&str]; 3] = [
+/// Histories that chance doesn't make: it discards only by kind and queue, cancels no job that runs, has no worker die,
+/// and rarely reschedules a dependant.
+const OTHERS: [&[&str]; 4] = [
+    &["track", "track parents=1", "run any 0 in 50s"],
     &["enqueue 1 a/2", "cancel any 0", "discard any 0"],
     &["enqueue 1 a/2", "claim a/2 1", "stop all"],
     &["beat 1", "enqueue 2 a/2", "claim a/2 2", "start job 1", "advance 100s", "rescue silent"],
