@@ -18,6 +18,7 @@ use super::workflows::handler::follow_plan;
 pub(super) const KIND: &str = "task";
 pub(super) const MAX_ATTEMPTS: i64 = 3;
 pub(super) const DEADLINE: Duration = Duration::from_secs(120);
+const PROGRESS_WITHIN_S: u32 = 60;
 
 /// A job's args.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +48,7 @@ pub(super) enum Script {
     Snooze,
     /// Misses its first deadline.
     HangOnce,
-    /// Saves a checkpoint first.
+    /// Saves a checkpoint first, and reads it back.
     Checkpoint,
     /// Commits its success itself, together with a follow-up job.
     Commit,
@@ -72,8 +73,8 @@ impl Task {
         if has_own { DEADLINE / 4 } else { DEADLINE }
     }
 
-    /// Whether its handler ignores cancellations and the errors that suspend it.
-    const fn is_careless(&self) -> bool {
+    /// Whether its handler ignores cancellations, stops and the errors that suspend it.
+    pub(super) const fn is_careless(&self) -> bool {
         self.number % 2 == 1
     }
 }
@@ -112,6 +113,10 @@ fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
         stage.oracle.lock().timing.free.insert((queue.to_owned(), process.id), places);
         worker = worker.queue(queue, places);
     }
+    if random.percent(50) {
+        // The server then enforces only this deadline, and the worker must enforce the shorter one.
+        worker = worker.kind_deadline("slow", Some(2 * DEADLINE));
+    }
     worker
         .claim_ahead(random.percent(70))
         .deadline(Some(DEADLINE))
@@ -140,7 +145,11 @@ async fn handle(
     task: Task,
 ) -> Result<(), Failure> {
     let timed = Timed::start(&stage, &attempt, task, process.id);
-    let result = run((&stage, &process, &client), &attempt, task, timed.as_ref()).await;
+    let work = run((&stage, &process, &client), &attempt, task, timed.as_ref());
+    let result = match &timed {
+        Some(timed) => timed.watch(work).await,
+        None => work.await,
+    };
     timed.into_iter().for_each(Timed::returned);
     result
 }
@@ -164,7 +173,7 @@ async fn run(
         followed => followed?,
     }
     if task.script == Script::Checkpoint {
-        attempt.progress(&task.number)?;
+        checkpoint(stage, client, attempt, task).await?;
     }
     tokio::select! {
         biased;
@@ -180,7 +189,11 @@ async fn run(
         Script::FailOnce if is_first => Err(Failure::retry("it fails once")),
         Script::FailPermanently => Err(Failure::permanent("it always fails")),
         Script::Snooze if stage.random.percent(50) => Err(Failure::snooze(Duration::from_secs(2))),
-        Script::HangOnce if is_first => std::future::pending().await,
+        Script::HangOnce if is_first && task.is_careless() => std::future::pending().await,
+        Script::HangOnce if is_first => {
+            attempt.stopping().await;
+            Err(Failure::stopped())
+        }
         Script::Commit => commit(stage, attempt, &observed.running).await,
         Script::Extend => extend(attempt).await,
         Script::Poison => {
@@ -204,6 +217,28 @@ async fn run(
         }
     }
     result.map_err(|failure| if pauses_group { failure.for_group() } else { failure })
+}
+
+/// Reports progress, and waits until it can be read. A fault that lasts longer stops the handler.
+async fn checkpoint(
+    stage: &Stage,
+    client: &Client,
+    attempt: &Attempt,
+    task: Task,
+) -> Result<(), Failure> {
+    attempt.progress(&task.number)?;
+    let mut is_stored = false;
+    for _ in 0..PROGRESS_WITHIN_S {
+        sleep(Duration::from_secs(1)).await;
+        // A read that a fault interrupts is repeated.
+        is_stored =
+            client.progress(attempt.job()).await.is_ok_and(|read| read == Some(task.number));
+        if is_stored {
+            break;
+        }
+    }
+    stage.oracle.lock().require(is_stored, &task, "stored progress");
+    Ok(())
 }
 
 async fn commit(stage: &Stage, attempt: &Attempt, running: &Running) -> Result<(), Failure> {

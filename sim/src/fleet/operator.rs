@@ -1,17 +1,22 @@
 //! Cancels, retries, moves, pauses and prunes, as an operator would.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use awa::engine::ask::FindRequests;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
-use awa::engine::{Ring, Slot};
-use awa::{Client, Error, JobState, ListFilter};
+use awa::engine::{RequestId, Ring, Slot};
+use awa::{Client, Error, JobId, JobState, ListFilter};
 use tokio::time::{Instant, sleep};
 
 use super::handler::Task;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
 use super::timing::GRACE;
 use super::trace::Subject;
+
+/// How soon the leader runs a committed request.
+const REQUESTS_WITHIN: Duration = Duration::from_secs(6);
 
 pub(super) async fn operate(stage: Arc<Stage>, client: Client) {
     while !stage.is_calm() {
@@ -27,9 +32,12 @@ pub(super) async fn operate(stage: Arc<Stage>, client: Client) {
 
 async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
     let queue = stage.random.pick(&QUEUES);
-    match stage.random.within(1..=10) {
+    wake_sleepers(stage, client).await?;
+    match stage.random.within(1..=12) {
         1..=5 => change_a_job(stage, client, queue).await?,
-        6 => {
+        6 => cancel_several(stage, client).await?,
+        7 => cancel_in_transactions(stage, client).await?,
+        8 => {
             client.pause(Some(queue), "operator", "a drill", None).await?;
             let now = stage.memory.with_world(|world| world.now);
             stage.oracle.lock().timing.pause = Some((queue, now));
@@ -73,43 +81,128 @@ async fn prune(stage: &Stage, client: &Client, ring: Ring, slot: Slot) -> Result
     Ok(())
 }
 
+/// Leaves out a job with a key: a cancellation would excuse it from seeing a change.
+async fn load(client: &Client, id: JobId) -> Result<Option<Task>, Error> {
+    let args = client.load(id).await?.and_then(|row| row.args);
+    let task = args.and_then(|args| serde_json::from_str::<Task>(&args).ok());
+    Ok(task.filter(|task| task.key.is_none()))
+}
+
+/// Records that the operator is about to change a job, if [`load`] returns it.
+async fn announce(
+    stage: &Stage,
+    client: &Client,
+    id: JobId,
+    what: &str,
+) -> Result<Option<Task>, Error> {
+    let Some(task) = load(client, id).await? else { return Ok(None) };
+    let event = format!("the operator {what} job {} (id {id})", task.number);
+    let mut oracle = stage.oracle.lock();
+    oracle.trace.note(&[Subject::Job(task.number)], event);
+    oracle.timing.changed.insert(task.number);
+    Ok(Some(task))
+}
+
+/// The newest jobs in a state, the oldest of them last.
+async fn newest(client: &Client, state: JobState, count: u16) -> Result<Vec<JobId>, Error> {
+    let listed = client.list(ListFilter::newest(state, count)).await?;
+    Ok(listed.into_iter().flatten().map(|row| row.job).collect())
+}
+
 async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(), Error> {
     let states = [JobState::Available, JobState::Scheduled, JobState::Running, JobState::Failed];
     let state = stage.random.pick(&states);
-    let listed = client.list(ListFilter::newest(state, 1)).await?;
-    let Some(id) = listed.into_iter().flatten().map(|row| row.job).next() else { return Ok(()) };
-    let args = client.load(id).await?.and_then(|row| row.args);
-    let task = args.and_then(|args| serde_json::from_str::<Task>(&args).ok());
-    // Cancelling a job with a key would excuse it from seeing a change.
-    let Some(task) = task.filter(|task| task.key.is_none()) else { return Ok(()) };
-    let note = |what: &str| {
-        let event = format!("the operator {what} job {} (id {id})", task.number);
-        stage.oracle.lock().trace.note(&[Subject::Job(task.number)], event);
-    };
-    stage.oracle.lock().timing.changed.insert(task.number);
+    let Some(id) = newest(client, state, 1).await?.pop() else { return Ok(()) };
     match stage.random.within(1..=3) {
         _ if state == JobState::Failed => {
-            note("retries");
+            let Some(task) = announce(stage, client, id, "retries").await? else { return Ok(()) };
             stage.oracle.lock().limited.displaced.insert(task.number);
             // The failure has effects that outlast it, such as a hook.
             stage.audit();
             client.retry(id).await?;
         }
         1 => {
-            note("moves");
+            let Some(task) = announce(stage, client, id, "moves").await? else { return Ok(()) };
             stage.oracle.lock().limited.displaced.insert(task.number);
             client.move_job(id, Some(queue), Some(1)).await?;
         }
-        2 if state == JobState::Scheduled => {
-            note("reschedules");
-            client.reschedule(id, None).await?;
+        2 if state == JobState::Scheduled => run_now(stage, client, id).await?,
+        _ => cancel(stage, client, id).await?,
+    }
+    Ok(())
+}
+
+async fn run_now(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error> {
+    if announce(stage, client, id, "reschedules").await?.is_some() {
+        client.reschedule(id, None).await?;
+    }
+    Ok(())
+}
+
+/// Like [`announce`], for a cancellation.
+async fn announce_cancel(stage: &Stage, client: &Client, id: JobId) -> Result<Option<Task>, Error> {
+    let task = announce(stage, client, id, "cancels").await?;
+    if task.is_some() {
+        let mut oracle = stage.oracle.lock();
+        oracle.cancelled.insert(id);
+        oracle.timing.cancelled.entry(id).or_insert_with(Instant::now);
+    }
+    Ok(task)
+}
+
+async fn cancel(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error> {
+    if announce_cancel(stage, client, id).await?.is_some() {
+        client.cancel(&[id], GRACE).await?;
+    }
+    Ok(())
+}
+
+/// Cancels the oldest running jobs whose handlers will ignore it, at intervals, so that their grace periods overlap.
+async fn cancel_several(stage: &Stage, client: &Client) -> Result<(), Error> {
+    let after = async |delay: Duration| {
+        sleep(delay).await;
+        for id in newest(client, JobState::Running, 20).await?.into_iter().rev() {
+            let is_careless = load(client, id).await?.is_some_and(|task| task.is_careless());
+            if is_careless && !stage.oracle.lock().cancelled.contains(&id) {
+                return cancel(stage, client, id).await;
+            }
         }
-        _ => {
-            note("cancels");
-            stage.oracle.lock().cancelled.insert(id);
-            stage.oracle.lock().timing.cancelled.entry(id).or_insert_with(Instant::now);
-            client.cancel(&[id], GRACE).await?;
+        Ok(())
+    };
+    let interval = GRACE * 3 / 4;
+    let (first, second, third) =
+        tokio::join!(after(Duration::ZERO), after(interval), after(2 * interval));
+    first.and(second).and(third)
+}
+
+/// Cancels two jobs in transactions, of which the first commits last.
+async fn cancel_in_transactions(stage: &Stage, client: &Client) -> Result<(), Error> {
+    let mut open = Vec::new();
+    for id in newest(client, JobState::Scheduled, 2).await? {
+        if let Some(task) = announce_cancel(stage, client, id).await? {
+            let mut transaction = stage.memory.transaction().await;
+            let requests = client.cancel(&[id], GRACE).tx(&mut transaction).await?;
+            open.push((transaction, requests, task));
         }
+    }
+    for (transaction, requests, task) in open.into_iter().rev() {
+        transaction.commit()?;
+        sleep(REQUESTS_WITHIN).await;
+        if stage.fleet.faults.is_empty() {
+            let find = FindRequests { of: Vec::new(), after: RequestId(0), limit: 1_000 };
+            let Ok(pending) = client.run(find).await? else { continue };
+            let is_done = pending.iter().all(|request| !requests.contains(&request.id));
+            stage.oracle.lock().require(is_done, &task, "request");
+        }
+    }
+    Ok(())
+}
+
+/// Runs the sleeping jobs at once. They must go back to sleep.
+async fn wake_sleepers(stage: &Stage, client: &Client) -> Result<(), Error> {
+    let sleeps = stage.oracle.lock().timing.sleeps.clone();
+    for ((id, _), _) in sleeps.into_iter().filter(|(_, end)| *end > Instant::now()) {
+        run_now(stage, client, id).await?;
     }
     Ok(())
 }

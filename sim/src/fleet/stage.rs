@@ -159,6 +159,10 @@ impl Stage {
     }
 
     async fn conclude(&self, admin: &Client) -> Result<(), Error> {
+        let retention = admin.retention().await?.failed;
+        if self.fleet.faults.is_empty() && retention != Some(FAILED_RETENTION) {
+            self.oracle.lock().violate(&[], format!("the stored retention is {retention:?}"));
+        }
         let mut counts = Vec::new();
         for queue in QUEUES {
             counts.push(admin.counts(queue).await?);

@@ -2,7 +2,7 @@
 //! faults check them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use awa::{Attempt, Failure, JobId, JobRow, JobState};
@@ -28,6 +28,8 @@ pub(super) struct Timing {
     pub(super) changed: BTreeSet<u64>,
     /// When the operator first tried to cancel each job.
     pub(super) cancelled: BTreeMap<JobId, Instant>,
+    /// By job and name, when each sleep that has begun is over.
+    pub(super) sleeps: BTreeMap<(JobId, String), Instant>,
     /// By queue and process, the places that are free.
     pub(super) free: BTreeMap<(String, u32), u32>,
     /// The paused queue, and when its pause was confirmed.
@@ -86,6 +88,8 @@ pub(super) struct Timed<'a> {
     task: Task,
     place: (String, u32),
     begun: Instant,
+    /// When the handler learned of its cancellation.
+    heard: OnceLock<Instant>,
     has_returned: bool,
 }
 
@@ -104,7 +108,29 @@ impl<'a> Timed<'a> {
             stage.memory.with_world(|world| world.job_rows(|id| id == attempt.job()).pop())?;
         stage.oracle.lock().check_timely_start(&row, &task, process);
         let (place, begun) = ((row.queue, process), Instant::now());
-        Some(Self { stage, attempt, task, place, begun, has_returned: false })
+        Some(Self {
+            stage,
+            attempt,
+            task,
+            place,
+            begun,
+            heard: OnceLock::new(),
+            has_returned: false,
+        })
+    }
+
+    /// Runs the handler's work, and notes when it is cancelled.
+    pub(super) async fn watch<T>(&self, work: impl Future<Output = T>) -> T {
+        let listen = async {
+            self.attempt.cancelled().await;
+            self.heard.get_or_init(Instant::now);
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            never = listen => never,
+            result = work => result,
+        }
     }
 
     pub(super) fn returned(mut self) {
@@ -133,9 +159,14 @@ impl Drop for Timed<'_> {
         if task.script != Script::Extend {
             oracle.require(ran <= task.deadline() + SLACK, task, "deadline");
         }
+        if let Some(heard) = self.heard.get() {
+            oracle.require(heard.elapsed() <= GRACE + SLACK, task, "abort after the grace period");
+        }
         // A deadline can run from the claim, a little before the start.
         let is_overdue = ran + 3 * SLACK >= task.deadline();
-        match oracle.timing.cancelled.get(&self.attempt.job()).map(Instant::elapsed) {
+        // The cancellation of its batch may have come before the operator's.
+        let cancelled = oracle.timing.cancelled.get(&self.attempt.job());
+        match cancelled.map(|at| self.heard.get().map_or(at, |heard| at.min(heard)).elapsed()) {
             _ if self.has_returned => {}
             Some(since) => oracle.require(is_overdue || since >= GRACE, task, "grace period"),
             None => {

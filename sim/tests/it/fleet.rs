@@ -65,6 +65,10 @@ mod slow {
             &reports,
             "grace period, queue pause, group pause, rate limit, worker concurrency, prompt start",
         );
+        assert_checked(
+            &reports,
+            "abort after the grace period, request, stored progress, replayed sleep, running after a wait",
+        );
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.

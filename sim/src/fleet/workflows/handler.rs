@@ -3,14 +3,15 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, Handle, JobState, StepError};
-use tokio::time::sleep;
+use awa::{Attempt, Client, Failure, Handle, JobState, Signal, StepError};
+use tokio::time::{Instant, sleep};
 
-use super::Action;
+use super::{Action, NEVER};
 use crate::fleet::faults::Fault;
-use crate::fleet::handler::Task;
+use crate::fleet::handler::{Script, Task};
 use crate::fleet::oracle::{Fate, Running};
 use crate::fleet::stage::{QUEUES, Stage};
+use crate::fleet::timing::SLACK;
 
 /// Does nothing for a job that is neither tracked nor a hook.
 pub(in crate::fleet) async fn follow_plan(
@@ -38,7 +39,7 @@ pub(in crate::fleet) async fn follow_plan(
     let Some((plan, lease, era, started_at)) = started else { return Ok(()) };
     // The run lease tells the attempts of a job apart.
     attempt.set_result(&(number, lease))?;
-    let run = Run { stage, client, attempt, number, era, started_at };
+    let run = Run { stage, client, attempt, task: running.task, number, era, started_at };
     for (place, action) in plan.actions.iter().enumerate() {
         let name = &format!("action {place}");
         match action {
@@ -59,6 +60,7 @@ struct Run<'a> {
     stage: &'a Stage,
     client: &'a Client,
     attempt: &'a Attempt,
+    task: Task,
     number: u64,
     era: u64,
     started_at: usize,
@@ -121,7 +123,10 @@ impl Run<'_> {
         let now = || self.stage.memory.with_world(|world| world.now);
         let step = async || Ok::<_, Failure>(now().unix_us());
         let begun = self.attempt.step(&format!("before {name}"), step).await?;
-        self.attempt.sleep(name, duration).await?;
+        self.attempt
+            .sleep(name, duration)
+            .await
+            .inspect_err(|error| self.suspended(name, error))?;
         self.learn("sleeps", name, begun);
         let slept = now().unix_us() - begun;
         if slept < duration.as_micros() as i64
@@ -131,6 +136,34 @@ impl Run<'_> {
             self.stage.oracle.lock().blame(self.number, self.number, &what);
         }
         Ok(())
+    }
+
+    /// A sleep that is replayed early must not end later.
+    fn suspended(&self, name: &str, error: &StepError) {
+        let Some(delay) = error.failure().delay().filter(|_| self.stage.fleet.faults.is_empty())
+        else {
+            return;
+        };
+        let (mut oracle, end) = (self.stage.oracle.lock(), Instant::now() + delay);
+        let sleep = (self.attempt.job(), name.to_owned());
+        if let Some(earlier) = oracle.timing.sleeps.insert(sleep, end) {
+            oracle.require(end <= earlier + SLACK, &self.task, "replayed sleep");
+        }
+    }
+
+    async fn wait_in_place(
+        &self,
+        signal: &Signal,
+        timeout: Duration,
+    ) -> Result<Option<usize>, StepError> {
+        let value = signal.wait_in_place(timeout).await?;
+        if self.stage.fleet.faults.is_empty() {
+            let id = self.attempt.job();
+            let rows = self.stage.memory.with_world(|world| world.job_rows(|job| job == id));
+            let is_running = rows.iter().any(|row| row.state == JobState::Running);
+            self.stage.oracle.lock().require(is_running, &self.task, "running after a wait");
+        }
+        Ok(value)
     }
 
     async fn signal(&self, name: &str, timeout: Duration) -> Result<(), StepError> {
@@ -145,7 +178,13 @@ impl Run<'_> {
         }
         // Signals that arrive meanwhile are early.
         sleep(self.stage.random.millis(0..=self.stage.random.pick(&[0, 1_000]))).await;
-        let value = signal.wait::<usize>(timeout).await?;
+        // Waiting in place extends the deadline, which the oracle does not follow for jobs that hang.
+        let may_stay = timeout < NEVER && self.task.script != Script::HangOnce;
+        let value = if may_stay && self.stage.random.percent(40) {
+            self.wait_in_place(&signal, timeout).await?
+        } else {
+            signal.wait(timeout).await?
+        };
         let what = if value.is_some() { "received signals" } else { "timeouts" };
         self.learn(what, token, format!("{value:?}"));
         let mut oracle = self.stage.oracle.lock();
