@@ -230,9 +230,15 @@ async fn checkpoint(
     let mut is_stored = false;
     for _ in 0..PROGRESS_WITHIN_S {
         sleep(Duration::from_secs(1)).await;
-        // A read that a fault interrupts is repeated.
-        is_stored =
-            client.progress(attempt.job()).await.is_ok_and(|read| read == Some(task.number));
+        match client.progress(attempt.job()).await {
+            Ok(read) => is_stored = read == Some(task.number),
+            // A read that a fault interrupts is repeated.
+            Err(error) if error.is_connection() || error.as_refusal().is_some() => {}
+            Err(error) => {
+                let what = format!("reading progress failed: {error:#}");
+                stage.oracle.lock().violate(&task.subjects(), what);
+            }
+        }
         if is_stored {
             break;
         }

@@ -190,8 +190,8 @@ async fn cancel_in_transactions(stage: &Stage, client: &Client) -> Result<(), Er
         sleep(REQUESTS_WITHIN).await;
         if stage.fleet.faults.is_empty() {
             let find = FindRequests { of: Vec::new(), after: RequestId(0), limit: 1_000 };
-            let Ok(pending) = client.run(find).await? else { continue };
-            let is_done = pending.iter().all(|request| !requests.contains(&request.id));
+            let pending = client.run(find).await?;
+            let is_done = pending.is_ok_and(|all| all.iter().all(|r| !requests.contains(&r.id)));
             stage.oracle.lock().require(is_done, &task, "request");
         }
     }
