@@ -238,6 +238,8 @@ pub(crate) enum Command {
         ring: RingName,
     },
     /// Prune the oldest sealed slot of a ring.
+    ///
+    /// A slot with waiting jobs stays unless the ring is full; the jobs are then moved to the open slot.
     Prune(Prune),
     /// Run a command, such as pg_dump, while nothing can be pruned.
     ///

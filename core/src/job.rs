@@ -406,7 +406,7 @@ pub struct SlotLoad {
     /// About how many failures inside the floor a prune would carry; too many is safe and only
     /// postpones. 0 in the lease and the claim ring, which carry nothing.
     pub carried_hint: i64,
-    /// About how many bytes are dead rows of retryable history: copies that failed prunes left, and rows that
+    /// About how many bytes are dead ready rows and dead rows of retryable history: copies that failed prunes left, and rows that
     /// were retried or discarded. By the server's statistics, which a crash of the server sets to 0. 0 in
     /// the lease and the claim ring.
     pub dead_bytes: i64,
@@ -419,7 +419,7 @@ pub struct SlotLoad {
 /// Jobs of a slot of the queue ring that no worker has claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WaitingJobs {
-    /// Their number, counted up to [`limits::WAITING_CARRIED_MAX`] and one more.
+    /// Their number, which `MeasureWaiting` counts up to [`limits::WAITING_CARRIED_MAX`] and one more.
     pub jobs: i64,
     /// Bytes of their args and payloads as they are stored.
     pub bytes: i64,
@@ -436,7 +436,7 @@ pub struct WaitingJobs {
 }
 
 impl WaitingJobs {
-    /// Whether a prune may move them to the open slot: see [`limits::WAITING_CARRIED_MAX`].
+    /// Whether they are few enough for `MeasureWaiting` to count all: see [`limits::WAITING_CARRIED_MAX`].
     #[must_use]
     pub(crate) const fn are_few(&self) -> bool {
         self.jobs <= limits::WAITING_CARRIED_MAX && self.bytes <= limits::WAITING_CARRIED_BYTES_MAX

@@ -80,9 +80,7 @@ pub const TIMES_KEPT_FOR: Span = Span::from_secs(3600);
 pub const REQUESTS_FORGOTTEN_MAX: i64 = 100_000;
 /// Overdue attempts that one transaction of a rescue ends.
 pub const RESCUE_ROWS_MAX: i64 = 1_000;
-/// Waiting jobs that a prune moves to the open slot. Claims that look into all slots wait
-/// meanwhile: some 10 ms for so many. A slot with more stays, and is reported when the ring is
-/// full.
+/// Waiting jobs that [`Prune::with_waiting`](crate::ops::Prune::with_waiting) moves to the open slot.
 pub const WAITING_CARRIED_MAX: i64 = 1_000;
 /// Bytes of the args and payloads of these jobs, as stored.
 pub const WAITING_CARRIED_BYTES_MAX: i64 = 1 << 20;

@@ -329,6 +329,8 @@ replies! {
     JobsSearched(jobs: Vec<Result<crate::FoundJob, UnreadableJob>>);
     /// The releases of workers, by worker.
     WorkerSchemasRead(workers: Vec<crate::WorkerSchema>);
+    /// The number of a slot's rows of evidence.
+    EvidenceCounted { rows: i64 };
 }
 
 /// The result of a poll.

@@ -85,8 +85,8 @@ steps! {
     /// `ExcludeWriters`. About `limit` jobs: the rows that have them are moved whole.
     MoveCompleted { from: Slot, limit: i64 } -> Carried: "move {limit} completed jobs of {from} to the dead letters";
     /// Append the unclaimed jobs of the slot to the segment `to`, each under its own position; none
-    /// of them, if claims would pass one over (H73). Only between `Exclude` and `Truncate`:
-    /// otherwise a job could be claimed twice.
+    /// of them, if claims would pass one over (H73). The transaction must roll back if a job of the
+    /// slot is claimed before `Exclude`: that job would run twice.
     CarryWaiting { from: Slot, to: Segment } -> WaitingCarried:
         "carry waiting jobs of {from} to {to}";
     /// Add the rows that are truncated and not carried to the permanent counts, by scanning the
@@ -705,4 +705,10 @@ steps! {
     // --- Releases ---
     /// Read the schema version of each worker's release, by worker.
     ReadWorkerSchemas -> WorkerSchemasRead [reads]: "read the schema versions of all workers";
+
+    // --- Backlogs ---
+    /// Like `MeasureWaiting`, but counts all unclaimed jobs of the slot.
+    MeasureBacklog { slot: Slot } -> WaitingMeasured [reads]: "measure the backlog of {slot}";
+    /// Count the queue slot's rows of evidence. Claiming, cancelling or moving one of its jobs adds a row.
+    CountEvidence { slot: Slot } -> EvidenceCounted [reads]: "count the evidence in {slot}";
 }

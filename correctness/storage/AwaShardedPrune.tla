@@ -59,6 +59,9 @@ Lanes == 0..1
 Slots == 0..(SlotCount - 1)
 Lane(job) == job % 2
 
+\* Whether a prune may move waiting jobs to the open slot. backlog.cfg overrides it.
+MovesWaiting == FALSE
+
 -----------------------------------------------------------------------------
 (* Rows. Each bears the segment that its writer meant, also where the slot has moved on since. *)
 
@@ -99,7 +102,7 @@ RingLocked == tx.step # "idle" /\ (Bug = "destination-before-lock" => tx.step # 
 \* retryable history; claims and compact completions go on. From Exclude on nobody gets in.
 EveryoneOut(slot) == tx.step \in {"excluded", "truncated"} /\ tx.victim = slot
 WritersOut(slot)  == /\ tx.step \in {"quiet", "spent", "proved", "carried", "folded",
-                                     "excluded", "truncated"}
+                                     "moved", "excluded", "truncated"}
                      /\ tx.victim = slot
 HistoryClosed(slot) == IF Bug = "history-left-open" THEN EveryoneOut(slot) ELSE WritersOut(slot)
 
@@ -110,6 +113,11 @@ SpentAt(r) == IF Bug = "gate-ignores-shard"
               ELSE ~Pending(r)
 NothingPending(slot) == \A r \in ready : InGate(r, slot) => SpentAt(r)
 NothingOpen(slot)    == \A r \in attempts : ~InGate(r, slot)
+
+\* A prune that moves waiting jobs remembers how much evidence its victim had.
+NoMove == -1
+EvidenceIn(slot) == Cardinality({e \in spent : e.slot = slot})
+NoneClaimed == tx.evidence \in {NoMove, EvidenceIn(tx.victim)}
 
 \* R032-02, the boundary included. `instant' is the clock that prune has read.
 InsideFloor(d, instant) == Floor > 0 /\ d.state = "failed" /\ d.at >= instant - Floor
@@ -262,7 +270,7 @@ LockRing ==
 ObserveRing(victim) ==
     /\ tx.step = "locked"
     /\ slots[victim].state = "sealed" \/ Bug = "victim-unchecked"
-    /\ tx' = [step |-> "observed", now |-> now, victim |-> victim,
+    /\ tx' = [step |-> "observed", now |-> now, victim |-> victim, evidence |-> NoMove,
               to |-> IF Bug = "destination-before-lock" THEN tx.to ELSE ring]
     /\ OnlyTx
 
@@ -280,6 +288,12 @@ ProbePendingReady ==
     /\ NothingPending(tx.victim)
     /\ OnlyTx
 
+\* Instead of that gate, a prune may leave the pending rows to CarryWaiting.
+CountEvidence ==
+    /\ MovesWaiting /\ tx.step = "quiet" /\ ~NothingPending(tx.victim)
+    /\ tx' = [tx EXCEPT !.step = "spent", !.evidence = EvidenceIn(tx.victim)]
+    /\ OnlyTx
+
 ProbeOpenReceipts ==
     /\ CASE Bug = "gates-before-exclusion" -> Step("spent early", "proved early")
          [] OTHER                          -> Step("spent", "proved")
@@ -291,7 +305,7 @@ CarryForward ==
     /\ tx.step = "proved"
     /\ LET rows == {Carried(d) : d \in {x \in VictimsRows : IsCarried(x)}}
        IN  /\ tx' = [step |-> "carried", now |-> tx.now, victim |-> tx.victim, to |-> tx.to,
-                     rows |-> rows,
+                     evidence |-> tx.evidence, rows |-> rows,
                      delta |-> IF Bug = "carry-forgets-delta" THEN 0 ELSE Cardinality(rows)]
            /\ done' = IF Bug = "carry-commits-alone" THEN done \union rows ELSE done
     /\ UNCHANGED <<now, ringVars, jobVars, countVars, ghostVars>>
@@ -302,17 +316,29 @@ FoldRollup ==
     /\ LET dropped == {d \in VictimsRows : ~IsCarried(d) \/ Bug = "fold-counts-carried"}
            failed  == {d \in dropped : d.state = "failed"}
        IN  tx' = [step |-> "folded", now |-> tx.now, victim |-> tx.victim, to |-> tx.to,
-                  rows |-> tx.rows, delta |-> tx.delta,
+                  evidence |-> tx.evidence, moved |-> {}, rows |-> tx.rows, delta |-> tx.delta,
                   other |-> Cardinality(dropped \ failed), failed |-> Cardinality(failed)]
     /\ OnlyTx
 
-\* Law 14: only now is anybody else kept out, and nothing need be proved again.
-Exclude ==
-    /\ Step("folded", "excluded")
+\* Pending rows are copied under their own positions, while they can still be claimed.
+CarryWaiting ==
+    /\ tx.step = "folded" /\ tx.evidence # NoMove
+    /\ tx' = [tx EXCEPT !.step = "moved",
+                        !.moved = {[r EXCEPT !.slot = tx.to.slot, !.gen = tx.to.gen] :
+                                      r \in {x \in ready : x.slot = tx.victim /\ Pending(x)}}]
+    /\ NoneClaimed
     /\ OnlyTx
 
+\* Law 14: only now is anybody else kept out.
+Exclude ==
+    /\ \/ Step("folded", "excluded") /\ tx.evidence = NoMove
+       \/ Step("moved", "excluded")
+    /\ OnlyTx
+
+\* No gate need be probed again, but a claim since CountEvidence rolls a move back.
 Truncate ==
     /\ Step("excluded", "truncated")
+    /\ NoneClaimed \/ Bug = "recount-before-exclusion"
     /\ OnlyTx
 
 \* Ghost: the facts of `slot' that no row tells of any more.
@@ -326,7 +352,7 @@ MarkPruned ==
     /\ LET v     == tx.victim
            after == Emptied(done \union tx.rows, v)
        IN  /\ done'  = after
-           /\ ready' = Emptied(ready, v)
+           /\ ready' = Emptied(ready \union tx.moved, v)
            /\ spent' = Emptied(spent, v)
            /\ delta' = [delta EXCEPT ![tx.to.slot] = @ + tx.delta, ![v] = 0]
            /\ live'  = [live EXCEPT ![v] = 0]
@@ -366,8 +392,8 @@ Next ==
     \/ ClaimReady \/ CompleteCompact \/ CloseAttempts \/ TombstoneReady \/ RetryTerminal
     \/ \E s \in Slots : Rotate(s) \/ FoldDeltas(s)
     \/ LockRing \/ \E s \in Slots : ObserveRing(s)
-    \/ ExcludeWriters \/ ProbePendingReady \/ ProbeOpenReceipts
-    \/ CarryForward \/ FoldRollup \/ Exclude \/ Truncate \/ MarkPruned \/ Crash
+    \/ ExcludeWriters \/ ProbePendingReady \/ CountEvidence \/ ProbeOpenReceipts
+    \/ CarryForward \/ FoldRollup \/ CarryWaiting \/ Exclude \/ Truncate \/ MarkPruned \/ Crash
     \/ \E s \in Slots : OldPrune(s)
 
 Spec == Init /\ [][Next]_vars

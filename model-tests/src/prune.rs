@@ -233,6 +233,8 @@ impl SealedSlot {
         const LOCKS: [&str; 4] = ["LockRing", "LockSlot", "ExcludeWriters", "Exclude"];
         let mut held = Vec::new();
         let (mut is_truncated, mut is_marked) = (false, false);
+        // Whether a job may have been claimed after it was copied, without the prune noticing.
+        let mut may_run_twice = false;
         for step in steps {
             match *step {
                 Step::LockRing { .. } => held.push(step.name()),
@@ -250,10 +252,14 @@ impl SealedSlot {
                 Step::FoldRollup { .. } => found.require("LocksInOrder", held == LOCKS[..3]),
                 Step::CarryWaiting { to, .. } => {
                     found.require("DestinationIsCurrent", to == self.ring.current);
-                    // Before the exclusive lock, a job could be claimed after it was copied.
-                    found.require("EachJobInOnePlace", held == LOCKS && !is_truncated);
+                    found.require("LocksInOrder", held == LOCKS[..3]);
+                    may_run_twice = true;
+                }
+                Step::CountEvidence { slot } if slot == self.slot && held == LOCKS => {
+                    may_run_twice = false;
                 }
                 Step::Truncate { slot, .. } => {
+                    found.require("EachJobInOnePlace", !may_run_twice);
                     found.require("RingIsSound", slot == self.slot);
                     found.require("LocksInOrder", held == LOCKS);
                     is_truncated = true;
@@ -268,7 +274,6 @@ impl SealedSlot {
 
 #[cfg(all(test, feature = "random"))]
 mod tests {
-    use awa_core::limits::WAITING_CARRIED_MAX;
     use awa_core::ops::{NoPlan, Prune};
     use proptest::prelude::*;
 
@@ -295,16 +300,15 @@ mod tests {
     }
 
     fn decide(slot: &SealedSlot) -> Result<PrunePlan, NoPlan> {
-        let prune = Prune::oldest(Ring::Queue, slot.floor).with_waiting().with_stored_retention();
+        let prune = Prune::oldest(Ring::Queue, slot.floor).with_backlog().with_stored_retention();
         PrunePlan::decide(&prune, slot.ring(), &slot.survey(), slot.waiting().as_ref())
     }
 
-    /// R032-02, R032-05, R032-06: a slot has a correct plan, unless it is damaged or has a backlog.
+    /// R032-02, R032-05, R032-06: a slot has a correct plan, unless it is damaged.
     #[test]
     fn plans_keep_the_invariants() {
         let checked = try_run(5_000, None, &slots(), |slot| {
-            let survey = slot.survey();
-            let must_stay = survey.bodies_missing > 0 || survey.passed_over > WAITING_CARRIED_MAX;
+            let must_stay = slot.survey().bodies_missing > 0;
             match decide(&slot) {
                 Ok(plan) if !must_stay => slot.check(&plan).map_err(|found| found.to_string()),
                 Err(NoPlan::Skip(_)) if must_stay => Ok(()),
@@ -334,7 +338,9 @@ mod tests {
 
     const MUTANTS: &[(&str, Mutant)] = &[
         ("EachJobInOnePlace", |plan, _| plan.steps.retain(|step| step.name() != "CarryWaiting")),
-        ("EachJobInOnePlace", |plan, _| swap(plan, ["Exclude", "CarryWaiting"])),
+        ("EachJobInOnePlace", |plan, _| swap(plan, ["Exclude", "Truncate"])),
+        ("EachJobInOnePlace", |plan, _| plan.steps.retain(|step| step.name() != "CountEvidence")),
+        ("LocksInOrder", |plan, _| swap(plan, ["Exclude", "CarryWaiting"])),
         ("ExactCounts", |plan, _| plan.failed += plan.carried),
         ("CountersMatchRows", |plan, _| plan.deltas = None),
         ("SplitIsExact", |plan, _| plan.completed += std::mem::take(&mut plan.failed)),

@@ -121,6 +121,8 @@ fn rings() -> Vec<Step> {
     let mut steps = vec![
         Step::CountClaims { slot: SLOT },
         Step::MeasureWaiting { slot: SLOT },
+        Step::MeasureBacklog { slot: SLOT },
+        Step::CountEvidence { slot: SLOT },
         Step::ExcludeWriters { slot: SLOT, timeout_ms: 50 },
         Step::SurveyTerminal { slot: SLOT, cutoff },
         Step::CarryForward { from: SLOT, to: segment(4, 9), cutoff: Cutoff(at()) },

@@ -43,6 +43,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::RingObserved => Reply::RingObserved(ring_view(rows)?),
         Kind::Probed => Reply::Probed { held_by: only(rows)?.get("held_by")? },
         Kind::ClaimsCounted => Reply::ClaimsCounted { claims: only(rows)?.get("claims")? },
+        Kind::EvidenceCounted => Reply::EvidenceCounted { rows: only(rows)?.get("rows")? },
         Kind::WaitingMeasured => Reply::WaitingMeasured(optional(rows, waiting_jobs)?),
         Kind::Surveyed => Reply::Surveyed(terminal_survey(only(rows)?)?),
         Kind::Carried => {

@@ -56,6 +56,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(ring, "MeasureWaiting").in_slot(*slot),
             values![WAITING_CARRIED_MAX + 1],
         ),
+        Step::MeasureBacklog { slot } => {
+            sql.plan_and_bind(sql!(ring, "MeasureBacklog").in_slot(*slot), values![None::<i64>])
+        }
+        Step::CountEvidence { slot } => {
+            sql.plan_and_bind(sql!(ring, "CountEvidence").in_slot(*slot), values![])
+        }
         Step::SurveyTerminal { slot, cutoff } => {
             let texts = [sql!(ring, "SurveyTerminal"), sql!(ring, "SurveyTerminalDeadLetter")];
             sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])

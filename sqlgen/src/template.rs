@@ -37,6 +37,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
     ("lane_set", include_str!("../sql/leaf/lane_set.sql")),
     ("in_lanes", include_str!("../sql/leaf/in_lanes.sql")),
+    ("measured_waiting", include_str!("../sql/leaf/measured_waiting.sql")),
     ("pending", include_str!("../sql/leaf/pending.sql")),
     ("wanted_rows", include_str!("../sql/leaf/wanted_rows.sql")),
     ("body", include_str!("../sql/leaf/body.sql")),

@@ -289,8 +289,8 @@ impl Client {
     /// either applies. For a named queue, the call waits up to a second for claims in progress.
     /// When pausing all queues, such claims may still take jobs just after the call returns.
     ///
-    /// A long pause uses disk space: a slot with more than 1,000 waiting jobs cannot be pruned, and
-    /// retains the history of every queue. Maintenance logs a warning about it.
+    /// A pause does not stop pruning: maintenance moves the waiting jobs out of the slots that the
+    /// ring needs.
     ///
     /// # Errors
     /// Fails if:

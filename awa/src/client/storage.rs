@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    Deactivate, ExpectCopies, FindOverdue, MeasureWaiting, ObserveRing, ReadActivation, ReadHome,
-    ReadRetention, Wake,
+    Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
+    PrepareRepair, ReadActivation, ReadHome, ReadRetention, Wake,
 };
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use awa_driver::core::ops::{
@@ -159,6 +159,11 @@ impl Client {
         self.run_settled(MeasureWaiting { slot }).await
     }
 
+    /// Like [`Client::waiting_in`], but counts all the jobs.
+    pub(crate) async fn backlog_in(&self, slot: Slot) -> Result<Option<WaitingJobs>, Error> {
+        Ok(self.run_settled((PrepareRepair, MeasureBacklog { slot })).await?.1)
+    }
+
     /// Returns the time on the database clock, which determines when jobs are due.
     ///
     /// # Errors
@@ -280,7 +285,8 @@ impl Client {
 
     /// Prunes the given slot of a ring, or its oldest sealed slot. Incorrect counters for the slot
     /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
-    /// first moved to dead-letter storage.
+    /// first moved to dead-letter storage. A slot with waiting jobs stays unless the ring has no free
+    /// slot; the jobs are then moved to the open slot, in order.
     ///
     /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
     /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
@@ -304,8 +310,8 @@ impl Client {
         own: Duration,
         takes_waiting: bool,
     ) -> Result<PruneReport, Error> {
-        let prune = prune_of(ring, Some(slot), own).with_stored_retention();
-        self.run_prune(if takes_waiting { prune.with_waiting().with_receipts() } else { prune })
+        let prune = Prune::slot(ring, slot, Floor::new(own.into())).with_stored_retention();
+        self.run_prune(if takes_waiting { prune.with_backlog().with_receipts() } else { prune })
             .await
     }
 
@@ -563,8 +569,9 @@ fn log_corrected(miscounts: &[Miscount]) {
 
 fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
     let floor = Floor::new(failed_retention.into());
-    match slot {
+    let prune = match slot {
         Some(slot) => Prune::slot(ring, slot, floor),
         None => Prune::oldest(ring, floor),
-    }
+    };
+    prune.with_backlog_if_full()
 }

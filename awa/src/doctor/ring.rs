@@ -34,6 +34,8 @@ pub(super) struct Attempt {
 
 /// The free slots are few if they are no more than one in this many. With more of them, all others may well hold jobs that run for long.
 const FEW: usize = 4;
+/// The free slots that maintenance keeps ready.
+const RESERVE: usize = 2;
 /// A ring is reported if it will be full within this time.
 const SOON: Duration = Duration::from_secs(24 * 3600);
 /// A ring that will be full within this time is urgent.
@@ -53,7 +55,10 @@ pub(super) fn judge(scene: &Scene<'_>, slots: &[Slot], attempts: &[Attempt]) -> 
     let free = slots.iter().filter(|slot| slot.state == "pruned").count();
     let sealed: Vec<_> = slots.iter().filter(|slot| slot.state == "sealed").collect();
     let is_running = |slot: &Slot| attempts.iter().any(|attempt| attempt.slot == slot.slot);
-    let all_blocked = sealed.iter().all(|slot| slot.job.is_some() || is_running(slot));
+    // Maintenance moves waiting jobs once it needs their slots, so they are no problem before that.
+    let lacks_reserve = free < RESERVE;
+    let all_blocked =
+        sealed.iter().all(|slot| (lacks_reserve && slot.job.is_some()) || is_running(slot));
     let is_narrow = free * FEW <= slots.len();
     let left = if all_blocked && is_narrow { time_left(scene.now, slots) } else { None };
     let left = left.filter(|left| *left < SOON);
@@ -63,7 +68,7 @@ pub(super) fn judge(scene: &Scene<'_>, slots: &[Slot], attempts: &[Attempt]) -> 
     let kept = Duration::from(RingPolicyConfig::COMPLETED_RETENTION_DEFAULT);
     let is_due = |slot: &&Slot| is_short || slot.sealed_us.is_some_and(|us| scene.age(us) > kept);
     let due: Vec<_> = sealed.into_iter().filter(is_due).collect();
-    found.extend(blockers(scene, &due, attempts));
+    found.extend(blockers(scene, &due, attempts, lacks_reserve));
     found
 }
 
@@ -146,7 +151,12 @@ fn fullness(
 }
 
 /// A finding for each thing that keeps some of these slots from being emptied.
-fn blockers(scene: &Scene<'_>, due: &[&Slot], attempts: &[Attempt]) -> Vec<Finding> {
+fn blockers(
+    scene: &Scene<'_>,
+    due: &[&Slot],
+    attempts: &[Attempt],
+    lacks_reserve: bool,
+) -> Vec<Finding> {
     let mut by_blocker: BTreeMap<Blocker, (Vec<i32>, i64, i64)> = BTreeMap::new();
     let mut note = |blocker, slot, job, since_us| {
         let entry = by_blocker.entry(blocker).or_insert((Vec::new(), job, since_us));
@@ -156,7 +166,9 @@ fn blockers(scene: &Scene<'_>, due: &[&Slot], attempts: &[Attempt]) -> Vec<Findi
         }
     };
     for slot in due {
-        if let (Some(queue), Some(job), Some(us)) = (&slot.queue, slot.job, slot.due_us) {
+        if let (Some(queue), Some(job), Some(us)) = (&slot.queue, slot.job, slot.due_us)
+            && lacks_reserve
+        {
             note(Blocker::Waiting(queue.clone()), slot.slot, job, us);
         }
         for attempt in attempts.iter().filter(|attempt| attempt.slot == slot.slot) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::core::ops::PruneOutcome;
-use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingReport};
+use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingPolicy, RingReport};
 use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
 use awa_driver::{Error, LockHolder, Sql};
 
@@ -20,7 +20,7 @@ pub(super) type Blockers = BTreeMap<Slot, LockHolder>;
 pub(super) enum Waiting {
     /// Waiting jobs keep the slot from being pruned.
     Stay,
-    /// Waiting jobs, or open receipts in the claim ring, move to the open slot if they are few.
+    /// Waiting jobs, or open receipts in the claim ring, move to the open slot.
     GoAlong,
 }
 
@@ -72,8 +72,14 @@ impl Shared {
         let own = self.maintenance.retention_of(ring);
         let prune =
             self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
-        let mut is_pruned = false;
-        let blocked = match operate("prune a slot", prune).await {
+        let (pruned, mut is_pruned) = (operate("prune a slot", prune).await, false);
+        if waiting == Waiting::GoAlong
+            && may_have_left_copies(&pruned)
+            && let Some(policy) = self.policies().get_mut(&ring)
+        {
+            policy.handle_aborted_move(segment);
+        }
+        let blocked = match pruned {
             Ok(PruneReport { yielded_to: Some(reader), .. }) => {
                 self.yielded(ring, segment, &reader, now);
                 return Ok(Tried::Yielded);
@@ -90,15 +96,7 @@ impl Shared {
                 }
                 self.blocked_by(ring, &outcome, waiting).await?
             }
-            // A prune that loses its connection counts as failed, too: a pooler's time limit can end
-            // every try, and each may leave dead rows (H74).
-            Err(error)
-                if (error.is_connection() && !error.is_connection_lost())
-                    || error.is_not_leading()
-                    || error.as_refusal().is_some() =>
-            {
-                return Err(error);
-            }
+            Err(error) if has_not_begun(&error) => return Err(error),
             // Any other error concerns this slot only, and other slots go on (H31): a duplicate
             // key, books that don't balance, a page that can't be read.
             Err(error) => {
@@ -107,7 +105,32 @@ impl Shared {
             }
         };
         self.report(ring, segment, blocked, now);
+        if let Err(error) = self.measure_backlog(ring, segment, now).await {
+            self.client.log_failed("measuring a slot's backlog", &error);
+        }
         Ok(if is_pruned { Tried::Pruned } else { Tried::Skipped })
+    }
+
+    /// Counts all waiting jobs of a blocked slot, if the policy needs that to decide about a move.
+    async fn measure_backlog(
+        &self,
+        ring: Ring,
+        segment: Segment,
+        now: Instant,
+    ) -> Result<(), Error> {
+        let is_wanted =
+            self.policies().get(&ring).is_some_and(|policy| policy.wants_backlog(segment, now));
+        if is_wanted
+            && let Some(jobs) = self.client.backlog_in(segment.slot).await?
+            && let Some(policy) = self.policies().get_mut(&ring)
+        {
+            policy.handle_backlog(segment, &jobs, now);
+        }
+        Ok(())
+    }
+
+    fn policies(&self) -> MutexGuard<'_, BTreeMap<Ring, RingPolicy>> {
+        self.policies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn blockers(&self) -> MutexGuard<'_, Blockers> {
@@ -129,7 +152,7 @@ impl Shared {
 
     /// Tells the ring's policy how a try ended.
     fn report(&self, ring: Ring, segment: Segment, blocked: Option<BlockedReason>, now: Instant) {
-        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.policies();
         match (policies.get_mut(&ring), blocked) {
             (Some(policy), Some(reason)) => policy.handle_blocked(segment, reason, now),
             (Some(policy), None) => policy.handle_pruned(segment),
@@ -139,7 +162,7 @@ impl Shared {
 
     /// Pauses the ring's prunes, and logs each new reason once.
     fn yielded(&self, ring: Ring, segment: Segment, reader: &Yield, now: Instant) {
-        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.policies();
         let policy = policies.get_mut(&ring);
         if policy.is_some_and(|policy| policy.handle_yielded(segment, reader, now)) {
             tracing::info!(%ring, %segment, cause = reader.cause(), "pruning yields to {reader}");
@@ -189,6 +212,36 @@ impl Shared {
             }
             PruneOutcome::Faulty { .. } => Some(BlockedReason::Faulty),
         })
+    }
+}
+
+/// Whether an error came before the prune's work. One that loses its connection counts as begun: a pooler's
+/// time limit can end every try, and each may leave dead rows (H74).
+fn has_not_begun(error: &Error) -> bool {
+    (error.is_connection() && !error.is_connection_lost())
+        || error.is_not_leading()
+        || error.as_refusal().is_some()
+}
+
+/// Whether a prune may have rolled back after it had copied waiting jobs.
+fn may_have_left_copies(pruned: &Result<PruneReport, Error>) -> bool {
+    match pruned {
+        // A reported yield comes before the first lock. A later one is an ordinary `Blocked`.
+        Ok(PruneReport { yielded_to: Some(_), .. }) => false,
+        Ok(PruneReport { outcome, yielded_to: None }) => match outcome {
+            PruneOutcome::SkippedActive { reason, .. } => matches!(reason, Gate::PendingReady(_)),
+            PruneOutcome::Faulty {
+                fault: Fault::PassedOver { .. } | Fault::BodyMissing { .. },
+                ..
+            } => false,
+            PruneOutcome::Blocked { .. }
+            | PruneOutcome::Retained { .. }
+            | PruneOutcome::Faulty { .. } => true,
+            PruneOutcome::Pruned { .. } | PruneOutcome::Noop | PruneOutcome::NotSealed { .. } => {
+                false
+            }
+        },
+        Err(error) => !has_not_begun(error),
     }
 }
 

@@ -5,13 +5,12 @@
 //! The ring's lock comes first and is held to the end (`R032-13`), then the slot's row, then the
 //! children (`R032-14`). Gates are probed before any lock on a child, so that a slot in use costs
 //! nobody anything, and again once writers are locked out. That result holds until COMMIT.
-//! Everything that costs in proportion to terminal rows happens while readers and claims go on (law
-//! 14); under the exclusive lock, only a few waiting jobs may be moved before TRUNCATE and COMMIT.
+//! All copying and folding happens before the exclusive lock, while readers and claims go on (law 14).
 //! COMMIT is withheld unless the survey, the rows that the carry inserted, the deltas appended with
 //! them and the fold's own scan agree.
 //!
-//! A slot with waiting jobs stays, unless the ring needs it and they are few: then they are moved
-//! ([`Prune::with_waiting`]).
+//! A slot with waiting jobs stays, unless they are moved ([`Prune::with_backlog`]). They can be claimed
+//! until the exclusive lock, so the prune commits only if the slot's evidence has not grown by then.
 //!
 //! Likewise, a claim slot with open receipts stays unless they are carried ([`Prune::with_receipts`]).
 //!
@@ -31,17 +30,17 @@ use alloc::vec::Vec;
 
 pub use explain::{ExplainPrune, Observed, PreviewPrune, PrunePreview, explain};
 pub use outcome::PruneOutcome;
-use outcome::{free, still_waiting};
+use outcome::{Unclaimed, free};
 use plan::Reported;
 pub use plan::{CarrySet, DeltaAppend, NoPlan, PruneLock, PrunePlan, RollupSplit};
 pub use request::Prune;
 use request::Victim;
 
-use super::gates::{Gates, Held, WholeRing};
-use crate::job::{TerminalSurvey, WaitingJobs};
+use super::gates::{Gates, WholeRing};
+use crate::job::TerminalSurvey;
 use crate::operation::{Ask, End, Ended, Operation, Replies, Stop, Transaction, exchange};
 use crate::reply::answers::{self, Kind};
-use crate::ring::{Ring, Slot};
+use crate::ring::Ring;
 use crate::step::Step;
 use crate::step::ask::{LockRing, SurveyTerminal};
 
@@ -52,13 +51,14 @@ impl Operation for Prune {
         let ring = self.ring;
         let (_, view, stored) =
             tx.ask((LockRing { ring }, WholeRing(ring), self.read_stored())).await?;
-        self.adopt(stored);
+        self.adopt(&view, stored);
         let victim = self.choose(&view).map_err(End::With)?;
         let blocked =
             |end: End<_>| end.refused_as(PruneOutcome::Blocked { slot: victim.segment.slot });
-        let (survey, waiting) = self.lock_and_survey(tx, victim).await.map_err(blocked)?;
-        let plan = PrunePlan::decide(&self, &view, &survey, waiting.as_ref()).map_err(end)?;
-        execute(tx, &plan).await.map_err(blocked)?;
+        let (survey, unclaimed) = self.lock_and_survey(tx, victim).await.map_err(blocked)?;
+        let waiting = unclaimed.as_ref().map(|unclaimed| &unclaimed.jobs);
+        let plan = PrunePlan::decide(&self, &view, &survey, waiting).map_err(end)?;
+        execute(tx, &plan, unclaimed.as_ref()).await.map_err(blocked)?;
         Ok(plan.into_outcome())
     }
 }
@@ -70,24 +70,34 @@ impl Prune {
         &self,
         tx: &mut impl Transaction,
         victim: Victim,
-    ) -> Ended<(TerminalSurvey, Option<WaitingJobs>), PruneOutcome> {
+    ) -> Ended<(TerminalSurvey, Option<Unclaimed>), PruneOutcome> {
         let slot = victim.segment.slot;
         let locks = self.locks(slot);
-        let usage = || (self.measure(slot), Gates(self.gates(slot)));
+        let gates = || Gates(self.gates(slot));
         match self.ring {
             Ring::Queue | Ring::DeadLetter => {
-                self.unused(slot, tx.ask((locks.slot, usage())).await?.1)?;
-                let survey = SurveyTerminal { slot, cutoff: victim.cutoff };
-                let (_, used, survey, after) =
-                    tx.ask((locks.writers, usage(), survey, self.measure(slot))).await?;
-                let waiting = self.unused(slot, used)?;
-                still_waiting(slot, waiting.as_ref(), after.flatten().as_ref())
-                    .map_err(End::With)?;
-                return Ok((survey, waiting));
+                let (_, sample, held) = tx.ask((locks.slot, self.sample(slot), gates())).await?;
+                self.may_move(slot, sample.flatten().as_ref()).map_err(End::With)?;
+                free(slot, &held).map_err(End::With)?;
+
+                let backlog = (self.count_evidence(slot), self.measure(slot));
+                let survey =
+                    (SurveyTerminal { slot, cutoff: victim.cutoff }, self.count_evidence(slot));
+                let (_, (evidence, jobs), held, (survey, recount)) =
+                    tx.ask((locks.writers, backlog, gates(), survey)).await?;
+                free(slot, &held).map_err(End::With)?;
+                let unclaimed = jobs
+                    .flatten()
+                    .zip(evidence)
+                    .map(|(jobs, evidence)| Unclaimed { jobs, evidence });
+                if let Some(unclaimed) = &unclaimed {
+                    unclaimed.check(slot, recount).map_err(End::With)?;
+                }
+                return Ok((survey, unclaimed));
             }
             Ring::Lease => {
-                self.unused(slot, tx.ask((locks.slot, usage())).await?.1)?;
-                self.unused(slot, tx.ask((locks.everyone, usage())).await?.1)?;
+                free(slot, &tx.ask((locks.slot, gates())).await?.1).map_err(End::With)?;
+                free(slot, &tx.ask((locks.everyone, gates())).await?.1).map_err(End::With)?;
             }
             Ring::Claim => {
                 let carries_to = self.takes_receipts.then_some(victim.to.slot);
@@ -96,24 +106,22 @@ impl Prune {
         }
         Ok((TerminalSurvey::default(), None))
     }
-
-    /// Ends the prune if a gate is held or too many jobs wait. Returns the waiting jobs to move.
-    fn unused(
-        &self,
-        slot: Slot,
-        (waiting, held): (Option<Option<WaitingJobs>>, Vec<Held>),
-    ) -> Ended<Option<WaitingJobs>, PruneOutcome> {
-        let waiting = waiting.flatten();
-        self.may_move(slot, waiting.as_ref()).and(free(slot, &held)).map_err(End::With)?;
-        Ok(waiting)
-    }
 }
 
-async fn execute(tx: &mut impl Transaction, plan: &PrunePlan) -> Ended<(), PruneOutcome> {
+async fn execute(
+    tx: &mut impl Transaction,
+    plan: &PrunePlan,
+    unclaimed: Option<&Unclaimed>,
+) -> Ended<(), PruneOutcome> {
     let mut flushes = plan.flushes().into_iter().peekable();
     while let Some(steps) = flushes.next() {
         let commits = flushes.peek().is_none();
-        plan.verify(&exchange(tx, Planned(steps), commits).await?).map_err(end)?;
+        let reported = exchange(tx, Planned(steps), commits).await?;
+        // First, because a concurrent claim explains different totals.
+        if let Some(unclaimed) = unclaimed {
+            unclaimed.check(plan.segment().slot, reported.evidence).map_err(End::With)?;
+        }
+        plan.verify(&reported).map_err(end)?;
     }
     Ok(())
 }
@@ -144,8 +152,8 @@ impl Ask for Planned {
             match kind {
                 Kind::Carried => all.carried = Some(replies.next::<answers::Carried>(step)?),
                 Kind::Folded => all.folded = Some(replies.next::<answers::Folded>(step)?),
-                Kind::WaitingMeasured => {
-                    all.waiting = Some(replies.next::<answers::WaitingMeasured>(step)?)
+                Kind::EvidenceCounted => {
+                    all.evidence = Some(replies.next::<answers::EvidenceCounted>(step)?)
                 }
                 Kind::WaitingCarried => {
                     all.moved = Some(replies.next::<answers::WaitingCarried>(step)?)

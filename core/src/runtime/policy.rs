@@ -10,14 +10,14 @@
 //!   need, only ripe slots are pruned.
 //! - When too few pruned slots stand ahead, the ring *needs* slots, and the oldest sealed ones that
 //!   are worth it are pruned before they are ripe. Failing that, the open slot grows beyond its
-//!   size rather than failures being rewritten over and over.
+//!   size, until the rows that it holds make a carry cheap.
 //!
 //! So a failure is carried at most `floor / carry_life` times, not counting carries that cost next
 //! to nothing beside the prune that they are part of, whatever the load.
 //!
-//! - If the ring needs slots and none can be pruned, a slot that only a few waiting jobs hold is
-//!   pruned, and they are moved to the open slot. The rule for failures holds for them, too, so
-//!   they are rewritten as rarely. In the claim ring, a slot's open receipts are carried instead.
+//! - A ring that needs slots also frees those that only waiting jobs hold, by moving the jobs to the
+//!   open slot (`policy/backlog.rs`): ripe slots before any history is dropped early, and others if
+//!   nothing else can be pruned. In the claim ring, a slot's open receipts are carried instead.
 //! - A slot that can't be pruned now is skipped and tried again after a back-off (law 7).
 //! - A carry that fails leaves its copies as dead rows in the open slot, and SQL can't see how full the disk is.
 //!   So ripe slots without a carry go first, and a slot whose tries fail waits for an operator once dead rows
@@ -27,16 +27,20 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use crate::fault::Fault;
-use crate::job::SlotLoad;
+use crate::job::{SlotLoad, WaitingJobs};
 use crate::ring::yielding::Yield;
-use crate::ring::{Ring, RingView, Segment, SlotView};
+use crate::ring::{RingView, Segment, SlotView};
 use crate::time::{Instant, Span};
 
+mod backlog;
 mod blocked;
+mod candidates;
 mod config;
 mod full;
 
+use backlog::Backlog;
 pub use blocked::{BlockedReason, BlockedSlot};
+use candidates::Candidates;
 pub use config::RingPolicyConfig;
 pub use full::FullCause;
 
@@ -74,9 +78,12 @@ pub enum RingAction {
         /// At least 1, at most as many as `slots`.
         wanted: usize,
     },
-    /// Try to prune this slot and move its waiting jobs to the open one: the ring needs it, and no
-    /// other slot can be pruned. Report it as the others; jobs that still wait are
-    /// [`BlockedReason::Active`] then. In the claim ring, carry the slot's open receipts.
+    /// Try to prune this slot and move its waiting jobs to the open one: the ring needs it. Report
+    /// it as the others; jobs that still wait are [`BlockedReason::Active`] then. In the claim ring,
+    /// carry the slot's open receipts.
+    ///
+    /// The slot has more than [`WAITING_CARRIED_MAX`](crate::limits::WAITING_CARRIED_MAX) waiting jobs
+    /// only if they were reported by [`RingPolicy::handle_backlog`].
     PruneWithWaiting {
         /// A sealed segment.
         slot: Segment,
@@ -125,13 +132,26 @@ pub struct RingPolicy {
     full_reported_at: Option<Instant>,
     /// The slot whose prune has yielded to a backup. No slot is tried before its `retry_at`.
     yielded: Option<BlockedSlot>,
+    /// Whether the ring, as last observed, needs a slot now or after its next rotation.
+    is_tight: bool,
+    /// The open segment as last observed, and the bytes that aborted moves have copied to it. The
+    /// server's statistics count dead rows, so they underestimate large jobs.
+    wasted: Option<(Segment, i64)>,
 }
 
 impl RingPolicy {
     /// A policy that has tried nothing yet.
     #[must_use]
     pub const fn new(config: RingPolicyConfig) -> Self {
-        Self { config, blocked: Vec::new(), last_open: None, full_reported_at: None, yielded: None }
+        Self {
+            config,
+            blocked: Vec::new(),
+            last_open: None,
+            full_reported_at: None,
+            yielded: None,
+            is_tight: false,
+            wasted: None,
+        }
     }
 
     /// Replaces the configuration, and keeps what is known about blocked slots.
@@ -155,23 +175,25 @@ impl RingPolicy {
         self.yielded.take_if(|yielded| !view.slots.iter().any(|slot| yielded.is_still(slot)));
         let all = self.blocked.iter_mut().chain(&mut self.yielded);
         all.for_each(|blocked| blocked.observe(view, loads));
+        self.is_tight = view.pruned_count() <= self.config.ahead(view);
+
+        self.wasted.take_if(|(segment, _)| *segment != view.current);
+        let (_, wasted) = *self.wasted.get_or_insert((view.current, 0));
 
         let open_load = load_of(loads, open);
+        let open_load = &SlotLoad { dead_bytes: open_load.dead_bytes.max(wasted), ..*open_load };
         let full_bytes = self.config.full_bytes(view);
         let is_due = self.rotation_due(view, open, open_load, full_bytes);
         if is_due && view.next_pruned().is_some() {
             (self.last_open, self.full_reported_at) = (None, None);
             return Ok(RingAction::Rotate);
         }
-        let candidates = self.candidates(view, loads);
-        if candidates.wanted > 0 {
-            let Candidates { mut slots, wanted, .. } = candidates;
-            slots.truncate(self.config.tries_max);
-            let wanted = wanted.min(slots.len());
-            return Ok(RingAction::Prune { slots, wanted });
-        }
-        if let Some(slot) = candidates.with_waiting {
-            return Ok(RingAction::PruneWithWaiting { slot });
+        let candidates = match self.yielded.as_ref().filter(|slot| slot.retry_at > view.now) {
+            Some(yielded) => Candidates::none_before(yielded.retry_at),
+            None => Candidates::find(&self.config, observed, &self.blocked, (open_load, is_due)),
+        };
+        if let Some(action) = candidates.action(&self.config) {
+            return Ok(action);
         }
         let full_at = self.full_at(view, open_load, full_bytes);
         let rotates_at = if is_due || !open_load.has_droppable {
@@ -216,13 +238,55 @@ impl RingPolicy {
     /// The segment could not be pruned; it is skipped until a back-off has passed.
     pub fn handle_blocked(&mut self, segment: Segment, reason: BlockedReason, now: Instant) {
         self.yielded = None;
+        // A larger count is only a lower bound.
+        let backlog = match &reason {
+            BlockedReason::Waiting(jobs) if jobs.are_few() => Some(Backlog::of(jobs, now)),
+            BlockedReason::Waiting(_)
+            | BlockedReason::Contended(_)
+            | BlockedReason::Active
+            | BlockedReason::Faulty => None,
+        };
         let known = self.blocked.iter_mut().find(|blocked| blocked.segment == segment);
         match known {
-            Some(blocked) => blocked.tried_again(reason, now, &self.config),
+            Some(blocked) => {
+                blocked.tried_again(reason, now, &self.config);
+                blocked.backlog = backlog.or(blocked.backlog);
+            }
             None => {
-                self.blocked.push(BlockedSlot::new(segment, reason, now, &self.config));
+                let mut blocked = BlockedSlot::new(segment, reason, now, &self.config);
+                blocked.backlog = backlog;
+                self.blocked.push(blocked);
                 self.blocked.sort_by_key(|blocked| blocked.segment.generation);
             }
+        }
+    }
+
+    /// Whether the policy needs a full count of the waiting jobs that block the segment. Report it
+    /// by [`RingPolicy::handle_backlog`].
+    #[must_use]
+    pub fn wants_backlog(&self, segment: Segment, now: Instant) -> bool {
+        let is_unknown = |blocked: &BlockedSlot| {
+            matches!(blocked.reason, BlockedReason::Waiting(_))
+                && blocked.backlog.is_none_or(|backlog| backlog.is_stale(now))
+        };
+        self.is_tight && self.blocked.iter().any(|slot| slot.segment == segment && is_unknown(slot))
+    }
+
+    /// Records what `MeasureBacklog` found in a blocked segment.
+    pub fn handle_backlog(&mut self, segment: Segment, jobs: &WaitingJobs, now: Instant) {
+        if let Some(blocked) = self.blocked.iter_mut().find(|blocked| blocked.segment == segment) {
+            blocked.backlog = Some(Backlog::of(jobs, now));
+        }
+    }
+
+    /// A move of the blocked segment's waiting jobs was rolled back, and may have copied all of them.
+    pub fn handle_aborted_move(&mut self, segment: Segment) {
+        let blocked = self.blocked.iter_mut().find(|blocked| blocked.segment == segment);
+        if let Some(BlockedSlot { backlog: Some(backlog), aborted_moves, .. }) = blocked
+            && let Some((_, wasted)) = &mut self.wasted
+        {
+            *aborted_moves = aborted_moves.saturating_add(1);
+            *wasted = wasted.saturating_add(backlog.bytes);
         }
     }
 
@@ -289,69 +353,6 @@ impl RingPolicy {
         let wait = Span::from_us(u64::try_from(half_way).unwrap_or(u64::MAX));
         view.now.after(wait.max(self.config.rotate_min_age))
     }
-
-    fn candidates(&self, view: &RingView, loads: &[SlotLoad]) -> Candidates {
-        let needed = self.config.ahead(view).saturating_sub(view.pruned_count());
-        let mut found = Candidates {
-            slots: Vec::new(),
-            wanted: 0,
-            with_waiting: None,
-            changes_at: Instant::LAST,
-        };
-        if let Some(yielded) = self.yielded.as_ref().filter(|slot| slot.retry_at > view.now) {
-            return Candidates { changes_at: yielded.retry_at, ..found };
-        }
-        let (mut light, mut heavy, mut spare) = (Vec::new(), Vec::new(), Vec::new());
-        for slot in view.sealed_oldest_first() {
-            let load = load_of(loads, &slot);
-            let blocked = self.blocked.iter().find(|blocked| blocked.segment == slot.segment());
-            if blocked.is_some_and(|blocked| blocked.awaits_operator) {
-                continue;
-            }
-            let along_at = blocked.filter(|_| needed > 0).map_or(Instant::LAST, |blocked| {
-                if view.ring == Ring::Claim && blocked.reason == BlockedReason::Active {
-                    blocked.retry_at
-                } else {
-                    self.config.waiting_go_along_at(&slot, load, &blocked.reason)
-                }
-            });
-            if along_at <= view.now {
-                found.with_waiting = found.with_waiting.or(Some(slot.segment()));
-                continue;
-            }
-            found.changes_at = found.changes_at.min(along_at);
-            let retry_at = blocked.map_or(Instant::FIRST, |blocked| blocked.retry_at);
-            let ripe_at = self.config.ripe_at(&slot, load).max(retry_at);
-            let spare_at = if needed > 0 {
-                self.config.worth_it_at(&slot, load).max(retry_at)
-            } else {
-                Instant::LAST
-            };
-            if ripe_at <= view.now {
-                let ripe = if load.carried_hint > 0 { &mut heavy } else { &mut light };
-                ripe.push(slot.segment());
-            } else if spare_at <= view.now {
-                spare.push(slot.segment());
-            } else {
-                found.changes_at = found.changes_at.min(ripe_at).min(spare_at);
-            }
-        }
-        // Besides the ripe slots, only as many as the ring needs are wanted; the others replace
-        // those that turn out to be blocked.
-        let ripe = light.len() + heavy.len();
-        found.wanted = ripe.max(needed.min(ripe + spare.len()));
-        found.slots = [light, heavy, spare].concat();
-        found
-    }
-}
-
-struct Candidates {
-    slots: Vec<Segment>,
-    wanted: usize,
-    /// The oldest slot that the ring needs and that only a few waiting jobs hold.
-    with_waiting: Option<Segment>,
-    /// When time alone makes another slot a candidate.
-    changes_at: Instant,
 }
 
 fn load_of<'a>(loads: &'a [SlotLoad], slot: &SlotView) -> &'a SlotLoad {

@@ -1,5 +1,6 @@
 //! Tests the ring policy: when it rotates, prunes, skips slots, and leaves the ring alone.
 
+mod backlogs;
 mod waiting;
 mod yielding;
 
@@ -168,7 +169,7 @@ fn failures_are_not_rewritten_for_little_gain() {
     let worth_it = at(16 * HOUR);
     assert_eq!(queue_policy().decide(&observed), Ok(RingAction::Nothing { until: worth_it }));
     // The open slot is due meanwhile: it grows, and the report says how crowded the ring is.
-    hold(&mut observed, 15, 10_000_000, 0);
+    hold(&mut observed, 15, 2_000, 0);
     observed.loads[15].bytes = 2 << 30;
     match queue_policy().decide(&observed) {
         Ok(RingAction::Full { until, report, is_alarm }) => {
@@ -182,8 +183,8 @@ fn failures_are_not_rewritten_for_little_gain() {
         }
         other => panic!("{other:?}"),
     }
-    // One of them holds enough that its carry is cheap.
-    hold(&mut observed, 7, 3_200, 100);
+    // One of them holds enough that its carry is cheap, together with the open slot.
+    hold(&mut observed, 7, 1_200, 100);
     let slots = segments(&observed, &[7]);
     assert_eq!(queue_policy().decide(&observed), Ok(RingAction::Prune { slots, wanted: 1 }));
 }

@@ -354,7 +354,7 @@ impl<S: Storage> Player<S> {
     fn carry(&mut self, waiting: bool, acts: &mut Acts) -> Said {
         let oldest = |ring| Prune::oldest(ring, Floor::new(Span::FOREVER));
         let prune = if waiting {
-            oldest(Ring::Queue).with_waiting()
+            oldest(Ring::Queue).with_backlog()
         } else {
             oldest(Ring::Claim).with_receipts()
         };

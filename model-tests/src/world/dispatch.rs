@@ -18,6 +18,8 @@ impl World {
             Step::Probe { gate } => self.probe(s, *gate),
             Step::CountClaims { slot } => self.count_claims(s, *slot),
             Step::MeasureWaiting { slot } => self.measure_waiting(s, *slot),
+            Step::MeasureBacklog { slot } => self.measure_backlog(s, *slot, usize::MAX),
+            Step::CountEvidence { slot } => self.count_evidence(s, *slot),
             Step::SurveyTerminal { slot, cutoff } => self.survey(s, *slot, *cutoff),
             Step::CarryForward { from, to, cutoff } => self.carry(s, *from, *to, *cutoff),
             Step::MoveCompleted { from, limit } => self.move_completed(s, *from, *limit),

@@ -216,6 +216,8 @@ mutations! {
     NewLimitsCleared,
     /// A claim parks jobs without excluding deactivation.
     ParkedWithoutActivation,
+    /// A prune doesn't notice that a job which it has copied is claimed.
+    EvidenceUncounted,
 }
 
 impl Mutation {

@@ -187,15 +187,33 @@ impl World {
         Ok(Reply::ClaimsCounted { claims: claims as i64 })
     }
 
-    /// Measures waiting jobs. In the World a character is a byte, stored or not.
+    pub(crate) fn count_evidence(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+        self.hold(s, &[Rel::Evidence], slot, Mode::AccessShare)?;
+        let view = self.view(s);
+        let rows = match self.mutation {
+            Mutation::EvidenceUncounted => 0,
+            _ => self.tables.evidence.seen(&view).filter(|e| e.at.slot == slot).count(),
+        };
+        Ok(Reply::EvidenceCounted { rows: rows as i64 })
+    }
+
     pub(crate) fn measure_waiting(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+        self.measure_backlog(s, slot, (limits::WAITING_CARRIED_MAX + 1) as usize)
+    }
+
+    /// Measures up to `counted` waiting jobs. In the World a character is a byte, stored or not.
+    pub(crate) fn measure_backlog(
+        &mut self,
+        s: SessionId,
+        slot: Slot,
+        counted: usize,
+    ) -> Done<Reply> {
         self.hold(s, &[Rel::Ready, Rel::Evidence], slot, Mode::AccessShare)?;
         let view = self.view(s);
         let rows = self.pending(&view, slot);
         let oldest = rows.iter().min_by_key(|r| r.seq);
         let queue = |lane| self.tables.lanes.seen(&view).find(|l| l.lane == lane);
         let bytes = |r: &&Ready| r.body.args.len() + r.body.payload.as_ref().map_or(0, String::len);
-        let counted = (limits::WAITING_CARRIED_MAX + 1) as usize;
         Ok(Reply::WaitingMeasured(oldest.map(|oldest| WaitingJobs {
             jobs: rows.len().min(counted) as i64,
             bytes: rows.iter().take(counted).map(bytes).sum::<usize>() as i64,

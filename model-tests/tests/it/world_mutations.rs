@@ -373,6 +373,18 @@ fn taken_along(w: &mut World) -> Verdict {
     checked(w).or_else(out_of_order).or_else(|| left_behind(&jobs, 2))
 }
 
+/// A job is claimed after a prune has copied it.
+fn claimed_after_its_copy(w: &mut World) -> Verdict {
+    enqueue(w, 1);
+    rotate(w, Ring::Queue);
+    let mut d = Driving::new(B, Prune::oldest(Ring::Queue, floor(60)).with_backlog());
+    until(w, &mut d, "Exclude");
+    let jobs = claim_all(w);
+    assert_eq!(complete(w, &jobs), 1);
+    finish(w, &mut d).unwrap();
+    (!claim_all(w).is_empty()).then(|| "RunsTwice".to_owned()).or_else(|| checked(w))
+}
+
 fn left_behind(jobs: &[awa_core::ClaimedJob], due: usize) -> Verdict {
     (jobs.len() != due).then(|| "LeftBehind".to_owned())
 }
@@ -426,6 +438,7 @@ const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::FoldsFailedAsOther, past_the_floor, &["WrongCount"]),
     (Mutation::WaitingGoesBehind, taken_along, &["OutOfOrder"]),
     (Mutation::WaitingLeftBehind, taken_along, &[invariant::CONSERVATION]),
+    (Mutation::EvidenceUncounted, claimed_after_its_copy, &["RunsTwice"]),
     (Mutation::CarryForgetsArgs, carried_whole, &["BodyChanged"]),
     (Mutation::CommitUnfenced, commit::rescued_meanwhile, &[invariant::CLOSED_ONCE]),
     (Mutation::AttemptLockForgotten, commit::committed_twice, &[invariant::CLOSED_ONCE]),

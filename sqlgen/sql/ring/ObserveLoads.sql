@@ -11,7 +11,7 @@
 --
 -- If an index begins with the slot, ORDER BY keeps a probe from gathering all its rows first.
 --
--- dead_bytes: the child table's size times its share of dead rows, by the server's statistics. Rows
+-- dead_bytes: for ready rows and history, the child table's size times its share of dead rows, by the server's statistics. Rows
 -- of an insert that was rolled back count as dead, and TRUNCATE resets the count to 0.
 --
 -- $1 timestamptz: the cutoff, NULL when the floor is off.
@@ -34,7 +34,7 @@ select s.slot, size.bytes,
           limit 1), false) as has_droppable,
        (coalesce(compact.n, 0) + coalesce(facts.other, 0))::bigint as droppable_hint,
        coalesce(facts.failed, 0)::bigint as carried_hint,
-       coalesce(trunc(size.done_bytes * size.dead / nullif(size.dead + size.live, 0)), 0)::bigint as dead_bytes,
+       size.dead_bytes,
        greatest(compact.newest, late.newest) as newest_fact_at
   from {schema}.queue_ring_slots s
  cross join lateral (
@@ -52,9 +52,9 @@ select s.slot, size.bytes,
    select sum(pg_total_relation_size(c.child))::bigint as bytes,
           coalesce(max(pg_relation_size(c.child)) filter (where c.name = 'done_entries'), 0)
             / current_setting('block_size')::bigint as done_blocks,
-          max(pg_total_relation_size(c.child)) filter (where c.name = 'done_entries')::numeric as done_bytes,
-          max(pg_stat_get_dead_tuples(c.child)) filter (where c.name = 'done_entries') as dead,
-          max(pg_stat_get_live_tuples(c.child)) filter (where c.name = 'done_entries') as live
+          coalesce(sum(trunc(pg_total_relation_size(c.child)::numeric * pg_stat_get_dead_tuples(c.child)
+                             / nullif(pg_stat_get_dead_tuples(c.child) + pg_stat_get_live_tuples(c.child), 0)))
+                     filter (where c.name in ('ready_entries', 'done_entries')), 0)::bigint as dead_bytes
      from (select t.name, to_regclass(format('%I.%I', {schema_name}, t.name || '_' || s.slot)) as child
              from (values {tables}) as t (name)) as c) as size
  cross join lateral (

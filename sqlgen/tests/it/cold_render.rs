@@ -49,6 +49,8 @@ fn prune_steps() -> Vec<Step> {
         Step::FenceOpenReceipts { slot },
         Step::CarryReceipts { from: slot, to: Slot(4), receipts: vec![awa_core::ReceiptId(4097)] },
         Step::MeasureWaiting { slot },
+        Step::MeasureBacklog { slot },
+        Step::CountEvidence { slot },
         Step::ExcludeWriters { slot, timeout_ms: 50 },
         Step::SurveyTerminal { slot, cutoff: Some(cutoff) },
         Step::CarryForward { from: slot, to: segment(4), cutoff },

@@ -42,7 +42,7 @@ fn a_prune_plan_and_its_sql_are_as_approved() {
         .with(3, JobState::Failed, Span::ZERO)
         .with(2, JobState::Failed, Span::from_secs(100 * 3600))
         .with(4, JobState::Available, Span::ZERO);
-    let prune = Prune::oldest(Ring::Queue, Floor::DEFAULT).with_waiting().with_stored_retention();
+    let prune = Prune::oldest(Ring::Queue, Floor::DEFAULT).with_backlog().with_stored_retention();
     let plan =
         PrunePlan::decide(&prune, slot.ring(), &slot.survey(), slot.waiting().as_ref()).unwrap();
     let sql = awa_sqlgen::render_plan(&plan, &SchemaName::new("awa").unwrap());

@@ -12,13 +12,14 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
     let first = bench.enqueue(1).await[0];
     bench.client.rotate(Ring::Queue).await.unwrap();
     bench.enqueue(1).await;
-    for _ in 0..10 {
+    for _ in 0..13 {
         assert!(findings(&bench.client, Problem::SlotBlocked).await.is_empty(), "there is room");
+        assert!(findings(&bench.client, Problem::RingFull).await.is_empty(), "jobs can be moved");
         bench.client.rotate(Ring::Queue).await.unwrap();
         bench.enqueue(1).await;
     }
     let found = finding(&bench.client, Problem::RingFull).await;
-    let end = "4 of its 16 slots are free, and none of the others can be pruned.";
+    let end = "1 of its 16 slots are free, and none of the others can be pruned.";
     reads(&found, Severity::Urgent, "The job ring will be full in about ", end);
 
     while bench.number("select count(*) from S.queue_ring_slots where state = 'pruned'").await > 0 {

@@ -1,5 +1,5 @@
-//! Jobs of a queue that nobody works wait in each sealed slot of a full ring. A few go along to the
-//! open slot; many hold the ring, and the log says so.
+//! Jobs of a queue that nobody works wait in each sealed slot of a full ring. Prunes move them to the
+//! open slot; while they can't, the log says so.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -24,6 +24,8 @@ use crate::common::{Bench, WAIT_MAX, job};
 
 /// The sealed slots of a full ring.
 const SEALED: usize = 15;
+/// Waiting jobs that take more than half of a slot.
+const BACKLOG: usize = 3_000;
 
 /// Keeps the messages of warnings and errors.
 struct Warnings(watch::Sender<Vec<String>>);
@@ -77,6 +79,13 @@ async fn full_ring(bench: &Bench, waiting: usize, ended: usize) -> JobId {
     oldest.unwrap()
 }
 
+/// Makes a full ring whose slots were just sealed, and consist mostly of the waiting jobs of `idle`.
+async fn ring_full_of_waiting_jobs(bench: &Bench) -> JobId {
+    let oldest = full_ring(bench, BACKLOG, 1).await;
+    bench.execute("update S.queue_ring_slots set sealed_at = now() where state = 'sealed'").await;
+    oldest
+}
+
 /// Maintenance whose completed history may go at once.
 async fn service(bench: &Bench) -> MaintenanceService {
     let (failed_retention, completed_retention) = (Duration::from_secs(3600), Duration::ZERO);
@@ -85,14 +94,14 @@ async fn service(bench: &Bench) -> MaintenanceService {
     MaintenanceService::start(bench.another_client().await, maintenance)
 }
 
-/// H90: in each slot wait more jobs of a queue without workers than a prune would take along. The
-/// ring can't go on, and the log says which queue it is, since when its oldest job waits, what it
-/// keeps, and what to do; the figures say the same.
+/// H90: each slot consists mostly of waiting jobs, so that a move is not worth it yet. The log says
+/// which queue it is, since when its oldest job waits, what it keeps, and what to do; the figures
+/// say the same.
 #[tokio::test]
 async fn a_ring_that_waiting_jobs_fill_says_so() {
     let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
-    let oldest = full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
+    let oldest = ring_full_of_waiting_jobs(&bench).await;
     let service = service(&bench).await;
     let full = |lines: &Vec<String>| lines.iter().any(|line| line.contains("the ring is full"));
     let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(full)).await.unwrap().unwrap().clone();
@@ -158,7 +167,7 @@ async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
 async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
     let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
-    full_ring(&bench, WAITING_CARRIED_MAX as usize + 1, 1).await;
+    ring_full_of_waiting_jobs(&bench).await;
     bench.execute("delete from S.queue_lanes where queue = 'idle'").await;
     let service = service(&bench).await;
     let unreachable = |lines: &Vec<String>| lines.iter().any(|l| l.contains("no queue has"));
@@ -230,6 +239,96 @@ async fn a_waiting_job_in_each_slot_does_not_stop_the_ring() {
     assert_eq!(claim(&bench.client, lane, window, 100).await.0, [0; 0]);
 }
 
+/// The ids of the jobs of `idle`, in the order in which they were enqueued.
+async fn idle_jobs(bench: &Bench) -> Vec<i64> {
+    let lane = idle_lane(bench).await.0;
+    let ids = format!(
+        "select job_id::text from S.ready_entries r where lane_id = {lane} order by r.job_id"
+    );
+    bench.texts(&ids).await.iter().map(|id| id.parse().unwrap()).collect()
+}
+
+/// Claims all jobs of a lane.
+async fn drain(client: &Client, lane: LaneId, mut window: Window) -> Vec<i64> {
+    let mut all = Vec::new();
+    loop {
+        let (jobs, next) = claim(client, lane, window, 1_000).await;
+        if jobs.is_empty() {
+            return all;
+        }
+        all.extend(jobs);
+        window = next;
+    }
+}
+
+/// H90: maintenance frees slots from the backlog of a paused queue and of a slow one, whose running
+/// job pins only its own slot. The jobs then run once and in order.
+#[tokio::test]
+async fn a_backlog_does_not_stop_the_ring() {
+    for is_paused in [true, false] {
+        let bench = Bench::new().await;
+        full_ring(&bench, 1_200, 3).await;
+        let (lane, jobs) = (idle_lane(&bench).await, idle_jobs(&bench).await);
+        let (mut claimed, mut window) = (Vec::new(), Window::default());
+        if is_paused {
+            bench.client.pause(Some("idle"), "test", "outage", None).await.unwrap();
+        } else {
+            (claimed, window) = claim(&bench.client, lane, window, 1).await;
+        }
+        let service = service(&bench).await;
+        let has_reserve = |stats: &awa::MaintenanceStats| {
+            let ahead = stats.rings.get(&Ring::Queue).map(|ring| ring.pruned_ahead);
+            stats.rotated > 0 && ahead >= Some(2)
+        };
+        assert!(until(&service, has_reserve).await.carried_waiting_jobs >= 3 * 1_200);
+        service.shutdown().await;
+        let counts = bench.client.counts("idle").await.unwrap();
+        assert_eq!(counts.available as usize, jobs.len() - claimed.len());
+
+        bench.client.resume(Some("idle")).await.unwrap();
+        claimed.extend(drain(&bench.client, lane, window).await);
+        assert!(claimed == jobs, "{} of {} jobs, or in another order", claimed.len(), jobs.len());
+    }
+}
+
+/// H90: jobs that manual prunes have moved several times keep their ids and their order.
+#[tokio::test]
+async fn manual_prunes_turn_a_ring_that_is_full_of_waiting_jobs() {
+    let bench = Bench::new().await;
+    full_ring(&bench, 2, 1).await;
+    let jobs = idle_jobs(&bench).await;
+    for _ in 0..2 * SEALED + 2 {
+        let plan = bench.client.preview_prune(Ring::Queue, None, None).await.unwrap().plan.unwrap();
+        let outcome = bench.client.prune_expired(Ring::Queue, None).await.unwrap();
+        let PruneOutcome::Pruned { carried_waiting, .. } = outcome else { panic!("{outcome}") };
+        assert!(carried_waiting > 0 && carried_waiting == plan.waiting(), "{outcome}\n{plan}");
+        bench.client.rotate(Ring::Queue).await.unwrap();
+    }
+    assert_eq!(bench.client.counts("q").await.unwrap().pruned_other, SEALED as i64 + 1);
+    assert_eq!(drain(&bench.client, idle_lane(&bench).await, Window::default()).await, jobs);
+}
+
+/// H90: a copy doesn't block claims. A job that is claimed after its copy rolls the prune back, and runs once.
+#[tokio::test]
+async fn a_claim_during_a_move_undoes_it() {
+    let bench = Bench::new().await;
+    full_ring(&bench, 2, 1).await;
+    let (lane, jobs) = (idle_lane(&bench).await, idle_jobs(&bench).await);
+    let prune = Prune::oldest(Ring::Queue, Floor::DEFAULT).with_backlog();
+    let mut pruning = Stepwise::begin(&bench, prune).await;
+    pruning.until("Exclude").await;
+    let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;
+    let outcome = pruning.finish().await.unwrap().unwrap();
+    assert!(matches!(outcome, PruneOutcome::SkippedActive { .. }), "{outcome}");
+    assert_eq!([first, drain(&bench.client, lane, window).await].concat(), jobs);
+
+    let wasted = async || {
+        let (_, loads) = bench.client.measure_ring(Ring::Queue, Duration::ZERO).await.unwrap();
+        loads[SEALED].dead_bytes > 0
+    };
+    common::wait::until("the budget counts the dead copies", wasted).await;
+}
+
 /// H90: a claim and a poll begin while a prune has copied a waiting job and not committed. They
 /// wait for it, and find the job once. The same where its backend dies.
 #[tokio::test]
@@ -239,7 +338,7 @@ async fn those_that_look_meanwhile_find_the_job_once() {
         full_ring(&bench, 1, 1).await;
         let lane = idle_lane(&bench).await;
         let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;
-        let prune = Prune::slot(Ring::Queue, awa::engine::Slot(1), Floor::DEFAULT).with_waiting();
+        let prune = Prune::slot(Ring::Queue, awa::engine::Slot(1), Floor::DEFAULT).with_backlog();
         let mut pruning = Stepwise::begin(&bench, prune).await;
         pruning.until("Truncate").await;
         let (claimer, poller) = (bench.another_client().await, bench.another_client().await);

@@ -202,7 +202,7 @@ async fn work_in_schemas(names: &[&str]) {
         bench.fill_ring().await;
         bench.client.prune_oldest(std::time::Duration::ZERO).await.unwrap();
         let counts = bench.client.counts("q").await.unwrap();
-        assert_eq!((counts.total(), counts.available, counts.cancelled), (4, 1, 1), "{i}: {name}");
+        assert_eq!((counts.total(), counts.available, counts.cancelled), (4, 1, 0), "{i}: {name}");
     }
 }
 

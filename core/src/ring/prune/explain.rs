@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::plan::PrunePlan;
 use super::request::Prune;
-use crate::job::TerminalSurvey;
+use crate::job::{TerminalSurvey, WaitingJobs};
 use crate::operation::walk::walk;
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::reply::Reply;
@@ -30,9 +30,13 @@ pub struct Observed {
 /// answers. One step a line, a line for each flush, the outcome last.
 #[must_use]
 pub fn explain(prune: Prune, seen: &Observed) -> String {
+    explain_moving(prune, seen, None)
+}
+
+fn explain_moving(prune: Prune, seen: &Observed, waiting: Option<&WaitingJobs>) -> String {
     walk(
         prune,
-        |step| seen.answer(step),
+        |step| seen.answer(step, waiting),
         |ended| match ended {
             Ok(outcome) => outcome.to_string(),
             Err(refusal) => refusal.to_string(),
@@ -43,7 +47,7 @@ pub fn explain(prune: Prune, seen: &Observed) -> String {
 impl Observed {
     /// Answers a step of a prune as a database would that stays as it was seen. Any other step gets
     /// `Locked`, which no operation takes for anything but a lock.
-    fn answer(&self, step: &Step) -> Reply {
+    fn answer(&self, step: &Step, waiting: Option<&WaitingJobs>) -> Reply {
         let found = &self.survey;
         if let Step::ObserveRing { .. } = step {
             Reply::RingObserved(self.view.clone())
@@ -56,8 +60,13 @@ impl Observed {
             Reply::Surveyed(found.clone())
         } else if let Step::CarryForward { .. } = step {
             Reply::Carried { rows: found.carried, deltas: found.carried }
-        } else if let Step::MeasureWaiting { .. } = step {
-            Reply::WaitingMeasured(None)
+        } else if let Step::MeasureWaiting { .. } | Step::MeasureBacklog { .. } = step {
+            Reply::WaitingMeasured(waiting.cloned())
+        } else if let Step::CountEvidence { .. } = step {
+            Reply::EvidenceCounted { rows: 0 }
+        } else if let Step::CarryWaiting { .. } = step {
+            let rows = waiting.map_or(0, |waiting| waiting.jobs);
+            Reply::WaitingCarried { rows, passed_over: None }
         } else if let Step::FoldRollup { .. } = step {
             let other = found.other.saturating_add(found.compact);
             Reply::Folded { other, failed: found.failed }
@@ -102,7 +111,7 @@ pub struct PreviewPrune {
     prune: Prune,
 }
 
-/// What a prune would do now. It leaves out the moves of waiting jobs and of open receipts.
+/// What a prune would do now. It leaves out the carry of open receipts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct PrunePreview {
@@ -130,16 +139,18 @@ impl Operation for PreviewPrune {
 
 async fn preview(mut prune: Prune, tx: &mut impl Transaction) -> Result<PrunePreview, Stop> {
     let (view, stored) = tx.ask((WholeRing(prune.ring), prune.read_stored())).await?;
-    prune.adopt(stored);
-    let (held, survey) = match prune.choose(&view) {
+    prune.adopt(&view, stored);
+    let (waiting, held, survey) = match prune.choose(&view) {
         Ok(victim) => {
             let (slot, cutoff) = (victim.segment.slot, victim.cutoff);
             let survey = prune.has_history().then_some(SurveyTerminal { slot, cutoff });
-            tx.last((Gates(prune.gates(slot)), survey)).await?
+            tx.last((prune.measure(slot), Gates(prune.gates(slot)), survey)).await?
         }
-        Err(_outcome) => (Vec::new(), None),
+        Err(_outcome) => (None, Vec::new(), None),
     };
-    let survey = survey.unwrap_or_default();
-    let plan = PrunePlan::decide(&prune, &view, &survey, None).ok().filter(|_| held.is_empty());
-    Ok(PrunePreview { plan, steps: explain(prune, &Observed { view, held, survey }) })
+    let (waiting, survey) = (waiting.flatten(), survey.unwrap_or_default());
+    let plan = PrunePlan::decide(&prune, &view, &survey, waiting.as_ref());
+    let plan = plan.ok().filter(|_| held.is_empty());
+    let steps = explain_moving(prune, &Observed { view, held, survey }, waiting.as_ref());
+    Ok(PrunePreview { plan, steps })
 }

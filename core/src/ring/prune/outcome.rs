@@ -128,17 +128,19 @@ pub(super) fn free(slot: Slot, held: &[(Gate, i64)]) -> Result<(), PruneOutcome>
     }
 }
 
-/// Fails if waiting jobs were claimed between two measurements. Some may have succeeded since, and
-/// the survey and the fold can't both have counted them.
-pub(super) fn still_waiting(
-    slot: Slot,
-    before: Option<&WaitingJobs>,
-    now: Option<&WaitingJobs>,
-) -> Result<(), PruneOutcome> {
-    match before {
-        Some(before) if now.is_none_or(|now| now.jobs != before.jobs) => {
-            Err(held_by_waiting(slot, before.position.0))
+/// A slot's waiting jobs, and the number of its rows of evidence just before they were measured.
+pub(super) struct Unclaimed {
+    pub(super) jobs: WaitingJobs,
+    pub(super) evidence: i64,
+}
+
+impl Unclaimed {
+    /// Fails if a job of the slot has been claimed since. Its copy would run again, and the survey
+    /// and the fold may have missed its outcome.
+    pub(super) fn check(&self, slot: Slot, evidence: Option<i64>) -> Result<(), PruneOutcome> {
+        match evidence {
+            Some(rows) if rows != self.evidence => Err(held_by_waiting(slot, self.jobs.position.0)),
+            Some(_) | None => Ok(()),
         }
-        Some(_) | None => Ok(()),
     }
 }

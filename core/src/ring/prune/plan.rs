@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::outcome::{PruneOutcome, held_by_waiting, still_waiting};
+use super::outcome::{PruneOutcome, held_by_waiting};
 use super::request::{Prune, Victim};
 use crate::damage::Miscount;
 use crate::fault::Fault;
@@ -17,7 +17,7 @@ use crate::ring::{Ring, RingView, Segment, Slot};
 use crate::rules::Cutoff;
 use crate::step::Step;
 use crate::step::ask::{
-    CarryForward, CarryWaiting, FoldRollup, LockRing, MarkPruned, MeasureWaiting, ReadRetention,
+    CarryForward, CarryWaiting, CountEvidence, FoldRollup, LockRing, MarkPruned, ReadRetention,
     Truncate,
 };
 
@@ -98,7 +98,7 @@ pub(super) struct Reported {
     pub(super) carried: Option<(i64, i64)>,
     /// Completed or cancelled jobs, and failed jobs.
     pub(super) folded: Option<(i64, i64)>,
-    pub(super) waiting: Option<Option<WaitingJobs>>,
+    pub(super) evidence: Option<i64>,
     /// The waiting jobs moved, and the position of a job that prevented the move.
     pub(super) moved: Option<(i64, Option<i64>)>,
     pub(super) retention: Option<StoredRetention>,
@@ -117,6 +117,8 @@ impl PrunePlan {
         survey: &TerminalSurvey,
         waiting: Option<&WaitingJobs>,
     ) -> Result<Self, NoPlan> {
+        let mut prune = prune.clone();
+        prune.adopt(ring, None);
         let victim = prune.choose(ring)?;
         let slot = victim.segment.slot;
         prune.may_move(slot, waiting)?;
@@ -136,7 +138,7 @@ impl PrunePlan {
         let carry =
             victim.cutoff.map(|cutoff| CarrySet { cutoff, from: slot, to: victim.to, rows });
         Ok(Self {
-            prune: prune.clone(),
+            prune,
             victim,
             carry: carry.filter(|_| rows > 0),
             rollup: RollupSplit { completed, failed: survey.failed },
@@ -215,16 +217,17 @@ impl PrunePlan {
                 to,
                 cutoff,
             });
-            flushes.push(steps((carry, FoldRollup { slot, cutoff }, self.prune.measure(slot))));
+            // Claims go on until the exclusive lock. The last recount finds them all; the others
+            // avoid a futile copy, and explain totals that differ from the plan.
+            let recount = || self.waiting.as_ref().map(|_| CountEvidence { slot });
+            flushes.push(steps((carry, FoldRollup { slot, cutoff }, recount())));
+            if self.waiting.is_some() {
+                flushes.push(steps((CarryWaiting { from: slot, to }, recount())));
+            }
             if self.prune.uses_stored && self.expired() > 0 {
                 flushes.push(steps((locks.retention, ReadRetention)));
             }
-            // Only a claim of a waiting job can have opened a receipt since the gates passed.
-            let measure = self.waiting.as_ref().map(|_| MeasureWaiting { slot });
-            flushes.push(steps((locks.everyone, measure)));
-            if self.waiting.is_some() {
-                flushes.push(steps(CarryWaiting { from: slot, to }));
-            }
+            flushes.push(steps((locks.everyone, recount())));
         }
         flushes.push(steps((Truncate { ring, slot }, MarkPruned { ring, slot })));
         flushes
@@ -245,10 +248,6 @@ impl PrunePlan {
     /// Compares the replies to one flush with the plan.
     pub(super) fn verify(&self, reported: &Reported) -> Result<(), NoPlan> {
         let (slot, floor) = (self.segment().slot, self.prune.floor);
-        // First, because a concurrent claim explains different totals.
-        if let Some(now) = &reported.waiting {
-            still_waiting(slot, self.waiting.as_ref(), now.as_ref())?;
-        }
         if let Some((rows, deltas)) = reported.carried {
             balance("rows carried, of those surveyed", self.carried(), rows)?;
             let planned = self.deltas().map_or(0, |deltas| deltas.failed);

@@ -12,7 +12,8 @@ use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
 use crate::rules::{Cutoff, Floor};
 use crate::step::Gate;
 use crate::step::ask::{
-    Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureWaiting, ReadRetention,
+    CountEvidence, Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureBacklog,
+    MeasureWaiting, ReadRetention,
 };
 
 /// The default wait for an exclusive lock; never zero, which PostgreSQL takes for "for ever".
@@ -25,9 +26,19 @@ pub struct Prune {
     slot: Option<Slot>,
     pub(super) floor: Floor,
     timeout_ms: NonZeroU32,
-    takes_waiting: bool,
+    moves: Moves,
     pub(super) takes_receipts: bool,
     pub(super) uses_stored: bool,
+}
+
+/// Which waiting jobs a prune moves to the open segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Moves {
+    None,
+    Few,
+    All,
+    /// Becomes `All` once the ring is found to have no free slot.
+    AllIfFull,
 }
 
 /// The slot to prune, and the state of the ring when its lock was taken.
@@ -52,8 +63,8 @@ impl Prune {
     #[must_use]
     pub const fn oldest(ring: Ring, floor: Floor) -> Self {
         let timeout_ms = LOCK_TIMEOUT_DEFAULT;
-        let (takes_waiting, takes_receipts, uses_stored) = (false, false, false);
-        Self { ring, slot: None, floor, timeout_ms, takes_waiting, takes_receipts, uses_stored }
+        let (moves, takes_receipts, uses_stored) = (Moves::None, false, false);
+        Self { ring, slot: None, floor, timeout_ms, moves, takes_receipts, uses_stored }
     }
 
     /// Prunes `slot`, for when the oldest one is held (law 7).
@@ -71,16 +82,34 @@ impl Prune {
         self
     }
 
-    /// Also moves waiting jobs to the open segment, if they are no more than
-    /// [`WAITING_CARRIED_MAX`](crate::limits::WAITING_CARRIED_MAX). For the queue ring, when it
-    /// needs the slot: the same jobs may be copied again when the ring has turned.
+    /// Also moves the slot's waiting jobs to the open segment. Only the queue ring has such jobs.
     ///
-    /// Each job is appended to the open segment under its own position, and the slot truncated, in
-    /// one transaction. So readers find the job in exactly one place, and no claimer's window
-    /// becomes wrong (docs/internals/claim-protocol.md, section 10).
+    /// Each job keeps its id and position, and the copy commits with the truncation. So readers find
+    /// the job in exactly one place, and no claimer's window becomes wrong
+    /// (docs/internals/claim-protocol.md, section 10). If one of the jobs is claimed meanwhile, the
+    /// prune rolls back and leaves its copies as dead rows.
     #[must_use]
-    pub const fn with_waiting(mut self) -> Self {
-        self.takes_waiting = true;
+    pub const fn with_backlog(self) -> Self {
+        self.moving(Moves::All)
+    }
+
+    /// Like [`Prune::with_backlog`], if the ring has no free slot.
+    #[must_use]
+    pub const fn with_backlog_if_full(self) -> Self {
+        self.moving(Moves::AllIfFull)
+    }
+
+    /// Like [`Prune::with_backlog`], if no more than
+    /// [`WAITING_CARRIED_MAX`](crate::limits::WAITING_CARRIED_MAX) jobs wait.
+    #[must_use]
+    pub const fn with_waiting(self) -> Self {
+        self.moving(Moves::Few)
+    }
+
+    const fn moving(mut self, moves: Moves) -> Self {
+        if matches!(self.ring, Ring::Queue) {
+            self.moves = moves;
+        }
         self
     }
 
@@ -103,8 +132,16 @@ impl Prune {
         self.uses_stored.then_some(ReadRetention)
     }
 
-    pub(super) fn adopt(&mut self, stored: Option<StoredRetention>) {
+    /// Settles the options that depend on the ring and the stored retention.
+    pub(super) fn adopt(&mut self, view: &RingView, stored: Option<StoredRetention>) {
         self.floor = stored.unwrap_or_default().floor(self.ring, self.floor);
+        if self.moves == Moves::AllIfFull && view.pruned_count() == 0 {
+            self.moves = Moves::All;
+        }
+    }
+
+    const fn moves_waiting(&self) -> bool {
+        matches!(self.moves, Moves::Few | Moves::All)
     }
 
     /// The gates that must be free in `slot`, in the order of a job's life. Each gate has a
@@ -113,7 +150,7 @@ impl Prune {
     /// (`Mutation::GatesSwapped` in the explorer).
     pub(super) fn gates(&self, slot: Slot) -> Vec<Gate> {
         match self.ring {
-            Ring::Queue if self.takes_waiting => {
+            Ring::Queue if self.moves_waiting() => {
                 vec![Gate::OpenReceipts(slot), Gate::ActiveLeases(slot)]
             }
             Ring::Queue => {
@@ -154,9 +191,19 @@ impl Prune {
         }
     }
 
+    /// Finds out cheaply whether too many jobs wait, if this prune has such a limit.
+    pub(super) fn sample(&self, slot: Slot) -> Option<MeasureWaiting> {
+        (self.moves == Moves::Few).then_some(MeasureWaiting { slot })
+    }
+
     /// Measures the waiting jobs, if this prune may move them.
-    pub(super) fn measure(&self, slot: Slot) -> Option<MeasureWaiting> {
-        (self.takes_waiting && self.ring == Ring::Queue).then_some(MeasureWaiting { slot })
+    pub(super) fn measure(&self, slot: Slot) -> Option<MeasureBacklog> {
+        self.moves_waiting().then_some(MeasureBacklog { slot })
+    }
+
+    /// Counts the evidence, if this prune may move waiting jobs.
+    pub(super) fn count_evidence(&self, slot: Slot) -> Option<CountEvidence> {
+        self.moves_waiting().then_some(CountEvidence { slot })
     }
 
     /// Fails if the slot has waiting jobs that this prune may not move.
@@ -165,10 +212,13 @@ impl Prune {
         slot: Slot,
         waiting: Option<&WaitingJobs>,
     ) -> Result<(), PruneOutcome> {
+        let may_move = |jobs: &WaitingJobs| match self.moves {
+            Moves::None | Moves::AllIfFull => false,
+            Moves::Few => jobs.are_few(),
+            Moves::All => true,
+        };
         match waiting {
-            Some(jobs) if self.measure(slot).is_none() || !jobs.are_few() => {
-                Err(held_by_waiting(slot, jobs.position.0))
-            }
+            Some(jobs) if !may_move(jobs) => Err(held_by_waiting(slot, jobs.position.0)),
             Some(_) | None => Ok(()),
         }
     }

@@ -4,6 +4,7 @@ use alloc::string::String;
 use core::fmt;
 
 use super::RingPolicyConfig;
+use super::backlog::Backlog;
 use crate::job::{SlotLoad, WaitingJobs};
 use crate::ring::{RingView, Segment, SlotState, SlotView};
 use crate::time::{Instant, Span};
@@ -64,6 +65,10 @@ pub struct BlockedSlot {
     pause: Span,
     /// When its wait for an operator was last reported.
     reported_at: Option<Instant>,
+    /// Its waiting jobs, once all of them have been measured.
+    pub(super) backlog: Option<Backlog>,
+    /// Moves of those jobs that were rolled back.
+    pub(super) aborted_moves: u32,
 }
 
 impl BlockedSlot {
@@ -86,6 +91,8 @@ impl BlockedSlot {
             faults,
             pause: config.blocked_first,
             reported_at: None,
+            backlog: None,
+            aborted_moves: 0,
         }
     }
 
@@ -97,14 +104,17 @@ impl BlockedSlot {
         now: Instant,
         config: &RingPolicyConfig,
     ) {
-        let longest =
-            if reason.is_fault() { config.faulty_longest } else { config.blocked_longest };
-        self.pause = if reason.is_fault() == self.reason.is_fault() {
-            Span::from_us((self.pause.us() as u64).saturating_mul(2)).min(longest)
-        } else {
-            config.blocked_first
-        };
-        self.faults = if reason.is_fault() { self.faults.saturating_add(1) } else { 0 };
+        // Waiting jobs end a try before it reaches the fault that a move of those jobs has met.
+        if self.faults == 0 || !matches!(reason, BlockedReason::Waiting(_)) {
+            let longest =
+                if reason.is_fault() { config.faulty_longest } else { config.blocked_longest };
+            self.pause = if reason.is_fault() == (self.faults > 0) {
+                Span::from_us((self.pause.us() as u64).saturating_mul(2)).min(longest)
+            } else {
+                config.blocked_first
+            };
+            self.faults = if reason.is_fault() { self.faults.saturating_add(1) } else { 0 };
+        }
         self.reason = reason;
         self.tries = self.tries.saturating_add(1);
         self.retry_at = now.after(self.pause);

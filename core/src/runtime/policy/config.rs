@@ -1,6 +1,5 @@
 //! Configuration of a ring policy.
 
-use super::BlockedReason;
 use crate::job::SlotLoad;
 use crate::ring::{Ring, RingView, SlotView};
 use crate::rules::Floor;
@@ -137,26 +136,6 @@ impl RingPolicyConfig {
         let is_free = load.carried_hint <= 0;
         if is_cheap || is_free { Instant::FIRST } else { sealed_at(slot).after(self.carry_life) }
     }
-
-    /// When waiting jobs that hold a slot may be moved by its prune: they count as carried
-    /// failures.
-    pub(super) fn waiting_go_along_at(
-        &self,
-        slot: &SlotView,
-        load: &SlotLoad,
-        reason: &BlockedReason,
-    ) -> Instant {
-        match reason {
-            BlockedReason::Waiting(jobs) if jobs.are_few() => {
-                let carried_hint = load.carried_hint.saturating_add(jobs.jobs);
-                self.worth_it_at(slot, &SlotLoad { carried_hint, ..*load })
-            }
-            BlockedReason::Waiting(_)
-            | BlockedReason::Contended(_)
-            | BlockedReason::Active
-            | BlockedReason::Faulty => Instant::LAST,
-        }
-    }
 }
 
 /// The age at which a slot is rotated, so that the ring holds history of this length with the slots ahead free.
@@ -165,7 +144,7 @@ fn shared(history: Span, slots: usize) -> Span {
     Span::from_us(history.us() as u64 / sharing).max(ROTATE_AGE_MIN)
 }
 
-fn sealed_at(slot: &SlotView) -> Instant {
+pub(super) fn sealed_at(slot: &SlotView) -> Instant {
     slot.sealed_at.unwrap_or(slot.opened_at)
 }
 

@@ -96,76 +96,99 @@ fn waiting(jobs: i64) -> Reply {
     Reply::WaitingMeasured((jobs > 0).then_some(found))
 }
 
-/// The replies to a prune while two jobs wait in the slot all the time.
+fn evidence(rows: i64) -> Reply {
+    Reply::EvidenceCounted { rows }
+}
+
+/// The replies to a prune while 5,000 jobs wait in the slot all the time.
 fn happy_along() -> Script {
-    let found = Reply::Surveyed(TerminalSurvey { passed_over: 2, ..FOUND });
+    let found = Reply::Surveyed(TerminalSurvey { passed_over: 5_000, ..FOUND });
     let carried = Reply::Carried { rows: 2, deltas: 2 };
     vec![
         vec![Reply::Locked, queue_ring()],
-        vec![Reply::Locked, waiting(2), CLEAR, CLEAR],
-        vec![Reply::Locked, waiting(2), CLEAR, CLEAR, found, waiting(2)],
-        vec![carried, Reply::Folded { other: 43, failed: 1 }, waiting(2)],
-        vec![Reply::Locked, waiting(2)],
-        vec![Reply::WaitingCarried { rows: 2, passed_over: None }],
+        vec![Reply::Locked, CLEAR, CLEAR],
+        vec![Reply::Locked, evidence(9), waiting(5_000), CLEAR, CLEAR, found, evidence(9)],
+        vec![carried, Reply::Folded { other: 43, failed: 1 }, evidence(9)],
+        vec![Reply::WaitingCarried { rows: 5_000, passed_over: None }, evidence(9)],
+        vec![Reply::Locked, evidence(9)],
         vec![Reply::Truncated, Reply::Marked],
     ]
 }
 
-/// H90: waiting jobs are moved under the exclusive lock, and the slot is truncated in the same
+/// `happy_along`, ending with a turn whose reply at `place` differs.
+fn along_until(turn: usize, place: usize, reply: Reply) -> Script {
+    let mut script = happy_along();
+    script.truncate(turn + 1);
+    script[turn][place] = reply;
+    script
+}
+
+fn held_by_job(witness: i64) -> Result<PruneOutcome, Refusal> {
+    let (slot, reason) = (Slot(1), Gate::PendingReady(Slot(1)));
+    Ok(PruneOutcome::SkippedActive { slot, reason, witness })
+}
+
+/// H90: waiting jobs are copied before the exclusive lock, and the slot is truncated in the same
 /// transaction.
 #[test]
 fn waiting_jobs_go_along() {
-    let prune = queue_prune().with_waiting();
+    let prune = queue_prune().with_backlog();
     let text = plan(prune.clone(), happy_along());
     let end = "\
 turn 5, ask
-  keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
-  measure the waiting jobs of slot 1
-turn 6, ask
   carry waiting jobs of slot 1 to slot 3 g6
+  count the evidence in slot 1
+turn 6, ask
+  keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
+  count the evidence in slot 1
 turn 7, last, with COMMIT
 ";
-    assert!(text.contains(end) && text.contains("carried_waiting: 2, "), "{text}");
+    assert!(text.contains(end) && text.contains("carried_waiting: 5000, "), "{text}");
     let blocked = Ok(PruneOutcome::Blocked { slot: Slot(1) });
     withstands(&prune, &happy_along(), |o| *o == blocked || o.is_err());
 }
 
-/// H90, H73: the slot stays as it is if too many jobs wait; if one is claimed beside the survey,
-/// beside the fold, or before everybody is locked out, and may have succeeded uncounted; or if
-/// claims would pass one over.
+/// H90, H73: the slot stays if a job is claimed at any time before the exclusive lock, or if claims
+/// would pass one over.
 #[test]
 fn waiting_jobs_that_can_t_go_along_keep_their_slot() {
-    let until = |turns: usize, last: Vec<Reply>| {
-        let mut script = happy_along();
-        script.truncate(turns);
-        script.extend([last]);
-        script
-    };
-    let found = Reply::Surveyed(TerminalSurvey { passed_over: 2, ..FOUND });
-    let many = waiting(WAITING_CARRIED_MAX + 1);
-    let carried = Reply::Carried { rows: 2, deltas: 2 };
-    for (script, witness) in [
-        (until(1, vec![Reply::Locked, many, CLEAR, CLEAR]), 77),
-        (until(2, vec![Reply::Locked, waiting(2), CLEAR, CLEAR, found, waiting(1)]), 77),
-        // The fold has counted its success, and the survey has not.
-        (until(3, vec![carried, Reply::Folded { other: 44, failed: 1 }, waiting(1)]), 77),
-        (until(4, vec![Reply::Locked, waiting(1)]), 77),
-        (until(4, vec![Reply::Locked, waiting(0)]), 77),
-        (until(5, vec![Reply::WaitingCarried { rows: 0, passed_over: Some(78) }]), 78),
-    ] {
-        let (slot, reason) = (Slot(1), Gate::PendingReady(Slot(1)));
-        let kept = Ok(PruneOutcome::SkippedActive { slot, reason, witness });
-        assert_eq!(outcome(queue_prune().with_waiting(), script), kept);
+    let prune = || queue_prune().with_backlog();
+    for (turn, place) in [(2, 6), (3, 2), (4, 1), (5, 1)] {
+        assert_eq!(outcome(prune(), along_until(turn, place, evidence(10))), held_by_job(77));
     }
-    let lost = TerminalSurvey { passed_over: 3, ..FOUND };
-    let last = vec![Reply::Locked, waiting(2), CLEAR, CLEAR, Reply::Surveyed(lost), waiting(2)];
-    let fault = Fault::PassedOver { jobs: 1 };
-    let faulty = Ok(PruneOutcome::Faulty { slot: Slot(1), fault });
-    assert_eq!(outcome(queue_prune().with_waiting(), until(2, last)), faulty);
-    let short = vec![Reply::WaitingCarried { rows: 1, passed_over: None }];
+    // The fold has counted the claimed job's success, and the survey has not.
+    let mut succeeded = along_until(3, 2, evidence(10));
+    succeeded[3][1] = Reply::Folded { other: 44, failed: 1 };
+    assert_eq!(outcome(prune(), succeeded), held_by_job(77));
+    let hidden = Reply::WaitingCarried { rows: 0, passed_over: Some(78) };
+    assert_eq!(outcome(prune(), along_until(4, 0, hidden)), held_by_job(78));
+
+    let lost = Reply::Surveyed(TerminalSurvey { passed_over: 5_001, ..FOUND });
+    let faulty = Ok(PruneOutcome::Faulty { slot: Slot(1), fault: Fault::PassedOver { jobs: 1 } });
+    assert_eq!(outcome(prune(), along_until(2, 5, lost)), faulty);
+    let short = Reply::WaitingCarried { rows: 1, passed_over: None };
     let what = "waiting jobs carried, of those counted";
-    let unbalanced = Fault::Unbalanced { what, expected: 2, found: 1 };
-    assert_eq!(self::fault(queue_prune().with_waiting(), until(5, short)), unbalanced);
+    let unbalanced = Fault::Unbalanced { what, expected: 5_000, found: 1 };
+    assert_eq!(fault(prune(), along_until(4, 0, short)), unbalanced);
+}
+
+#[test]
+fn a_prune_with_waiting_jobs_leaves_a_large_backlog_alone() {
+    let many = vec![Reply::Locked, waiting(WAITING_CARRIED_MAX + 1), CLEAR, CLEAR];
+    let script = vec![vec![Reply::Locked, queue_ring()], many];
+    assert_eq!(outcome(queue_prune().with_waiting(), script), held_by_job(77));
+}
+
+#[test]
+fn a_manual_prune_moves_waiting_jobs_only_from_a_full_ring() {
+    let prune = || queue_prune().with_backlog_if_full();
+    let has_room = vec![Reply::Locked, held(77), CLEAR, CLEAR];
+    let script = vec![vec![Reply::Locked, queue_ring()], has_room];
+    assert_eq!(outcome(prune(), script), held_by_job(77));
+    let mut script = happy_along();
+    script[0][1] = observed(ring(Ring::Queue, "s5 s3 s4 o6"));
+    let moved = outcome(prune(), script);
+    assert!(matches!(moved, Ok(PruneOutcome::Pruned { carried_waiting: 5_000, .. })), "{moved:?}");
 }
 
 /// R032-14: contention gives `Blocked` with the slot; before a slot was chosen there is none.

@@ -18,47 +18,101 @@ fn waiting(queue: Option<&str>, jobs: i64, oldest: i64) -> BlockedReason {
     })
 }
 
-/// H90: if nothing else can be pruned, slots that only a few waiting jobs hold are, oldest first,
-/// if that costs little beside the dropped rows or the slot was sealed long ago. Only as many as
-/// the ring needs.
-#[test]
-fn waiting_jobs_go_along_where_the_ring_needs_their_slots() {
+const MIB: i64 = 1 << 20;
+
+/// A crowded ring whose slots take 500 MiB each and were just sealed. Slot `n` has a backlog of `mib(n)`.
+fn backlogged(mib: impl Fn(usize) -> i64) -> (RingPolicy, RingObservation) {
     let (mut policy, mut observed) = (queue_policy(), crowded());
     let now = observed.view.now;
+    policy.decide(&observed).unwrap();
     for slot in 0..15 {
-        hold(&mut observed, slot, if slot == 2 { 32_000 } else { 320 }, 0);
-        observed.view.slots[slot].sealed_at = Some(now);
-        let jobs = if slot < 2 { WAITING_CARRIED_MAX + 1 } else { 11 };
-        policy.handle_blocked(
-            observed.view.slots[slot].segment(),
-            waiting(Some("idle"), jobs, 1),
-            now,
-        );
+        (observed.loads[slot].bytes, observed.view.slots[slot].sealed_at) = (500 * MIB, Some(now));
+        let segment = observed.view.slots[slot].segment();
+        let reason = waiting(Some("idle"), WAITING_CARRIED_MAX + 1, 1);
+        let BlockedReason::Waiting(sample) = reason.clone() else { unreachable!() };
+        policy.handle_blocked(segment, reason, now);
+        assert!(policy.wants_backlog(segment, now));
+        policy.handle_backlog(segment, &WaitingJobs { bytes: mib(slot) * MIB, ..sample }, now);
+        assert!(!policy.wants_backlog(segment, now));
     }
-    let along =
-        |slot: usize| Ok(RingAction::PruneWithWaiting { slot: segments(&observed, &[slot])[0] });
-    assert_eq!(policy.decide(&observed), along(2));
-    let third = observed.view.slots[2].segment();
-    policy.handle_blocked(third, BlockedReason::Active, now);
-    let retry_at = now.after(Span::from_secs(1));
-    assert_eq!(policy.decide(&observed), Ok(RingAction::Nothing { until: retry_at }));
+    (policy, observed)
+}
 
-    let mut later = observed.clone();
-    later.view.now = now.after(Span::from_secs(2 * HOUR));
-    hold(&mut later, 15, 0, 0);
-    for slot in [0, 1, 2] {
-        policy.handle_blocked(
-            later.view.slots[slot].segment(),
-            BlockedReason::Active,
-            later.view.now,
-        );
+fn moved(policy: &mut RingPolicy, observed: &RingObservation) -> Option<i32> {
+    match policy.decide(observed).unwrap() {
+        RingAction::PruneWithWaiting { slot } => Some(slot.slot.0),
+        _ => None,
     }
-    assert_eq!(policy.decide(&later), along(3));
-    for slot in [3, 4] {
-        later.view.slots[slot].state = SlotState::Pruned;
-    }
-    let decided = policy.decide(&later);
-    assert!(!matches!(decided, Ok(RingAction::PruneWithWaiting { .. })), "{decided:?}");
+}
+
+/// H90: the slot that frees the most per byte copied goes first, and only while the ring needs slots.
+#[test]
+fn waiting_jobs_go_along_where_the_ring_needs_their_slots() {
+    let (mut policy, mut observed) = backlogged(|slot| [400, 200, 100, 300][slot.min(3)]);
+    assert_eq!(moved(&mut policy, &observed), Some(2));
+    let aborted = observed.view.slots[2].segment();
+    policy.handle_blocked(aborted, BlockedReason::Active, observed.view.now);
+    assert_eq!(moved(&mut policy, &observed), Some(1));
+    observed.view.slots[1].state = SlotState::Pruned;
+    assert_eq!(moved(&mut policy, &observed), None, "the others are mostly waiting jobs");
+
+    let (mut policy, mut observed) = backlogged(|_| 1);
+    observed.view.slots[1..3].iter_mut().for_each(|slot| slot.state = SlotState::Pruned);
+    assert_eq!(moved(&mut policy, &observed), None, "the ring has its reserve");
+}
+
+#[test]
+fn a_slot_of_mostly_waiting_jobs_moves_once_the_open_slot_has_outgrown_it() {
+    let (mut policy, mut observed) = backlogged(|slot| 490 - slot as i64);
+    hold(&mut observed, 15, 1, 0);
+    observed.view.slots[15].opened_at = at(0);
+    observed.loads[15].bytes = 400 * MIB;
+    assert_eq!(moved(&mut policy, &observed), None);
+    observed.loads[15].bytes = 500 * MIB;
+    assert_eq!(moved(&mut policy, &observed), Some(14));
+}
+
+#[test]
+fn a_small_backlog_moves_once_per_carry_life() {
+    let (mut policy, mut observed) = backlogged(|_| 10);
+    observed.loads.iter_mut().for_each(|load| load.bytes = 11 * MIB);
+    assert_eq!(moved(&mut policy, &observed), None);
+    observed.view.now = observed.view.now.after(Span::from_secs(2 * HOUR));
+    assert_eq!(moved(&mut policy, &observed), Some(0));
+}
+
+#[test]
+fn expired_history_is_freed_by_a_move_before_younger_history_is_dropped() {
+    let (mut policy, mut observed) = backlogged(|_| 1);
+    policy.handle_pruned(observed.view.slots[7].segment());
+    let early = RingAction::Prune { slots: segments(&observed, &[7]), wanted: 1 };
+    assert_eq!(policy.decide(&observed), Ok(early));
+    observed.view.now = at(30 * HOUR);
+    observed.view.slots[3].sealed_at = Some(at(HOUR));
+    assert_eq!(moved(&mut policy, &observed), Some(3));
+}
+
+/// H74: whatever aborts them, moves stop once their copies waste a set share of the open slot.
+#[test]
+fn aborted_moves_have_a_budget() {
+    let (mut policy, mut observed) = backlogged(|_| 100);
+    (observed.loads[15].bytes, observed.loads[15].dead_bytes) = (400 * MIB, 200 * MIB);
+    assert_eq!(moved(&mut policy, &observed), None);
+    observed.loads[15].bytes = 600 * MIB;
+    assert_eq!(moved(&mut policy, &observed), Some(0));
+}
+
+/// H74: between two failing moves, a plain try finds only the waiting jobs.
+#[test]
+fn a_failing_move_is_retried_ever_more_rarely() {
+    let (mut policy, observed) = backlogged(|_| 1);
+    let (segment, now) = (observed.view.slots[0].segment(), observed.view.now);
+    let pauses = [(); 8].map(|()| {
+        policy.handle_blocked(segment, waiting(Some("idle"), 1, 1), now);
+        policy.handle_blocked(segment, BlockedReason::Faulty, now);
+        policy.report(&observed).blocked[0].retry_at.since(now).whole_secs()
+    });
+    assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 128]);
 }
 
 /// H90: a full ring is reported at once and each hour until it goes on: each queue whose jobs wait

@@ -107,7 +107,7 @@ impl Scene {
             Task::Extend(span) => RunningOperation::Extend(Driving::new(s, state.extension(span)?)),
             Task::Rotate(ring) => RunningOperation::Rotate(Driving::new(s, Rotate::ring(ring))),
             Task::Prune(ring) => self.prune(s, oldest(ring)),
-            Task::PruneWithWaiting => self.prune(s, oldest(Ring::Queue).with_waiting()),
+            Task::PruneWithWaiting => self.prune(s, oldest(Ring::Queue).with_backlog()),
             Task::PruneWithReceipts => self.prune(s, oldest(Ring::Claim).with_receipts()),
             Task::KeepCompleted(slot) => {
                 RunningOperation::KeepCompleted(Driving::new(s, KeepCompleted { slot }))

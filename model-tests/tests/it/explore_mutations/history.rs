@@ -109,10 +109,18 @@ pub(super) fn waiting() -> Vec<Case> {
         case(
             "along, open",
             "waiting jobs are copied while others are in the slot",
-            promise::NO_FAULT,
-            promise::NO_FAULT,
+            invariant::NO_JOB_TWICE,
+            promise::NOTHING_LOST,
             Mutation::None,
             Twist::NobodyShutOut,
+        ),
+        case(
+            "along, claimed",
+            "a job is claimed after it was copied",
+            invariant::NO_JOB_TWICE,
+            promise::NOTHING_LOST,
+            Mutation::EvidenceUncounted,
+            Twist::None,
         ),
         case(
             "along, behind",

@@ -149,7 +149,8 @@ impl Execution {
         match pick % 9 {
             0 => Prune::oldest(Ring::Claim, floor),
             1 => Prune::oldest(Ring::DeadLetter, floor),
-            2..=4 => Prune::oldest(Ring::Queue, floor).with_waiting(),
+            2 | 3 => Prune::oldest(Ring::Queue, floor).with_backlog(),
+            4 => Prune::oldest(Ring::Queue, floor).with_waiting(),
             5 | 6 => Prune::slot(Ring::Queue, slot((pick / 9) as i32 % SLOTS), floor),
             _ => Prune::oldest(Ring::Queue, floor),
         }
