@@ -55,7 +55,7 @@ struct Options {
     /// Measure only cases whose name contains this text, as in `workers --only "8 worker(s), 500/s"`. Names are as printed.
     #[arg(long)]
     only: Option<String>,
-    /// The program built from bench/peers: adds River and Graphile Worker to `production`.
+    /// The program built from bench/peers: adds River and Graphile Worker to `production` and `everyday`.
     #[arg(long, value_name = "PROGRAM")]
     peers: Option<PathBuf>,
     /// Where report.json and the charts go.
@@ -121,6 +121,8 @@ enum Scenario {
     Page,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
+    /// A few single jobs a second, and an idle worker, against their targets.
+    Everyday,
     /// Batches, tracked jobs, steps and signals, beside plain jobs.
     Workflows,
     /// Concurrency limits, groups and ordering keys, beside a plain queue.
@@ -132,7 +134,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 20] = [
+    const EACH: [Self; 21] = [
         Self::Enqueue,
         Self::Drain,
         Self::Worker,
@@ -151,6 +153,7 @@ impl Scenario {
         Self::Cancel,
         Self::Page,
         Self::Production,
+        Self::Everyday,
         Self::Workflows,
         Self::Limited,
     ];
@@ -180,6 +183,7 @@ impl Scenario {
             Self::Cancel => scenario::cancel::run(bench).await,
             Self::Page => scenario::page::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
+            Self::Everyday => scenario::everyday::run(bench).await,
             Self::Limited => scenario::limited::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
             Self::All | Self::Gate | Self::Limits => anyhow::bail!("gate and limits run alone"),

@@ -16,7 +16,7 @@ use crate::contender::System;
 use crate::lab::{connect, with_database};
 use crate::report::Sample;
 use crate::timed::ms;
-use delay::DelayProxy;
+use delay::{DelayProxy, Traffic};
 
 /// PgBouncer's default number of server connections per database.
 const POOL_SIZE: u32 = 20;
@@ -40,6 +40,8 @@ pub(crate) struct Link {
     pub(crate) url: String,
     /// The round-trip time that the proxy added when the link was opened.
     pub(crate) added: Option<Duration>,
+    /// The traffic of all links with the same delay.
+    pub(crate) traffic: Option<Traffic>,
     pooler: Option<PgBouncer>,
 }
 
@@ -70,6 +72,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     pub(crate) async fn open(&self, server: &Server, database: &str, route: Route) -> Result<Link> {
+        let mut traffic = None;
         let (url, added, pooler) = match route {
             Route::Direct => (server.url().to_owned(), None, None),
             Route::Pooled => {
@@ -77,15 +80,18 @@ impl Routes {
                 (pooler.url(), None, Some(pooler))
             }
             Route::Delayed(delay) => {
-                let url = match self.proxies.lock().await.entry(delay) {
-                    Entry::Occupied(proxy) => url_of(proxy.get()),
-                    Entry::Vacant(entry) => url_of(entry.insert(calibrated(server, delay).await?)),
+                let mut proxies = self.proxies.lock().await;
+                let proxy = match proxies.entry(delay) {
+                    Entry::Occupied(proxy) => proxy.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(calibrated(server, delay).await?),
                 };
+                traffic = Some(proxy.traffic());
+                let url = url_of(proxy);
                 let added = added(server, &url).await?;
                 (url, Some(added), None)
             }
         };
-        Ok(Link { url: with_database(&url, database)?, added, pooler })
+        Ok(Link { url: with_database(&url, database)?, added, traffic, pooler })
     }
 }
 

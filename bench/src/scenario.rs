@@ -6,6 +6,7 @@ pub(crate) mod carry;
 pub(crate) mod counts;
 pub(crate) mod drain;
 pub(crate) mod enqueue;
+pub(crate) mod everyday;
 pub(crate) mod failing;
 pub(crate) mod growth;
 mod history;
@@ -121,6 +122,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         cancel::SCENARIO => cancel::NOTE,
         page::SCENARIO => page::NOTE,
         production::SCENARIO => production::NOTE,
+        everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
         workflows::SCENARIO => workflows::NOTE,
         _ => "",

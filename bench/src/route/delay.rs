@@ -8,7 +8,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,9 +18,20 @@ use tokio::task::JoinHandle;
 
 const BUFFER_BYTES: usize = 256 * 1024;
 
+/// Counts the bytes that a proxy has received from both sides.
+#[derive(Clone, Default)]
+pub(crate) struct Traffic(Arc<AtomicU64>);
+
+impl Traffic {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// Accepts connections until it is dropped. A connection lasts until either side closes it.
 pub(super) struct DelayProxy {
     address: SocketAddr,
+    traffic: Traffic,
     accepting: JoinHandle<()>,
 }
 
@@ -28,16 +40,22 @@ impl DelayProxy {
     pub(super) async fn start(server: PathBuf, delay: Duration) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
+        let traffic = Traffic::default();
+        let counted = traffic.clone();
         let accepting = tokio::spawn(async move {
-            if let Err(error) = accept(listener, &server, delay).await {
+            if let Err(error) = accept(listener, &server, delay, counted).await {
                 eprintln!("the delaying proxy stopped: {error}");
             }
         });
-        Ok(Self { address, accepting })
+        Ok(Self { address, traffic, accepting })
     }
 
     pub(super) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    pub(super) fn traffic(&self) -> Traffic {
+        self.traffic.clone()
     }
 }
 
@@ -47,24 +65,35 @@ impl Drop for DelayProxy {
     }
 }
 
-async fn accept(listener: TcpListener, server: &Path, delay: Duration) -> io::Result<()> {
+async fn accept(
+    listener: TcpListener,
+    server: &Path,
+    delay: Duration,
+    traffic: Traffic,
+) -> io::Result<()> {
     loop {
         let client = listener.accept().await?.0.into_std()?;
         client.set_nonblocking(false)?;
         client.set_nodelay(true)?;
-        relay(client, UnixStream::connect(server)?, delay)?;
+        relay(client, UnixStream::connect(server)?, delay, traffic.clone())?;
     }
 }
 
-fn relay(client: TcpStream, server: UnixStream, delay: Duration) -> io::Result<()> {
+fn relay(
+    client: TcpStream,
+    server: UnixStream,
+    delay: Duration,
+    traffic: Traffic,
+) -> io::Result<()> {
+    let sent = traffic.clone();
     let (requests, mut to_server) = (client.try_clone()?, server.try_clone()?);
     spawn(move || {
-        let forwarded = each_chunk(requests, |chunk| to_server.write_all(chunk));
+        let forwarded = each_chunk(requests, &sent, |chunk| to_server.write_all(chunk));
         forwarded.and(to_server.shutdown(Shutdown::Write))
     });
     let (hold, held) = mpsc::channel();
     spawn(move || {
-        each_chunk(server, |chunk| {
+        each_chunk(server, &traffic, |chunk| {
             let sent = hold.send((Instant::now() + delay, chunk.to_vec()));
             sent.map_err(|_| ErrorKind::BrokenPipe.into())
         })
@@ -82,13 +111,17 @@ fn relay(client: TcpStream, server: UnixStream, delay: Duration) -> io::Result<(
 /// Passes data to `forward` as it arrives, until the end of the stream.
 fn each_chunk(
     mut from: impl Read,
+    traffic: &Traffic,
     mut forward: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
         match from.read(&mut buffer) {
             Ok(0) => return Ok(()),
-            Ok(bytes) => forward(&buffer[..bytes])?,
+            Ok(bytes) => {
+                traffic.0.fetch_add(bytes as u64, Ordering::Relaxed);
+                forward(&buffer[..bytes])?;
+            }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }

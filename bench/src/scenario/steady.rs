@@ -52,6 +52,8 @@ pub(crate) const SLOW: Case = Case {
     held: 0,
     fails: None,
 };
+pub(crate) const TRICKLE: Case =
+    Case { name: "30 single jobs a second", tick: Duration::from_micros(33_333), ..SLOW };
 const FAST: Case = Case {
     name: "10,000/s, 100 a transaction",
     batch: 100,

@@ -29,6 +29,8 @@ const WARM_RATE: &str = "jobs/s once warm";
 /// Server time per job in the last third of a drain, divided by that in the first third. The first
 /// tenth is left out, because connecting and planning would hide a growth.
 pub(super) const COST_GROWTH: &str = "cost growth";
+/// Server time per offered job after the warm-up, in which connections are opened and statements planned.
+pub(super) const WARM_COST: &str = "server µs per job once warm";
 pub(super) const PEAK_MEMORY: &str = "peak worker MiB";
 const CONTENDERS: [(&str, System); 2] = [(Ours::NAME, System::Awa), (Plain::NAME, System::Plain)];
 
@@ -184,9 +186,10 @@ impl Drain<'_> {
     }
 }
 
-/// Worker processes pick up single jobs, offered at 500 per second.
+/// Worker processes pick up single jobs, offered at 500 per second by default.
 #[derive(Clone, Copy)]
 pub(super) struct Pickup<'a> {
+    pub(super) load: steady::Case,
     pub(super) jobs: u64,
     pub(super) processes: usize,
     pub(super) system: System<'a>,
@@ -198,8 +201,8 @@ pub(super) struct Pickup<'a> {
 
 impl Default for Pickup<'_> {
     fn default() -> Self {
-        let jobs = Offer::of(steady::SLOW).jobs();
-        Self { jobs, processes: 1, system: System::Awa, route: Route::Direct, direct_url: false }
+        let (load, system, route) = (steady::SLOW, System::Awa, Route::Direct);
+        Self { load, jobs: Offer::of(load).jobs(), processes: 1, system, route, direct_url: false }
     }
 }
 
@@ -212,13 +215,9 @@ impl Pickup<'_> {
         contender: &str,
     ) -> Result<Sample> {
         let place = lab.place().await?;
-        match self.system {
-            System::Awa => drop(Ours::install(&place, 1).await?),
-            System::Plain => drop(Plain::install(&place, 1).await?),
-            System::Peer(peer) => peer.install(&place, 0).await?,
-        }
+        install(self.system, &place).await?;
         let link = lab.link(&place, self.route).await?;
-        let offer = Offer::of_ticks(steady::SLOW, self.jobs);
+        let offer = Offer::of_ticks(self.load, self.jobs);
         let warm_up = (offer.span() * 3 / 10).max(Duration::from_secs(1));
         let work = Work {
             timed: Some(warm_up.as_millis() as u64),
@@ -226,13 +225,17 @@ impl Pickup<'_> {
             ..Work::new(&link.url_for(self.system), 1, PLACES)
         };
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
-        let mut picked_up = None;
+        let (mut picked_up, mut warm_cost) = (None, 0.0);
         let cost = measured(lab, &place, self.jobs, || async {
             let sending = steady::Sending::to(&link.url_for(self.system), self.system).await?;
             let (begun, begun_us) = (Instant::now(), now_us());
             workers.begin(begun_us).await?;
-            offer.make(begun, &sending).await?;
-            workers.complete(self.jobs).await?;
+            let watching = async {
+                let warm = Mark::now(lab, workers.reach(self.jobs * 3 / 10).await?)?;
+                workers.complete(self.jobs).await?;
+                anyhow::Ok(Mark::now(lab, self.jobs)?.cost_since(&warm))
+            };
+            (_, warm_cost) = tokio::try_join!(offer.make(begun, &sending), watching)?;
             picked_up = workers.stop().await?.latency();
             sending.finish().await?;
             drop(link);
@@ -240,6 +243,16 @@ impl Pickup<'_> {
         })
         .await?;
         lab.clear(place).await?;
-        Ok(Sample::new(scenario, case, contender, cost).with_latency(picked_up))
+        let sample = Sample::new(scenario, case, contender, cost);
+        Ok(sample.with_latency(picked_up).with(WARM_COST, warm_cost * 1e6))
+    }
+}
+
+/// Creates a system's tables, with one empty queue.
+pub(super) async fn install(system: System<'_>, place: &Place) -> Result<()> {
+    match system {
+        System::Awa => Ours::install(place, 1).await.map(drop),
+        System::Plain => Plain::install(place, 1).await.map(drop),
+        System::Peer(peer) => peer.install(place, 0).await,
     }
 }
