@@ -524,6 +524,81 @@ as {quote}
   select k.digest, k.jobs from {schema}.job_keys k where k.key = read_token.token and k.free_at > clock_timestamp() and k.jobs is not null
 {quote};
 
+-- Writes the rows of the `wanted` jobs for enqueue_unique and track_jobs, whose planner settings it inherits. Returns an id for each
+-- job, or NULL if it is not wanted. The caller has taken the keys; `keys` and `until` are NULL if there are none. It joins no arrays,
+-- because a cached plan cannot know their sizes.
+--
+-- If a lane was deleted, the slot or the lane is NULL and the insert fails: an error, not a lost job.
+create or replace function {schema}.store_jobs(
+  lanes bigint[], kinds text[], args jsonb[], max_attempts smallint[], payloads jsonb[], run_at timestamptz[],
+  keys bytea[], until text[], wanted boolean[]
+) returns bigint[]
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  states    constant text[] := array['started', 'turn', 'done'];
+  ready     bigint[];
+  deferred  bigint[];
+  due_later int;
+  has_lanes boolean;
+begin
+  -- One job that is due now is the usual case, and needs none of the work on arrays below.
+  if wanted = '{true}' and run_at[1] is null then
+    insert into {schema}.ready_entries as r
+           (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
+    select s.current_slot, s.generation, lanes[1], kinds[1], args[1], max_attempts[1], payloads[1],
+           case when until[1] = any (states) then keys[1] end, array_position(states, until[1])
+      from (select) as one
+      left join {schema}.queue_ring_state s on exists (select from {schema}.queue_lanes l where l.lane_id = lanes[1])
+    returning array[r.job_id] into ready;
+    return ready;
+  end if;
+
+  has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
+  due_later := coalesce(cardinality(array_remove(run_at, null)), 0);
+  if due_later < cardinality(wanted) then
+    with stored as (
+      insert into {schema}.ready_entries as r
+             (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
+      select case when has_lanes then (select s.current_slot from {schema}.queue_ring_state s) end,
+             (select s.generation from {schema}.queue_ring_state s),
+             j.lane_id, j.kind, j.args, j.max_attempts, j.payload,
+             case when j.until = any (states) then j.key end, array_position(states, j.until)
+        from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, wanted) with ordinality
+             as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, is_wanted, place)
+       where j.is_wanted and j.run_at is null
+       order by j.place
+      returning r.job_id
+    )
+    select array_agg(s.job_id order by s.job_id) into ready from stored s;
+    if cardinality(ready) = cardinality(wanted) then
+      return ready;
+    end if;
+  end if;
+  if due_later > 0 then
+    with stored as (
+      insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
+      select case when has_lanes then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload,
+             case when j.until = any (states) then j.key end, array_position(states, j.until)
+        from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, wanted) with ordinality
+             as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, is_wanted, place)
+       where j.is_wanted and j.run_at is not null
+       order by j.place
+      returning d.job_id
+    )
+    select array_agg(s.job_id order by s.job_id) into deferred from stored s;
+  end if;
+  -- Ids ascend in insertion order.
+  return array(
+    select case when not j.is_wanted then null when j.run_at is null then ready[j.number] else deferred[j.number] end
+      from (select u.*, row_number() over (partition by u.is_wanted, u.run_at is null order by u.place) as number
+              from unnest(wanted, run_at) with ordinality as u (is_wanted, run_at, place)) as j
+     order by j.place);
+end
+{quote};
+
 -- The library's enqueue with unique keys or a token: see EnqueueUnique.sql. It is one statement so that its locks cover all of its
 -- work, even outside a transaction block. It joins no arrays, because a cached plan cannot know their sizes.
 create or replace function {schema}.enqueue_unique(
@@ -537,30 +612,20 @@ set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set
 as {quote}
 #variable_conflict use_variable
 declare
-  states    constant text[] := array['started', 'turn', 'done'];
-  job       bigint;
-  holders   bigint[];
-  ready     bigint[];
-  deferred  bigint[];
-  has_lanes boolean;
+  job    bigint;
+  stored bigint[];
 begin
   if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     isolation := current_setting('transaction_isolation');
     return;
   end if;
-  -- One keyed job that is due now is the usual case, and needs none of the work on arrays below.
-  if token is null and cardinality(keys) = 1 and keys[1] is not null and run_at[1] is null then
+  -- One keyed job is the usual case, and needs none of the work on arrays below.
+  if token is null and cardinality(keys) = 1 and keys[1] is not null then
     select t.job_id into job from {schema}.lock_keys(keys, wait_ms, shares) as t;
     is_new := array[job is null];
     jobs := array[job];
     if job is null then
-      insert into {schema}.ready_entries as r
-             (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
-      select s.current_slot, s.generation, lanes[1], kinds[1], args[1], max_attempts[1], payloads[1],
-             case when until[1] = any (states) then keys[1] end, array_position(states, until[1])
-        from (select) as one
-        left join {schema}.queue_ring_state s on exists (select from {schema}.queue_lanes l where l.lane_id = lanes[1])
-      returning array[r.job_id] into jobs;
+      jobs := {schema}.store_jobs(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, is_new);
       xid := pg_current_xact_id();
       perform {schema}.hold_keys(keys, jobs, lanes, until, periods);
     end if;
@@ -575,59 +640,19 @@ begin
     end if;
   end loop;
 
-  holders := array(
-    select h.job_id
-      from (select u.place, max(u.job_id) over (partition by u.key) as job_id
-              from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
-                     union all
-                    select t.key, t.job_id, null from {schema}.lock_keys(array_remove(keys, null), wait_ms, shares) as t
-                   ) as u (key, job_id, place)) as h
-     where h.place is not null
-     order by h.place);
-
-  if array_position(holders, null) is not null then
-    -- If a lane was deleted, the slot or the lane is NULL and the insert fails: an error, not a lost job.
-    has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
-    if array_position(run_at, null) is not null then
-      with stored as (
-        insert into {schema}.ready_entries as r
-               (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
-        select case when has_lanes then (select s.current_slot from {schema}.queue_ring_state s) end,
-               (select s.generation from {schema}.queue_ring_state s),
-               j.lane_id, j.kind, j.args, j.max_attempts, j.payload,
-               case when j.until = any (states) then j.key end, array_position(states, j.until)
-          from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, holders) with ordinality
-               as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, holder, place)
-         where j.holder is null and j.run_at is null
-         order by j.place
-        returning r.job_id
-      )
-      select array_agg(s.job_id order by s.job_id) into ready from stored s;
-    end if;
-    if cardinality(array_remove(run_at, null)) > 0 then
-      with stored as (
-        insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
-        select case when has_lanes then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload,
-               case when j.until = any (states) then j.key end, array_position(states, j.until)
-          from unnest(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, holders) with ordinality
-               as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, holder, place)
-         where j.holder is null and j.run_at is not null
-         order by j.place
-        returning d.job_id
-      )
-      select array_agg(s.job_id order by s.job_id) into deferred from stored s;
-    end if;
-    xid := pg_current_xact_id();
-  end if;
-
-  -- Ids ascend in insertion order.
-  select coalesce(array_agg(coalesce(j.holder, case when j.run_at is null then ready[j.number] else deferred[j.number] end)
-                            order by j.place), '{}'),
-         coalesce(array_agg(j.holder is null order by j.place), '{}')
+  select coalesce(array_agg(h.job_id order by h.place), '{}'), coalesce(array_agg(h.job_id is null order by h.place), '{}')
     into jobs, is_new
-    from (select u.*, row_number() over (partition by u.holder is null, u.run_at is null order by u.place) as number
-            from unnest(holders, run_at) with ordinality as u (holder, run_at, place)) as j;
-  if xid is not null then
+    from (select u.place, max(u.job_id) over (partition by u.key) as job_id
+            from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
+                   union all
+                  select t.key, t.job_id, null from {schema}.lock_keys(array_remove(keys, null), wait_ms, shares) as t
+                 ) as u (key, job_id, place)) as h
+   where h.place is not null;
+
+  if true = any (is_new) then
+    stored := {schema}.store_jobs(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, is_new);
+    jobs := array(select coalesce(j.holder, j.job_id) from unnest(jobs, stored) with ordinality as j (holder, job_id, place) order by j.place);
+    xid := pg_current_xact_id();
     perform {schema}.hold_keys(array_agg(j.key), array_agg(j.job_id), array_agg(j.lane_id), array_agg(j.until), array_agg(j.period))
        from unnest(keys, jobs, lanes, until, periods, is_new) as j (key, job_id, lane_id, until, period, is_new)
       where j.is_new and j.key is not null;
@@ -1039,7 +1064,7 @@ end
 {quote};
 
 -- Enqueues one job, for the functions below. `held` is its unique key, and `until` says how long it holds it, in the words of
--- enqueue_job.
+-- enqueue_job. It writes the row itself, because check_job has just found the lane, and store_jobs would slow down every call.
 create or replace function {schema}.insert_job(
   queue        text,
   kind         text,

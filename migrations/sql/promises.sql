@@ -184,8 +184,6 @@ declare
   unique_job record;
   owner     bigint;
   waiter    bigint;
-  ready     bigint[];
-  deferred  bigint[];
   jobs      bigint[];
   has_lanes boolean;
   -- New handles are built from these, because a search would take a predicate lock: see probe_promise.
@@ -230,8 +228,6 @@ begin
                      || case when depends or j.role = 'follow_up' then '{"tracked": "after"}' else '{"tracked": true}'::jsonb end end
       from unnest(payloads, roles) with ordinality as j (payload, role, place)
      order by j.place);
-  -- If a lane was deleted, the slot or the lane is NULL and the insert fails: an error, not a lost job.
-  has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
   is_new := true;
   if key is not null then
     select * into unique_job
@@ -243,35 +239,9 @@ begin
     jobs := unique_job.jobs;
     is_new := unique_job.is_new[1];
   else
-    with stored as (
-      insert into {schema}.ready_entries as r (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
-      select case when has_lanes then (select s.current_slot from {schema}.queue_ring_state s) end,
-             (select s.generation from {schema}.queue_ring_state s), j.lane_id, j.kind, j.args, j.max_attempts, j.payload
-        from unnest(lanes, kinds, args, max_attempts, payloads, run_at, roles) with ordinality
-             as j (lane_id, kind, args, max_attempts, payload, run_at, role, place)
-       where j.run_at is null and j.role not in ('hook', 'cancel_hook')
-       order by j.place
-      returning r.job_id
-    )
-    select array_agg(s.job_id order by s.job_id) into ready from stored s;
-    jobs := coalesce(ready, '{}');
-    if cardinality(array_remove(run_at, null)) > 0 then
-      with stored as (
-        insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload)
-        select case when has_lanes then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload
-          from unnest(lanes, kinds, args, max_attempts, payloads, run_at) with ordinality
-               as j (lane_id, kind, args, max_attempts, payload, run_at, place)
-         where j.run_at is not null
-         order by j.place
-        returning d.job_id
-      )
-      select array_agg(s.job_id order by s.job_id) into deferred from stored s;
-      jobs := array(select case when j.run_at is null then ready[j.number] else deferred[j.number] end
-                      from (select u.*, row_number() over (partition by u.run_at is null order by u.place) as number
-                              from unnest(run_at, roles) with ordinality as u (run_at, role, place)
-                             where u.role not in ('hook', 'cancel_hook')) as j
-                     order by j.place);
-    end if;
+    jobs := array_remove({schema}.store_jobs(
+      lanes, kinds, args, max_attempts, payloads, run_at, null, null,
+      array(select j.role not in ('hook', 'cancel_hook') from unnest(roles) with ordinality as j (role, place) order by j.place)), null);
   end if;
 
   if is_new then
@@ -280,6 +250,8 @@ begin
     insert into {schema}.promises (job_id, name, kind, secret, check_at)
     select j.job_id, '', 'job', j.secret, check_at from unnest(jobs, secrets) as j (job_id, secret);
     if roles && array['hook', 'cancel_hook'] then
+      -- As in store_jobs, a deleted lane fails the insert.
+      has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
       insert into {schema}.failure_hooks (job_id, lane_id, max_attempts, on_cancel, kind, args, payload)
       select jobs[h.number], case when has_lanes then h.lane_id end, h.max_attempts, h.role = 'cancel_hook', h.kind, h.args, h.payload
         from (select u.*, count(*) filter (where u.role not in ('hook', 'cancel_hook')) over (order by u.place) as number
