@@ -22,8 +22,12 @@ import awa
 CASES = json.loads(Path(__file__).with_name("cases.json").read_text(encoding="utf-8"))
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc).astimezone(timezone(timedelta(hours=2)))
 STORED = """
-select to_jsonb(j) || jsonb_build_object('run_at_us', (extract(epoch from run_at) * 1000000)::bigint)
-  from awa.live_jobs j where starts_with(kind, %s) order by job_id
+select to_jsonb(j) || jsonb_build_object(
+         'run_at_us', (extract(epoch from run_at) * 1000000)::bigint, 'payload', payload - 'tracked',
+         'after', array(select p.place - 1 from unnest(%(parents)s::text[]) with ordinality as p (handle, place)
+                          join awa.needs n on n.on_job = split_part(p.handle, '_', 2)::bigint
+                         where n.job_id = j.job_id order by 1))
+  from awa.live_jobs j where starts_with(kind, %(prefix)s) order by job_id
 """
 OUTCOMES = """
 select job_id, state::text, attempt, payload from awa.terminal_jobs where queue = %(queue)s
@@ -77,9 +81,22 @@ def job_of(settings, prefix):
     return awa.Job(**settings)
 
 
-def enqueue(driver, call, prefix):
+def parent_of(connection, kind):
+    job = awa.Job("cases", "parent")
+    return awa.batch(connection, [job]).handle if kind == "batch" else awa.track(connection, job)
+
+
+def is_supported(case):
+    """Only awa.track accepts parents, and it accepts no unique key."""
+    return not any("after" in call and "key" in job for call in case["calls"] for job in call["jobs"])
+
+
+def enqueue(driver, call, prefix, parents):
     jobs = [job_of(settings, prefix) for settings in call["jobs"]]
     with driver.transaction(commit=not call.get("rollback")):
+        if "after" in call:
+            after = [parents[parent] if isinstance(parent, int) else parent for parent in call["after"]]
+            return [driver.call(awa.track, job, after=after) for job in jobs]
         if "token" in call:
             return [driver.call(awa.enqueue_once, prefix + call["token"], *jobs)]
         if len(jobs) == 1:
@@ -87,18 +104,19 @@ def enqueue(driver, call, prefix):
         return driver.call(awa.enqueue_many, jobs)
 
 
-@pytest.mark.parametrize("case", CASES["enqueue"], ids=lambda case: case["name"])
+@pytest.mark.parametrize("case", [*filter(is_supported, CASES["enqueue"])], ids=lambda case: case["name"])
 def test_enqueue(driver, observer, case):
     prefix = uuid.uuid4().hex
+    parents = [parent_of(observer, kind) for kind in case.get("parents", [])]
     checks = []
     for call in case["calls"]:
         if "refused" in call:
             with pytest.raises(awa.Refused) as refused:
-                enqueue(driver, call, prefix)
+                enqueue(driver, call, prefix, parents)
             assert call["refused"] in str(refused.value)
         else:
-            checks.append((enqueue(driver, call, prefix), call.get("results")))
-    stored = [row for (row,) in observer.execute(STORED, [prefix])]
+            checks.append((enqueue(driver, call, prefix, parents), call.get("results")))
+    stored = [row for (row,) in observer.execute(STORED, {"prefix": prefix, "parents": parents})]
     for row, expected in zip(stored, case["stored"], strict=True):
         assert {column: row[column] for column in expected} == expected
     for results, expected in checks:

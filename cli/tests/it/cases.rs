@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use awa::tokio_postgres::{self, types::ToSql};
-use awa::{Attempt, Client, EnqueueOutcome, Failure, Job, Until, Worker};
+use awa::{Attempt, Client, EnqueueOutcome, Failure, Handle, Job, Until, Worker};
 use serde_json::{Value, json};
 
 use crate::common::{Bench, WAIT_MAX};
@@ -103,7 +103,8 @@ impl Way {
             }
             Self::Copy => &["token", "rollback", "key", "until", "run_at"],
         };
-        !lacks.iter().any(|name| uses(name))
+        let tracks = matches!(self, Self::Track | Self::SqlTrack | Self::Command(["track"]));
+        !lacks.iter().any(|name| uses(name)) && (tracks || !uses("after"))
     }
 }
 
@@ -127,13 +128,32 @@ fn document(settings: &Value, prefix: &str, way: Way) -> Value {
     job
 }
 
+/// Creates the parents of a case, and returns their handles.
+async fn parents(connection: &tokio_postgres::Client, case: &Value) -> Vec<String> {
+    let mut handles = Vec::new();
+    for parent in case.get("parents").map(list).unwrap_or_default() {
+        let query = match text(parent) {
+            "job" => r#"select track('{"queue": "cases", "kind": "parent"}')"#,
+            "batch" => r#"select handle from batch('[{"queue": "cases", "kind": "parent"}]')"#,
+            other => panic!("unknown parent {other}"),
+        };
+        handles.push(connection.query_one(query, &[]).await.unwrap().get(0));
+    }
+    handles
+}
+
 /// Makes one call. Returns the outcomes, if this way reports them.
 async fn enqueue(
     (bench, client, connection): (&Bench, &Client, &mut tokio_postgres::Client),
     way: Way,
     call: &Value,
     prefix: &str,
+    parents: &[String],
 ) -> Result<Option<Vec<EnqueueOutcome>>, Failure> {
+    let after = call.get("after").map(list).unwrap_or_default().iter();
+    let after: Vec<&str> = after
+        .map(|parent| parent.as_u64().map_or_else(|| text(parent), |n| &parents[n as usize]))
+        .collect();
     let jobs: Vec<_> = list(&call["jobs"]).iter().map(|job| job_of(job, prefix)).collect();
     let documents: Value =
         list(&call["jobs"]).iter().map(|job| document(job, prefix, way)).collect();
@@ -152,8 +172,10 @@ async fn enqueue(
         Way::Copy => _ = client.copy(jobs).await?,
         Way::Batch => _ = client.batch(jobs).await?,
         Way::Track => {
+            let after =
+                after.iter().map(|text| text.parse()).collect::<Result<Vec<Handle>, _>>()?;
             for job in jobs {
-                client.track(job).tx(&tx).await?;
+                client.track(job.after(&after)).tx(&tx).await?;
             }
         }
         Way::ToSql => {
@@ -165,18 +187,21 @@ async fn enqueue(
         Way::SqlTrack => {
             _ = tx
                 .execute(
-                    "select track(j) from jsonb_array_elements($1::text::jsonb) j",
-                    &[&documents],
+                    "select track(j, $2) from jsonb_array_elements($1::text::jsonb) j",
+                    &[&documents, &after],
                 )
                 .await?
         }
         Way::SqlBatch => _ = tx.execute("select batch($1::text::jsonb)", &[&documents]).await?,
         Way::Command(command) => {
             let token = token.iter().flat_map(|token| ["--token", token]);
+            let flags = token.chain(after.iter().flat_map(|parent| ["--after", parent]));
             let ended =
-                bench.feed(&Vec::from_iter(command.iter().copied().chain(token)), &documents);
+                bench.feed(&Vec::from_iter(command.iter().copied().chain(flags)), &documents);
             if ended.code != Some(0) {
-                assert_eq!(ended.code, Some(65), "{ended:?}");
+                // An unknown parent is "not found"; everything else is bad input.
+                let is_unknown = call["refused"] == "may have expired";
+                assert_eq!(ended.code, Some(if is_unknown { 4 } else { 65 }), "{ended:?}");
                 return Err(Failure::permanent(ended.err));
             }
         }
@@ -198,7 +223,7 @@ async fn assert_cases_hold(ways: &[Way]) {
         if calls.iter().any(|call| call.get("refused").is_none() && !way.supports(call)) {
             continue;
         }
-        let mut checks = Vec::new();
+        let (parents, mut checks) = (parents(&connection, &case).await, Vec::new());
         let explains = |error: &Failure, part| match way {
             // The command has its own messages, which name the line and the field.
             Way::Command(_) => true,
@@ -208,7 +233,7 @@ async fn assert_cases_hold(ways: &[Way]) {
         };
         for call in calls.iter().filter(|call| way.supports(call)) {
             match (
-                enqueue((&bench, &client, &mut connection), way, call, &name).await,
+                enqueue((&bench, &client, &mut connection), way, call, &name, &parents).await,
                 call.get("refused"),
             ) {
                 (Ok(outcomes), None) => checks.extend(outcomes.zip(call.get("results"))),
@@ -217,9 +242,12 @@ async fn assert_cases_hold(ways: &[Way]) {
             }
         }
         let query = "select job_id, state, args, priority, max_attempts, enqueue_shard, payload - 'tracked' as payload,
-                            (extract(epoch from run_at) * 1000000)::bigint as run_at_us
-                       from live_jobs where starts_with(kind, $1)";
-        let stored = rows(&connection, query, &[&name]).await;
+                            (extract(epoch from run_at) * 1000000)::bigint as run_at_us,
+                            array(select p.place - 1 from unnest($2::text[]) with ordinality as p (handle, place)
+                                    join needs n on n.on_job = split_part(p.handle, '_', 2)::bigint
+                                   where n.job_id = j.job_id order by 1) as after
+                       from live_jobs j where starts_with(kind, $1)";
+        let stored = rows(&connection, query, &[&name, &parents]).await;
         assert_eq!(stored.len(), list(&case["stored"]).len(), "{name}");
         for (row, expected) in stored.iter().zip(list(&case["stored"])) {
             for (column, value) in expected.as_object().unwrap() {
