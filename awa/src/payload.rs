@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::core::attempt::{Deferral, REPLACED};
+use awa_driver::core::ops::FORCED;
 use awa_driver::core::{Instant, JobId, JobKey, JobState, RunLease, Until};
 use serde::Deserialize;
 use serde_json::Value;
@@ -201,11 +202,32 @@ impl<'a> Payload<'a> {
         Some(Turn { key: JobKey(digest.try_into().ok()?), until })
     }
 
+    /// The number of jobs before this job in a chain of successors.
+    pub(crate) fn predecessors(&self) -> u32 {
+        self.get(PREDECESSORS).unwrap_or(0)
+    }
+
+    /// The payload of the job's successor.
+    pub(crate) fn successor(&self) -> String {
+        let predecessors = self.predecessors().saturating_add(1).to_string();
+        let inherited = self.members().filter(|(name, _)| INHERITED.contains(name));
+        object(inherited.chain([(PREDECESSORS, predecessors.as_str())]))
+    }
+}
+
+/// Facts that the stored format records only as sentences. Earlier releases write and read the same
+/// sentences, so they cannot change. Nothing else may compare a stored error with a text.
+impl Payload<'_> {
     fn was_replaced(&self) -> bool {
         self.errors()
             .into_iter()
             .filter_map(|entry| entry.error)
             .any(|error| error.starts_with(REPLACED))
+    }
+
+    /// Whether the last attempt was cancelled by force, because its worker did not end it.
+    pub(crate) fn was_forced(&self) -> bool {
+        self.errors().last().is_some_and(|last| last.error.as_deref() == Some(FORCED))
     }
 
     /// How many claims in a row before `claim` deferred the job for `reason`.
@@ -220,18 +242,6 @@ impl<'a> Payload<'a> {
             last.lease.checked_add(1) == Some(claim.0) && Deferral::from_stored(&last.why) == reason
         };
         self.get(SNOOZED).filter(is_in_a_row).map_or(0, |last| last.times)
-    }
-
-    /// The number of jobs before this job in a chain of successors.
-    pub(crate) fn predecessors(&self) -> u32 {
-        self.get(PREDECESSORS).unwrap_or(0)
-    }
-
-    /// The payload of the job's successor.
-    pub(crate) fn successor(&self) -> String {
-        let predecessors = self.predecessors().saturating_add(1).to_string();
-        let inherited = self.members().filter(|(name, _)| INHERITED.contains(name));
-        object(inherited.chain([(PREDECESSORS, predecessors.as_str())]))
     }
 }
 
@@ -260,6 +270,21 @@ mod tests {
                 let (turn, text) = marked(until, rest);
                 assert_eq!(Payload::parse(Some(&text)).turn(), Some(turn));
             }
+        }
+    }
+
+    /// The sentences are spelled out, because rows of earlier releases contain them.
+    #[test]
+    fn stored_sentences_keep_their_meaning() {
+        let replaced = r#"{"error": "replaced by a newer job with the same key: job 7"}"#;
+        let forced =
+            r#"{"error": "cancelled by force: its worker did not end the attempt in time"}"#;
+        for (errors, was_forced) in [([replaced, forced], true), ([forced, replaced], false)] {
+            let (_, text) =
+                marked(Until::Replaced, &format!(r#""errors": [{}]"#, errors.join(",")));
+            let payload = Payload::parse(Some(&text));
+            assert_eq!(payload.turn().map(|turn| turn.until), Some(Until::InTurn));
+            assert_eq!(payload.was_forced(), was_forced);
         }
     }
 

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
-use awa_driver::core::ops::{
-    Cancel, CancelOutcome, CancelReady, FORCED, ForceCancel, RequestCancels,
-};
+use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location};
 
 use super::Client;
+use crate::payload::Payload;
 
 /// Pause before running jobs are looked at again. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -188,10 +187,10 @@ impl Client {
         })
     }
 
-    /// Whether the last attempt of a cancelled job was ended by force: its error says so.
+    /// Whether the last attempt of a cancelled job was ended by force.
     async fn was_forced(&self, job: JobId) -> Result<bool, Error> {
         let row = self.run_settled(LoadJob { job }).await?;
-        Ok(row.and_then(|row| row.last_error).is_some_and(|error| error == FORCED))
+        Ok(row.is_some_and(|row| Payload::parse(row.payload.as_deref()).was_forced()))
     }
 }
 
