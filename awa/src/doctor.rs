@@ -28,14 +28,13 @@ use std::time::Duration;
 
 pub use awa_driver::core::ActivityRange;
 use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
-use awa_driver::core::rules::Floor;
-use awa_driver::core::runtime::policy::RingPolicyConfig;
 use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
 use awa_driver::{Connector, Error, Look, Survey};
 
 use crate::client::{Client, ClientOptions};
 pub use crate::error_pattern::error_pattern;
 pub use crate::error_summary::error_summary;
+use crate::maintenance::settings::Maintenance;
 
 pub use activity::{ActivitySample, JobError};
 pub use finding::{Finding, Problem, Severity};
@@ -59,8 +58,7 @@ pub struct DiagnoseOptions {
 impl Default for DiagnoseOptions {
     fn default() -> Self {
         let (waiting, open_transaction) = (Duration::from_secs(300), Duration::from_secs(300));
-        let failed_retention = Floor::DEFAULT.span().into();
-        let dead_letter_retention = RingPolicyConfig::DEAD_LETTER_RETENTION_DEFAULT.into();
+        let Maintenance { failed_retention, dead_letter_retention, .. } = Maintenance::default();
         Self { waiting, open_transaction, failed_retention, dead_letter_retention }
     }
 }

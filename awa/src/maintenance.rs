@@ -13,6 +13,7 @@ mod requests;
 mod rescue;
 mod retention;
 mod sequences;
+pub(crate) mod settings;
 mod silence;
 
 use std::collections::BTreeMap;
@@ -21,14 +22,11 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ops::{MeasureRetained, MeasureRings, RollupOutcome, RotateOutcome};
-use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::leader::{Election, ElectionAction, ElectionConfig};
 use awa_driver::core::runtime::maintenance_schedule::{
     Duty, DutyReport, MaintenanceSchedule, MaintenanceScheduleConfig,
 };
-use awa_driver::core::runtime::policy::{
-    RingAction, RingObservation, RingPolicy, RingPolicyConfig, RingReport,
-};
+use awa_driver::core::runtime::policy::{RingAction, RingObservation, RingPolicy, RingReport};
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
 use awa_driver::core::sequences::Witness;
@@ -38,6 +36,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use self::candidacy::Candidate;
 use self::pruning::{Tried, Waiting};
+pub use self::settings::Maintenance;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
@@ -51,32 +50,6 @@ pub(crate) const FINISH_WITHIN: Duration = Duration::from_secs(8);
 
 /// A timer that fires this much too late means that the process was frozen.
 const FROZEN: Duration = Duration::from_secs(1);
-
-/// Retention settings for the maintenance leader.
-///
-/// A non-default `failed_retention` or `dead_letter_retention` is [stored](Client::retention) when
-/// the process starts, unless a longer one is. Every leader then keeps jobs at least that long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Maintenance {
-    /// The minimum time for which a failed job can be retried. Default: 72 hours.
-    pub failed_retention: Duration,
-    /// Roughly how long completed jobs are retained, if the ring has room. Default: 24 hours.
-    pub completed_retention: Duration,
-    /// The minimum retention of dead letters ([`Client::keep_dead_letters`]) and of retained
-    /// completed jobs ([`Client::keep_completed`]); they may stay up to 25% longer. Default: 14
-    /// days.
-    pub dead_letter_retention: Duration,
-}
-
-impl Default for Maintenance {
-    fn default() -> Self {
-        Self {
-            failed_retention: Floor::DEFAULT.span().into(),
-            completed_retention: RingPolicyConfig::COMPLETED_RETENTION_DEFAULT.into(),
-            dead_letter_retention: RingPolicyConfig::DEAD_LETTER_RETENTION_DEFAULT.into(),
-        }
-    }
-}
 
 /// Maintenance counters and ring state, updated while this process is the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

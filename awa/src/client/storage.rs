@@ -16,7 +16,6 @@ use awa_driver::core::ops::{
     RotateOutcome, Yielding,
 };
 use awa_driver::core::rules::Floor;
-use awa_driver::core::runtime::policy::RingPolicyConfig;
 use awa_driver::core::{
     BatchId, Clearance, DeactivateOutcome, Instant, Miscount, Operation, OverdueAttempt, Refusal,
     Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
@@ -26,6 +25,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::hold::{PruningHold, keep};
 use super::{Client, TRIES};
+use crate::maintenance::settings::Maintenance;
 
 const FEEDBACK_POLL: Duration = Duration::from_millis(250);
 
@@ -553,11 +553,7 @@ impl Client {
 }
 
 pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
-    let retention = match ring {
-        Ring::Queue | Ring::Lease | Ring::Claim => Floor::DEFAULT.span(),
-        Ring::DeadLetter => RingPolicyConfig::DEAD_LETTER_RETENTION_DEFAULT,
-    };
-    prune_of(ring, slot, retention.into()).with_stored_retention()
+    prune_of(ring, slot, Maintenance::default().retention_of(ring)).with_stored_retention()
 }
 
 /// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.

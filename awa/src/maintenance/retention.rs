@@ -18,14 +18,6 @@ const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LONGEST: Duration = Duration::from_secs(60);
 
 impl Maintenance {
-    /// The retention of failed jobs in slots of `ring`.
-    pub(super) const fn retention_of(&self, ring: Ring) -> Duration {
-        match ring {
-            Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention,
-            Ring::DeadLetter => self.dead_letter_retention,
-        }
-    }
-
     pub(super) fn floor(&self, ring: Ring) -> Floor {
         Floor::new(self.retention_of(ring).into())
     }
