@@ -95,12 +95,12 @@ pub(crate) async fn start(
     let claimer = Claimer {
         lane_discovery: LaneDiscovery::new(specs.len(), clock.now()),
         scheduler: Scheduler::new(plan.scheduler, specs),
+        history: KnownHistory::new(plan.copies.clone()),
         plan,
         lanes_of,
         windows: Windows::default(),
         limited: Limited::default(),
         is_congested: false,
-        history: KnownHistory::default(),
         waiting,
         talking: JoinSet::new(),
         running: JoinSet::new(),
@@ -349,8 +349,7 @@ impl Claimer {
         let (client, lease) = (self.plan.client.clone(), self.plan.lease.clone());
         self.plan.client.process().spawn_in(&mut self.talking, async move {
             let claim = async {
-                let mut session = client.checkout_for_claims().await?;
-                let era = history.era(&mut session).await?;
+                let (mut session, era) = history.checkout(&client).await?;
                 let begun = tokio::time::Instant::now();
                 let worker = lease.claim()?;
                 let from = learned.in_era(era);
@@ -387,7 +386,7 @@ impl Claimer {
         self.windows.handle_claim(lane, era, from, &outcome);
         tell_fault(match outcome {
             Ok(outcome) if outcome.is_of_another_history() => {
-                self.history_changed();
+                self.history_changed(era);
                 self.scheduler.handle_claim_failed(lane, now)
             }
             Ok(ClaimOutcome::Claimed { jobs, bounded: more, attempted_at, .. }) => {
@@ -461,9 +460,10 @@ impl Claimer {
         while self.running.try_join_next().is_some() {}
     }
 
-    fn history_changed(&self) {
-        tracing::info!("the server may have restarted or been restored; searching lanes again");
-        self.history.forget();
+    fn history_changed(&self, era: Option<Era>) {
+        if self.history.forget_era(era) {
+            tracing::info!("the server may have restarted or been restored; searching lanes again");
+        }
     }
 }
 

@@ -19,12 +19,25 @@ pub(crate) struct Copies {
     /// Notified when a claim finds its queue paused: so are all of a copy.
     pub(crate) paused: Arc<Notify>,
     is_copy: Arc<watch::Sender<bool>>,
+    /// Whether the first check has ended, successfully or not.
+    has_looked: Arc<watch::Sender<bool>>,
 }
 
 impl Copies {
     /// The database counts as a copy until [`Copies::watch`] has checked it.
     pub(super) fn unchecked() -> Self {
-        Self { paused: Arc::default(), is_copy: Arc::new(watch::channel(true).0) }
+        let flag = |value| Arc::new(watch::Sender::new(value));
+        Self { paused: Arc::default(), is_copy: flag(true), has_looked: flag(false) }
+    }
+
+    pub(super) fn has_looked(&self) -> bool {
+        *self.has_looked.borrow()
+    }
+
+    /// Waits until the first check has ended.
+    pub(super) async fn looked(&self) {
+        // The sender is in `self`, so this doesn't fail.
+        let _ = self.has_looked.subscribe().wait_for(|has_looked| *has_looked).await;
     }
 
     /// Waits while it may be a copy that was not accepted.
@@ -39,7 +52,9 @@ impl Copies {
     pub(super) async fn watch(self, client: Client) {
         let mut logged: Option<Instant> = None;
         loop {
-            match client.is_copy().await {
+            let looked = client.is_copy().await;
+            self.has_looked.send_replace(true);
+            match looked {
                 Ok(is_copy) => {
                     self.is_copy.send_replace(is_copy);
                     if !is_copy {

@@ -7,10 +7,16 @@ use awa_driver::core::HistoryId;
 use awa_driver::core::ask::{ReadHistory, WaitBriefly};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Checkout, Error};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+
+use crate::client::Client;
+use crate::worker::copies::Copies;
 
 /// How long a worker goes without windows before it asks for the identity again.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// How long a reading of the identity waits for a task that may change it. Reading earlier is safe, but may cost a claim.
+const SETTLED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Errors after a restore of an older schema, or of one without its privileges.
 const UNAVAILABLE: [SqlState; 3] =
@@ -36,8 +42,13 @@ impl Era {
 }
 
 /// The identity that the worker last read. It may be stale, which the next claim or poll detects.
-#[derive(Clone, Debug, Default)]
-pub(super) struct KnownHistory(Arc<Mutex<Known>>);
+#[derive(Clone)]
+pub(super) struct KnownHistory {
+    known: Arc<Mutex<Known>>,
+    /// Held while the identity is read. Concurrent readers could each add a marker, which changes the identity.
+    reading: Arc<tokio::sync::Mutex<()>>,
+    copies: Copies,
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Known {
@@ -50,15 +61,39 @@ enum Known {
 }
 
 impl KnownHistory {
+    pub(super) fn new(copies: Copies) -> Self {
+        Self { known: Arc::default(), reading: Arc::default(), copies }
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A session for a claim or a poll, and its era.
+    pub(super) async fn checkout<'a>(
+        &self,
+        client: &'a Client,
+    ) -> Result<(Checkout<'a>, Option<Era>), Error> {
+        let mut session = client.checkout_for_claims().await?;
+        // In a new installation, the check for a copy adds a row that changes the identity. It may need this connection.
+        if session.era().is_none() && *self.known() == Known::Unread && !self.copies.has_looked() {
+            drop(session);
+            if timeout(SETTLED_WITHIN, self.copies.looked()).await.is_err() {
+                tracing::debug!("the check for a copy is slow; claims begin without it");
+            }
+            session = client.checkout_for_claims().await?;
+        }
+        let era = self.era(&mut session).await?;
+        Ok((session, era))
     }
 
     /// The era of `session`. Behind a pooler, reads the identity in a transaction of its own if necessary.
-    pub(super) async fn era(&self, session: &mut Checkout<'_>) -> Result<Option<Era>, Error> {
+    async fn era(&self, session: &mut Checkout<'_>) -> Result<Option<Era>, Error> {
         if let Some(era) = session.era() {
             return Ok(Some(Era::Connection(era)));
         }
+        // The timeout keeps a reader with a dead connection from stalling the others.
+        let _reading = timeout(SETTLED_WITHIN, self.reading.lock()).await;
         let known = *self.known();
         match known {
             Known::Identity(history) => return Ok(Some(Era::History(history))),
@@ -88,5 +123,15 @@ impl KnownHistory {
         if matches!(*known, Known::Identity(_)) {
             *known = Known::Unread;
         }
+    }
+
+    /// Forgets the identity of `era`, which has ended. Returns false if it was already forgotten, as after a concurrent claim.
+    pub(super) fn forget_era(&self, era: Option<Era>) -> bool {
+        let mut known = self.known();
+        let is_current = era.and_then(Era::history).map(Known::Identity) == Some(*known);
+        if is_current {
+            *known = Known::Unread;
+        }
+        is_current
     }
 }

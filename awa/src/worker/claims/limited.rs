@@ -167,8 +167,7 @@ impl Claimer {
         let deadline: Option<Span> = self.plan.deadline.map(Into::into);
         Arc::clone(client.process()).spawn_in(&mut self.talking, async move {
             let claim = async {
-                let mut session = client.checkout_for_claims().await?;
-                let era = history.era(&mut session).await?;
+                let (mut session, era) = history.checkout(&client).await?;
                 let (begun, worker) = (Instant::now(), lease.claim()?);
                 let window =
                     learned.filter(|(known, _)| Some(*known) == era).map(|(_, window)| window);
@@ -226,8 +225,8 @@ impl Claimer {
                 is_limited = false;
                 self.scheduler.set_limited(queue, false);
             }
-            Ok(LimitedDone { outcome: Ok(LimitedOutcome::OtherHistory), .. }) => {
-                self.history_changed();
+            Ok(LimitedDone { outcome: Ok(LimitedOutcome::OtherHistory), era, .. }) => {
+                self.history_changed(era);
                 window = None;
                 claims.handle_failed(now);
             }

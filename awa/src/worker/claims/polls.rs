@@ -24,8 +24,7 @@ impl Claimer {
         let client = self.plan.client.patient();
         self.plan.client.process().spawn_in(&mut self.talking, async move {
             let poll = async {
-                let mut session = client.checkout_for_claims().await?;
-                let era = history.era(&mut session).await?;
+                let (mut session, era) = history.checkout(&client).await?;
                 let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
                 let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));
                 let outcome = session.run(poll).await?;
@@ -46,8 +45,8 @@ impl Claimer {
                 self.scheduler.handle_paused_lanes(&polled.paused);
                 self.scheduler.handle_polled(&polled.holding, now)
             }
-            Ok(PollDone { outcome: Ok(None), .. }) => {
-                self.history_changed();
+            Ok(PollDone { outcome: Ok(None), era, .. }) => {
+                self.history_changed(era);
                 self.scheduler.handle_poll_failed(now)
             }
             Ok(PollDone { outcome: Err(refusal), .. }) => {

@@ -13,8 +13,10 @@ use awa::tokio_postgres::config::{Config, Host};
 use awa::{Access, Client, RunningWorker, Worker};
 use awa_devpg::{Options, Server};
 use tokio::sync::watch;
+use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::{private, soon};
+use crate::common::log::Log;
 use crate::common::stepwise::Stepwise;
 use crate::common::{self, Bench, SCHEMA, as_role, job, of_database};
 
@@ -241,6 +243,34 @@ async fn a_role_granted_before_the_upgrade_works_behind_a_pooler() {
     recorder.runs(0..3).await;
     assert!(bench.number("select max(spent_to) from S.ready_claim_attempt_batches").await > 0);
     recorder.worker.shutdown(Duration::from_secs(5)).await.unwrap();
+}
+
+/// The first worker adds rows to two tables from which the identity is computed. The triggers give its other tasks time to
+/// overtake those inserts.
+#[tokio::test]
+async fn a_new_installation_is_not_reported_as_restarted() {
+    const RESTARTED: &str = "may have restarted";
+    let bench = Bench::new().await;
+    bench.execute("create function slowly() returns trigger language plpgsql as 'begin perform pg_sleep(0.1); return new; end';
+                   create trigger slowly before insert on S.schema_home for each row execute function slowly();
+                   create trigger slowly before insert on S.history_marker for each row execute function slowly()").await;
+    let (log, _guard) = Log::start(LevelFilter::INFO);
+    let url = format!("{} pgbouncer=true", bench.url);
+    let worker = Worker::new(Client::connect(&url, SCHEMA).await.unwrap()).queue("q", 8);
+    let worker = worker.maintenance(None).fallback(|_| async { Ok(()) }).start().await.unwrap();
+    let mut stats = worker.watch();
+    for jobs in 1..=2 {
+        bench.enqueue(1).await;
+        soon("the job runs", stats.wait_for(|s| s.completed == jobs)).await.unwrap();
+        bench.until("select count(database) from S.schema_home", |rows| rows == 1).await;
+    }
+    assert_eq!((log.count(RESTARTED), bench.rows("history_marker").await), (0, 1));
+
+    bench.execute("delete from S.history_marker").await;
+    bench.enqueue(1).await;
+    soon("the job runs", stats.wait_for(|s| s.completed == 3)).await.unwrap();
+    worker.shutdown(Duration::from_secs(5)).await.unwrap();
+    assert_eq!(log.count(RESTARTED), 1);
 }
 
 /// As after a restore of a dump from before the upgrade.
