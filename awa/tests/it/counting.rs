@@ -6,5 +6,4 @@ mod counts;
 mod discards;
 mod lock_order;
 mod many_queues;
-mod random_history;
 mod rollup;

@@ -7,16 +7,40 @@ use std::time::Duration;
 
 use awa::TerminalFilter;
 use awa::engine::ops::{Finished, PruneOutcome, RetryFailed};
-use awa::engine::{Ring, Slot, Window};
+use awa::engine::{Ring, Slot, Span, Window};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, connect_to, job};
 
-pub const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_secs(3600);
 /// The counts for users of SQL, in the order of [`QueueCounts::named`].
-pub const IN_SQL: &str = "select array[available, scheduled, retryable, running, waiting_external, completed,
+const IN_SQL: &str = "select array[available, scheduled, retryable, running, waiting_external, completed,
                                    failed, cancelled, pruned_other, pruned_failed] from S.counts('q')";
+
+/// H36: no two counts are equal here, so neither the library nor the SQL function can swap any.
+#[tokio::test]
+async fn the_library_and_sql_report_each_count_under_its_name() {
+    let bench = Bench::new().await;
+    bench.fail(1).await;
+    bench.enqueue(2).await;
+    bench.complete(2).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    bench.client.prune_oldest(Duration::ZERO).await.unwrap();
+    bench.client.cancel(&bench.enqueue(3).await, HOUR).await.unwrap();
+    bench.fail(4).await;
+    bench.enqueue(5).await;
+    bench.complete(5).await;
+    bench.enqueue(6 + 7 + 9).await;
+    let retried = |job| Finished::failed(job, b"again", Some(Span::from_secs(3600)));
+    bench.finish(bench.claim(6 + 7).await[..7].iter().map(retried).collect()).await;
+    bench.client.enqueue_many((0..8).map(|n| job(n).run_in(HOUR))).await.unwrap();
+
+    let expected = [9, 8, 7, 6, 0, 5, 4, 3, 2, 1];
+    assert_eq!(bench.client.counts("q").await.unwrap().named().map(|(_, n)| n), expected);
+    let in_sql = bench.sql.query_one(&bench.spelled(IN_SQL), &[]).await.unwrap();
+    assert_eq!(in_sql.get::<_, Vec<i64>>(0), expected);
+}
 
 /// H37, R026-23, R032-12: counts polled without a pause while slots with failures are pruned, rotated, rolled
 /// up and rebuilt: in every reading each failure is there once, nothing is lost in between, and the total
