@@ -4,6 +4,7 @@ pub mod asserts;
 pub mod drivers;
 pub mod faults;
 pub mod log;
+pub mod process;
 mod staged;
 pub mod stepwise;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]

@@ -2,8 +2,7 @@
 //! workers report after them.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use tokio::sync::watch;
 
 use crate::common;
 use crate::common::faults::{Faulty, private, soon};
+use crate::common::process::{self, Process};
 use crate::common::{Bench, job};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -53,51 +53,19 @@ async fn second_worker(bench: &Bench, jobs: u64) -> Runs {
     runs
 }
 
-/// Another process with a worker: this test binary.
-struct Process(Child);
-
-impl Process {
-    fn start(bench: &Bench, leads: bool) -> Self {
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "workers::heartbeats::works_in_a_process_of_its_own",
-                "--ignored",
-                "--nocapture",
-            ])
-            .env("AWA_TEST_URL", &bench.granted_url)
-            .env("AWA_TEST_SCHEMA", &bench.schema)
-            .env("AWA_TEST_LEADS", leads.to_string())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn();
-        Self(child.unwrap())
-    }
-
-    fn signal(&self, name: &str) {
-        let pid = self.0.id().to_string();
-        assert!(Command::new("kill").args([&format!("-{name}"), &pid]).status().unwrap().success());
-    }
+fn worker_process(bench: &Bench, leads: bool) -> Process {
+    let test = "workers::heartbeats::works_in_a_process_of_its_own";
+    Process::start(bench, test, &[("LEADS", &leads.to_string())], Stdio::inherit())
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.0.kill();
-        self.0.wait().unwrap();
-    }
-}
-
-/// The worker of the tests below. Its handlers return once standard input has a line; then it prints its counters.
+/// The worker of the tests below. Its handlers return once the process is released; then it prints its counters.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests run it"]
 async fn works_in_a_process_of_its_own() {
-    let set = |name: &str| std::env::var(name).unwrap();
-    let client =
-        crate::common::drivers::client(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await;
+    let client = process::client().await;
     let (go, going) = watch::channel(false);
     let worker = Worker::new(client).queue("q", 1000).deadline(Some(HOUR));
-    let leads = set("AWA_TEST_LEADS") == "true";
+    let leads = process::setting("LEADS") == "true";
     let worker = if leads { worker } else { worker.maintenance(None) };
     let worker = worker.handler_of("k", move |_, _: i64| {
         let mut going = going.clone();
@@ -107,10 +75,7 @@ async fn works_in_a_process_of_its_own() {
         }
     });
     let working = worker.start().await.unwrap();
-    tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()))
-        .await
-        .unwrap()
-        .unwrap();
+    process::released().await;
     go.send_replace(true);
     let ended = |s: &awa::WorkerStats| s.completed + s.stale == s.claimed;
     soon("the ends are stored", working.watch().wait_for(ended)).await.unwrap();
@@ -124,7 +89,7 @@ async fn works_in_a_process_of_its_own() {
 async fn a_hidden_failover_restarts_the_watch() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
-    let killed = Process::start(&bench, false);
+    let killed = worker_process(&bench, false);
     running(&bench, 1).await;
     drop(killed);
     bench.execute("update S.workers set beat_at = beat_at - interval '30 s'").await;
@@ -149,7 +114,7 @@ async fn the_jobs_of_a_killed_worker_run_again() {
     let cases = [false, true].map(|leads| async move {
         let bench = Bench::new().await;
         bench.enqueue(1000).await;
-        let killed = Process::start(&bench, leads);
+        let killed = worker_process(&bench, leads);
         running(&bench, 1000).await;
         drop(killed);
         // As if the lease of leadership had run out.
@@ -177,7 +142,7 @@ async fn the_jobs_of_a_killed_worker_run_again() {
 async fn a_frozen_worker_completes_nothing_late() {
     let bench = Bench::new().await;
     bench.enqueue(3).await;
-    let mut frozen = Process::start(&bench, false);
+    let frozen = worker_process(&bench, false);
     running(&bench, 3).await;
     frozen.signal("STOP");
     let leader = hasty_leader(&bench).await;
@@ -187,9 +152,7 @@ async fn a_frozen_worker_completes_nothing_late() {
     assert_eq!(*runs.lock().unwrap(), (0..3).map(|number| (number, 1)).collect());
 
     frozen.signal("CONT");
-    writeln!(frozen.0.stdin.take().unwrap()).unwrap();
-    let mut said = String::new();
-    frozen.0.stdout.take().unwrap().read_to_string(&mut said).unwrap();
+    let said = frozen.finish();
     assert!(said.contains("0 completed, 3 stale"), "{said}");
     let counts = bench.client.counts("q").await.unwrap();
     assert_eq!((counts.completed, counts.total()), (3, 3));

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{BufRead as _, BufReader, PipeWriter, Write as _};
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use awa::{Maintenance, MaintenanceService, Worker};
@@ -11,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use crate::common::faults::soon;
+use crate::common::process::{self, Process, setting};
 use crate::common::{Bench, WAIT_MAX};
 
 const WORKERS: usize = 2;
@@ -53,27 +53,15 @@ pub fn texts(lines: &[Line], event: &str) -> BTreeMap<usize, String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests run it"]
 async fn works() {
-    let set = |name: &str| std::env::var(name).unwrap();
-    let client =
-        crate::common::drivers::client(&set("AWA_TEST_URL"), &set("AWA_TEST_SCHEMA")).await;
-    let (url, concurrency) = (set("AWA_TEST_OWNER_URL"), set("AWA_TEST_CONCURRENCY"));
+    let client = process::client().await;
+    let (url, concurrency) = (setting("OWNER_URL"), setting("CONCURRENCY"));
     let worker = Worker::new(client.with_heartbeats_every(HEARTBEAT)).maintenance(None);
     let worker = worker.queue("q", concurrency.parse().unwrap());
     let worker = worker
         .handler_of("hook", |attempt, _: serde_json::Value| crate::limits::killed::handle(attempt));
     let worker = worker.fallback(move |attempt| super::handle(attempt, url.clone()));
     let _running = worker.start().await.unwrap();
-    let closed = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
-    closed.await.unwrap().unwrap();
-}
-
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
+    process::released().await;
 }
 
 /// The workers, and a leader that survives them, so that no kill waits for an election.
@@ -130,17 +118,10 @@ impl<'a> Crew<'a> {
     }
 
     fn spawn(&self) -> Process {
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "workflows::killed::crew::works", "--ignored", "--nocapture"])
-            .env("AWA_TEST_URL", &self.bench.granted_url)
-            .env("AWA_TEST_OWNER_URL", &self.bench.url)
-            .env("AWA_TEST_SCHEMA", &self.bench.schema)
-            .env("AWA_TEST_CONCURRENCY", self.concurrency.to_string())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(self.output.try_clone().unwrap())
-            .spawn();
-        Process(child.unwrap())
+        let concurrency = self.concurrency.to_string();
+        let settings = [("OWNER_URL", &*self.bench.url), ("CONCURRENCY", &*concurrency)];
+        let log = self.output.try_clone().unwrap().into();
+        Process::start(self.bench, "workflows::killed::crew::works", &settings, log)
     }
 
     /// Kills and replaces workers, and then waits until so many jobs are in a state.
@@ -149,7 +130,7 @@ impl<'a> Crew<'a> {
         while kills < KILLS {
             let line = soon("the next line of the log", self.log.recv()).await.unwrap();
             seen += usize::from(line.event == event);
-            let author = self.workers.iter().position(|worker| worker.0.id() == line.process);
+            let author = self.workers.iter().position(|worker| worker.id() == line.process);
             if let Some(author) = author.filter(|_| seen >= (kills + 1) * every) {
                 self.workers[author] = self.spawn();
                 kills += 1;
