@@ -41,12 +41,8 @@ async fn a_claim_under_way_is_the_last() {
     // The pause is committed beside the first claim; the call then waits for its end.
     let (client, paused) = (bench.client.clone(), bench.another_client().await);
     let pause = tokio::spawn(async move { client.pause(Some("q"), "ada", "repairs", None).await });
-    soon("the pause holds", async {
-        while paused.pauses().await.unwrap().is_empty() {
-            common::pause().await;
-        }
-    })
-    .await;
+    common::wait::until("the pause holds", async || !paused.pauses().await.unwrap().is_empty())
+        .await;
     gate.open();
     let Ok(ClaimOutcome::Claimed { jobs, .. }) = first.await.unwrap() else { panic!("refused") };
     assert_eq!(jobs.len(), 1);
@@ -87,12 +83,7 @@ async fn workers_leave_a_paused_queue_alone() {
     bench.enqueue(4).await;
     let counts = async |queue: &str| client.counts(queue).await.unwrap();
     let until = async |what: &str, queue: &str, is_so: &dyn Fn(awa::QueueCounts) -> bool| {
-        soon(what, async {
-            while !is_so(counts(queue).await) {
-                common::pause().await;
-            }
-        })
-        .await;
+        common::wait::until(what, async || is_so(counts(queue).await)).await;
     };
     until("all places are taken", "q", &|q| q.running == 4).await;
 

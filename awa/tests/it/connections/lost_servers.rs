@@ -13,7 +13,7 @@ use awa_devpg::proxy::{Connections, Direction::ToClient, Direction::ToServer, Pr
 use awa_devpg::{Options, Server};
 
 use crate::common;
-use crate::common::faults::{Faulty, impatient, lost, private, soon};
+use crate::common::faults::{Faulty, impatient, lost, private, soon, until};
 use crate::common::{Bench, job};
 
 /// How often each job was run, by its number.
@@ -30,12 +30,7 @@ async fn worker(client: Client, runs: &Runs) -> RunningWorker {
 
 async fn has_run(runs: &Runs, numbers: impl Iterator<Item = i64> + Clone) {
     let all = || numbers.clone().all(|number| runs.lock().unwrap().contains_key(&number));
-    soon("all jobs run", async {
-        while !all() {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("all jobs run", async || all()).await;
 }
 
 /// H63: a proxy acknowledges everything and forwards nothing, to connections that are open: those of a worker that
@@ -116,12 +111,7 @@ async fn a_late_answer_after_long_work_is_waited_for() {
     let asked =
         faulty.proxy.on_each(ToServer, |m| m.sql().contains("a.backend_start is null"), Pass);
     let is_asked = async |times: u64| {
-        soon("the server is asked", async {
-            while asked.times() < times {
-                common::pause().await;
-            }
-        })
-        .await;
+        until("the server is asked", async || asked.times() >= times).await;
     };
     bench.execute("begin; lock table S.ready_entries in access exclusive mode").await;
     let lane = common::connect_to(bench).await;

@@ -7,8 +7,8 @@ use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::Cut;
 use awa_driver::{Session, Sql, Statements};
 
-use crate::common::faults::{Faulty, lost, soon};
-use crate::common::{self, Bench, job};
+use crate::common::faults::{Faulty, lost, soon, until};
+use crate::common::{Bench, job};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_has_no_unknown_outcome() {
@@ -42,12 +42,7 @@ async fn an_enqueue_on_a_closed_connection_is_known_to_have_failed() {
     let sql = Sql::new(SchemaName::new(&bench.schema).unwrap());
     let mut session = Session::new(link, sql, Statements::Unnamed);
     bench.kill(pid).await;
-    soon("the client notices", async {
-        while !session.client().is_closed() {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("the client notices", async || session.client().is_closed()).await;
     let job = NewJob::new(bench.lane().await, Kind::new("k").unwrap(), "1".to_owned(), 25, None);
     let error = lost(session.run(EnqueueReady { jobs: vec![job.unwrap()] }).await);
     assert!(!error.is_outcome_unknown(), "{error:#}");

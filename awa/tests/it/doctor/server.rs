@@ -6,7 +6,7 @@ use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, ClientOptions, DiagnoseOptions, Problem, Severity};
 use awa_devpg::{Options, Server};
 
-use super::common::faults::{private, soon};
+use super::common::faults::{private, soon, until};
 use super::common::{self, Bench, as_role, connect_to, fresh_schema, of_database};
 use super::{awa_on, finding, findings, mend, reads, strict};
 
@@ -255,12 +255,7 @@ mod slow {
         tokio::spawn(connection);
         reader.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
         let is_held = "select count(*) from pg_stat_replication where backend_xmin is not null";
-        soon("the primary knows", async {
-            while bench.number(is_held).await == 0 {
-                common::pause().await
-            }
-        })
-        .await;
+        until("the primary knows", async || bench.number(is_held).await > 0).await;
         // Each savepoint that writes has a transaction id.
         let burn = "create unlogged table burnt (n int);
         do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";

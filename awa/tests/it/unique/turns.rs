@@ -9,8 +9,7 @@ use awa::engine::{ClaimedJob, JobKey, Refusal};
 use awa::{EnqueueOutcome, Job, JobId, JobState, RunningWorker, Until, Worker, WorkerStats};
 use tokio::sync::Semaphore;
 
-use crate::common;
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::{Bench, connect_to, job};
 
 const GRACE: Duration = Duration::from_secs(30);
@@ -69,12 +68,7 @@ async fn a_successor_waits_for_the_job_that_runs() {
     assert_eq!(enqueue(3).await, EnqueueOutcome::Exists(second.id()));
     // A job without the key doesn't wait.
     bench.client.enqueue(job(4)).await.unwrap();
-    soon("another job", async {
-        while !begun.lock().unwrap().contains(&4) {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("another job", async || begun.lock().unwrap().contains(&4)).await;
     may_end.add_permits(3);
     let completed = |s: &WorkerStats| s.completed == 3;
     soon("all end", working.watch().wait_for(completed)).await.unwrap();

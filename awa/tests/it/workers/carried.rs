@@ -15,7 +15,7 @@ use awa::{
 use tokio::sync::watch;
 
 use super::extensions::{Remotes, extend, overdue, reaches};
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::{self, Bench, job, pause};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -35,12 +35,8 @@ async fn try_carry(client: &Client) -> PruneOutcome {
 /// Moves every open receipt to a new slot. A worker's own statements may hold it up briefly.
 pub async fn carry(client: &Client) {
     client.rotate(Ring::Claim).await.unwrap();
-    soon("the carry", async {
-        while !matches!(try_carry(client).await, PruneOutcome::Pruned { .. }) {
-            pause().await;
-        }
-    })
-    .await;
+    until("the carry", async || matches!(try_carry(client).await, PruneOutcome::Pruned { .. }))
+        .await;
 }
 
 fn is_pinned(outcome: &PruneOutcome) -> bool {

@@ -15,7 +15,7 @@ use awa_devpg::proxy::{Connections, Message, Proxy};
 use awa_devpg::{Options, Server};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::common::faults::{Faulty, private, soon};
+use crate::common::faults::{Faulty, private, soon, until};
 use crate::common::{Bench, SCHEMA, job, of_database, pause};
 
 const GRACE: Duration = Duration::from_secs(60);
@@ -309,12 +309,7 @@ mod slow {
         lost[0].attempt.progress("lost").unwrap();
         live[1].attempt.progress("live").unwrap();
         let progress = async |job| new.client.progress::<String>(job).await.unwrap();
-        soon("progress is saved", async {
-            while progress(ids[1]).await.is_none() {
-                pause().await;
-            }
-        })
-        .await;
+        until("progress is saved", async || progress(ids[1]).await.is_some()).await;
         assert_eq!(progress(ids[0]).await, None);
 
         let cancel = RequestCancels { jobs: vec![ids[2]], grace: GRACE.into() };

@@ -12,7 +12,7 @@ use awa_devpg::proxy::{Direction::ToClient, Flow::Cut, Message};
 use tokio::sync::watch;
 
 use crate::common;
-use crate::common::faults::{Faulty, private, soon};
+use crate::common::faults::{Faulty, private, soon, until};
 use crate::common::process::{self, Process};
 use crate::common::{Bench, job};
 
@@ -26,10 +26,8 @@ async fn hasty_leader(bench: &Bench) -> MaintenanceService {
 
 /// Waits until so many jobs of `q` are running.
 async fn running(bench: &Bench, jobs: i64) {
-    soon("the number of running jobs", async {
-        while bench.client.counts("q").await.unwrap().running != jobs {
-            common::pause().await;
-        }
+    until("the number of running jobs", async || {
+        bench.client.counts("q").await.unwrap().running == jobs
     })
     .await;
 }
@@ -316,12 +314,7 @@ async fn times_of_jobs_are_reported() {
     bench.client.enqueue(job(1).run_in(HOUR)).await.unwrap();
     bench.execute("update S.deferred_jobs set run_at = now() - interval '1 h'").await;
     assert_eq!(bench.client.promote_due(10).await.unwrap(), 1);
-    soon("a report", async {
-        while times(&bench.client).await.run.count() == 0 {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("a report", async || times(&bench.client).await.run.count() > 0).await;
     bench.enqueue(1).await;
     soon("the second job", working.watch().wait_for(|s| s.completed == 2)).await.unwrap();
     working.shutdown(Duration::from_secs(30)).await.unwrap();

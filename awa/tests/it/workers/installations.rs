@@ -10,7 +10,7 @@ use awa::{
 };
 use tracing::level_filters::LevelFilter;
 
-use crate::common::faults::{private, soon};
+use crate::common::faults::{private, soon, until};
 use crate::common::log::Log;
 use crate::common::{Bench, SCHEMA, job, pause};
 
@@ -71,12 +71,7 @@ async fn fill(client: &Client, jobs: i64) {
 }
 
 async fn completed(client: &Client, jobs: i64) {
-    soon("the jobs complete", async {
-        while client.counts("q").await.unwrap().completed < jobs {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    until("the jobs complete", async || client.counts("q").await.unwrap().completed >= jobs).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,12 +184,7 @@ async fn outcomes_that_cannot_be_stored_hold_no_shared_place() {
     let workers = workers.await.unwrap();
     blocked.execute("begin; lock table S.deferred_jobs in share mode").await;
     fill(&blocked.client, 4_000).await;
-    soon("the flushers fill", async {
-        while workers.stats().claimed < 2_048 {
-            pause().await;
-        }
-    })
-    .await;
+    until("the flushers fill", async || workers.stats().claimed >= 2_048).await;
     for round in 1..=5 {
         fill(&free.client, 10).await;
         completed(&free.client, 10 * round).await;

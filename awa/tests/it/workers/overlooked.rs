@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::common;
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, job};
 
@@ -60,12 +60,7 @@ async fn ends_that_have_to_wait_are_stored() {
         async { Ok(()) }
     });
     let working = worker.start().await.unwrap();
-    soon("many end", async {
-        while ended.load(Ordering::Relaxed) < ENDED {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("many end", async || ended.load(Ordering::Relaxed) >= ENDED).await;
     let stopping = tokio::spawn(working.shutdown(HOUR));
     bench.execute("commit").await;
     let stats = soon("the end", stopping).await.unwrap().unwrap();

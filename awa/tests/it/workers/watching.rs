@@ -12,8 +12,7 @@ use metrics::{
     SharedString, Unit,
 };
 
-use crate::common;
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::{Bench, job};
 
 /// Keeps the last value of each metric, and how often it was given one; and the names of histograms.
@@ -142,10 +141,8 @@ async fn recorded(kept: &Kept) {
     let worker = worker.start().await.unwrap();
     let mut stats = worker.watch();
     soon("all ends", stats.wait_for(|s| s.completed + s.failed + s.snoozed == 5)).await.unwrap();
-    soon("a report of the rings", async {
-        while !kept.0.lock().unwrap().keys().any(|key| key.starts_with("awa_pruned_slots_total")) {
-            common::pause().await;
-        }
+    until("a report of the rings", async || {
+        kept.0.lock().unwrap().keys().any(|key| key.starts_with("awa_pruned_slots_total"))
     })
     .await;
     assert_eq!(kept.last("awa_workers queue=q"), Some(1.0));
@@ -171,12 +168,8 @@ async fn metrics_say_what_workers_do() {
     // The test's runtime has no other thread.
     let _recording = metrics::set_default_local_recorder(&kept);
     recorded(&kept).await;
-    soon("gauges of 0", async {
-        while kept.last("awa_ring_slots ring=queue state=open") != Some(0.0) {
-            common::pause().await;
-        }
-    })
-    .await;
+    until("gauges of 0", async || kept.last("awa_ring_slots ring=queue state=open") == Some(0.0))
+        .await;
     assert_eq!(kept.last("awa_jobs queue=q state=failed"), Some(0.0));
 
     let kept = kept.0.lock().unwrap();
