@@ -95,6 +95,8 @@ actions! {
         mixed: bool = RARELY, token: u8 = [0, 0, 1, 2] }
     /// Has a recent attempt wait for the key's producers and take the key's turn.
     Turn "turn" { key: Until = KEYS, attempt: u16 = RECENT }
+    /// Enqueues a job with a key, and tries each other use of that key while the transaction is open.
+    Overlap "overlap" { key: Until = KEYS, commits: bool = [true, true, false] }
     /// Frees the keys that are held for a time.
     FreeKeys "free-keys" {}
     /// Deletes unused keys.
@@ -130,7 +132,7 @@ actions! {
     PauseGroup "pause-group" { queue: char = QUEUES, group: usize = GROUPS, ends: bool = EITHER }
     /// Resumes a group.
     ResumeGroup "resume-group" { queue: char = QUEUES, group: usize = GROUPS }
-    /// Snoozes all open attempts and pauses their groups.
+    /// Snoozes all open attempts and pauses their groups, some for a third of the time.
     Throttle "throttle" {}
     /// Enqueues jobs with groups and ordering keys.
     Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }

@@ -14,8 +14,8 @@ use awa_core::ops::{
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
 use awa_core::{
-    JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Ring, Span, Step,
-    Until, Window, WorkerId,
+    ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Ring, Span,
+    Step, UniqueEnqueue, Until, Window, WorkerId,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -95,6 +95,7 @@ impl<S: Storage> Player<S> {
             }
             Verb::Fill { queue, jobs } => return self.fill(queue, jobs, acts),
             Verb::Turn { key, attempt } => return self.take_turn(key, attempt, acts),
+            Verb::Overlap { key, commits } => return self.overlap(key, commits),
             Verb::FreeKeys {} => Step::FreeKeys { keys: KEYS.map(key_of).into() },
             Verb::ForgetKeys { limit } => Step::ForgetKeys { after: None, limit },
             Verb::Track { queue, parents, keyed, key } => {
@@ -226,6 +227,35 @@ impl<S: Storage> Player<S> {
         let (key, of, wait_ms) = (key_of(mode), job.receipt, WAIT_MS);
         let turn = Step::TakeTurn { key, of, replaced: mode == Until::Replaced, wait_ms };
         self.send(vec![Step::AwaitProducers { key, job: of.job, wait_ms }, turn], acts)
+    }
+
+    fn overlap(&mut self, mode: Until, commits: bool) -> Said {
+        const PRODUCER: u8 = 8;
+        const RIVAL: u8 = 9;
+        let (key, wait_ms) = (key_of(mode), 10);
+        let jobs = self.keyed_jobs('a', mode, 1, false, false)?;
+        let enqueue = Step::EnqueueUnique { jobs, token: None, wait_ms, shares: true };
+        self.storage.begin(PRODUCER, false);
+        let enqueued = self.storage.say(PRODUCER, vec![enqueue.clone()]);
+        let Ok([Reply::UniqueEnqueued(UniqueEnqueue::Done { jobs, .. })]) = enqueued.as_deref()
+        else {
+            return Err(Wrong(format!("an uncontended enqueue returned {enqueued:?}")));
+        };
+        let mut rivals = vec![Step::ForgetKeys { after: None, limit: 100 }, enqueue];
+        rivals.extend(jobs.iter().map(|&(job, _)| Step::AwaitProducers { key, job, wait_ms }));
+        let replaced = mode == Until::Replaced;
+        let turn = |job: &ClaimedJob| Step::TakeTurn { key, of: job.receipt, replaced, wait_ms };
+        rivals.extend(self.ever.last().map(turn));
+        let mut said = vec![shown(&enqueued)];
+        for step in rivals {
+            self.storage.begin(RIVAL, false);
+            said.push(shown(&self.storage.say(RIVAL, vec![step])));
+            self.storage.end(RIVAL, false);
+        }
+        self.storage.end(PRODUCER, commits);
+        self.jobs
+            .extend(jobs.iter().filter(|(_, is_new)| commits && *is_new).map(|(job, _)| job.0));
+        Ok(Ok(said.join("\n")))
     }
 
     fn tracked_job(&mut self, queue: char, may_be_later: bool) -> Result<TrackedJob, Wrong> {
