@@ -251,7 +251,11 @@ impl Worker {
         let schedules =
             match std::mem::take(&mut self.schedules).declare(&self.client, lease.worker()).await {
                 Ok(schedules) => schedules,
-                Err(error) => return Err(heartbeats.not_started(error).await),
+                Err(error) => {
+                    // Heartbeats continue while the lease is held, and would keep the worker's row.
+                    drop(lease);
+                    return Err(heartbeats.not_started(error).await);
+                }
             };
         let (cancels, states) = (heartbeats.cancels().clone(), self.handlers.states.clone());
         let context = WorkerContext::new(self.client.clone(), cancels, states);
