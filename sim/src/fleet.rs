@@ -13,16 +13,17 @@
 //! ```
 
 mod audit;
-mod errors;
 mod faults;
 mod handler;
 mod limits;
+mod logs;
 mod network;
 mod operator;
 mod oracle;
 mod producer;
 mod random;
 mod scheduler;
+mod scripted;
 mod stage;
 mod timing;
 mod trace;
@@ -54,18 +55,26 @@ pub struct Fleet {
     has_workflows: bool,
     /// The queue on which an operator sets limits, if any.
     limited_queue: Option<&'static str>,
+    /// Whether a scripted scene replaces the mixed workload and its faults.
+    is_scripted: bool,
     mutation: Mutation,
 }
 
 impl Fleet {
+    /// The first seed that plays a scripted scene.
+    pub const FIRST_SCRIPTED: u64 = 3_000_000;
+
     /// Two to five workers for five minutes, with about half of the kinds of fault. Every fifth
     /// seed has no faults, and checks timing and progress instead.
     ///
     /// Half of the seeds add workflows to the workload, and half add limits. Those from 1,000,000
     /// always have workflows, and those from 2,000,000 always have both.
+    ///
+    /// Seeds from [`Fleet::FIRST_SCRIPTED`] play a scripted scene instead, in which every outcome
+    /// and its time are predicted. A scene chooses its own workers, duration and faults.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let random = Random::new(seed);
+        let (random, is_scripted) = (Random::new(seed), seed >= Self::FIRST_SCRIPTED);
         Self {
             seed,
             workers: random.within(2..=5),
@@ -76,10 +85,12 @@ impl Fleet {
                 .filter(|_| random.percent(50) && seed % 5 != 4)
                 .collect(),
             enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
-            is_pooled: random.percent(30),
+            is_pooled: random.percent(30) && !is_scripted,
             has_workflows: seed >= 1_000_000 || random.percent(50),
             limited_queue: (seed >= 2_000_000 || random.percent(50))
-                .then(|| random.pick(&stage::QUEUES)),
+                .then(|| random.pick(&stage::QUEUES))
+                .filter(|_| !is_scripted),
+            is_scripted,
             mutation: Mutation::None,
         }
     }
@@ -121,8 +132,7 @@ impl Fleet {
         let runtime = runtime.unwrap_or_else(|error| panic!("cannot create a runtime: {error}"));
         runtime.block_on(async {
             let (stage, begun) = (Stage::new(self.clone()), Instant::now());
-            let _errors =
-                tracing::subscriber::set_default(errors::Errors(Arc::clone(&stage.oracle)));
+            let _logs = tracing::subscriber::set_default(logs::Logs(Arc::clone(&stage.oracle)));
             stage.play().await;
             let mut oracle = stage.oracle.lock();
             match oracle.violation.take() {
@@ -135,6 +145,7 @@ impl Fleet {
                     workflows: std::mem::take(&mut oracle.workflows.coverage),
                     limits: std::mem::take(&mut oracle.limited.coverage),
                     timing: std::mem::take(&mut oracle.timing.coverage),
+                    scripted: std::mem::take(&mut oracle.scripted),
                     digest: oracle.trace.digest(),
                 }),
             }
@@ -158,8 +169,10 @@ pub struct Report {
     pub workflows: BTreeMap<&'static str, u64>,
     /// How often each guarantee of limits was put to the test, by name.
     pub limits: BTreeMap<&'static str, u64>,
-    /// How often each guarantee about time was checked, by name. Empty in a run with faults.
+    /// How often each guarantee about time was checked, by name. A run with faults checks few.
     pub timing: BTreeMap<&'static str, u64>,
+    /// How often each prediction of a scripted scene was checked, by name.
+    pub scripted: BTreeMap<&'static str, u64>,
     /// A hash of all events and their times. Equal settings give equal digests.
     pub digest: u64,
 }

@@ -1,22 +1,36 @@
-//! Treats every error that Awa logs as a violation. Faults may cause warnings, but errors mean bugs.
+//! Reads Awa's log. Faults may cause warnings, but an error means a bug, and is a violation.
 
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
+use awa::JobId;
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::oracle::SharedOracle;
+use super::scripted::OBSERVER_PANIC;
 
-pub(super) struct Errors(pub(super) Arc<SharedOracle>);
+/// The target under which a worker logs failed attempts.
+const ATTEMPTS: &str = "awa::worker::run";
 
-impl Subscriber for Errors {
+pub(super) struct Logs(pub(super) Arc<SharedOracle>);
+
+impl Subscriber for Logs {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() == Level::ERROR
+        let finest = if metadata.target() == ATTEMPTS { Level::INFO } else { Level::ERROR };
+        metadata.is_event() && *metadata.level() <= finest
     }
 
     fn event(&self, event: &Event<'_>) {
+        let level = *event.metadata().level();
+        if level != Level::ERROR {
+            return event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+                if let ("job", Ok(id)) = (field.name(), format!("{value:?}").parse()) {
+                    self.0.lock().logged.insert(JobId(id), level);
+                }
+            });
+        }
         let mut text = String::from("an error was logged:");
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             // Writing to a string cannot fail.
@@ -24,7 +38,8 @@ impl Subscriber for Errors {
         });
         // A prune that loses its connection is logged as an error on purpose (H74).
         let is_lost = text.contains("connection") || text.contains("no response");
-        if !(is_lost && text.contains("a slot can't be pruned")) {
+        let is_lost_prune = is_lost && text.contains("a slot can't be pruned");
+        if !is_lost_prune && !text.contains(OBSERVER_PANIC) {
             self.0.lock().violate(&[], text);
         }
     }

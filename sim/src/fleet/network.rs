@@ -1,5 +1,7 @@
 //! The network between a process and the database: latency, lost messages and partitions.
 
+mod trap;
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use awa::engine::{
     Step, Subscription, TextRow,
 };
 use tokio::time::{Instant, sleep};
+pub(super) use trap::{Effect, Loss, Trap};
 
 use super::faults::Fault;
 use super::locked;
@@ -21,29 +24,57 @@ const LOSS: u64 = 400;
 #[derive(Clone)]
 pub(super) struct Network {
     stage: Arc<Stage>,
-    cut_until: Arc<Mutex<Instant>>,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    cut_until: Instant,
+    is_refusing: bool,
+    trap: Option<Trap>,
+    transactions: u64,
 }
 
 impl Network {
     pub(super) fn new(stage: &Arc<Stage>) -> Self {
-        Self { stage: Arc::clone(stage), cut_until: Arc::new(Mutex::new(Instant::now())) }
+        let state =
+            State { cut_until: Instant::now(), is_refusing: false, trap: None, transactions: 0 };
+        Self { stage: Arc::clone(stage), state: Arc::new(Mutex::new(state)) }
     }
 
     /// Drops all messages for a while.
     pub(super) fn cut(&self, duration: Duration) {
-        *locked(&self.cut_until) = Instant::now() + duration;
+        locked(&self.state).cut_until = Instant::now() + duration;
+    }
+
+    /// Resets connections and rejects new ones at once, as a stopped server does.
+    pub(super) fn set_refusing(&self, is_refusing: bool) {
+        locked(&self.state).is_refusing = is_refusing;
+    }
+
+    pub(super) fn set_trap(&self, trap: Option<Trap>) {
+        locked(&self.state).trap = trap;
+    }
+
+    /// The number of transactions that the process has begun.
+    pub(super) fn transactions(&self) -> u64 {
+        locked(&self.state).transactions
+    }
+
+    fn is_refusing(&self) -> bool {
+        locked(&self.state).is_refusing
     }
 
     fn is_cut(&self) -> bool {
-        Instant::now() < *locked(&self.cut_until)
+        Instant::now() < locked(&self.state).cut_until
     }
 
     async fn reach(&self) -> Result<(), Error> {
         if self.is_cut() {
             sleep(Duration::from_secs(1)).await;
-            return Err(Error::postgres("connect", reset()));
+        } else if !self.is_refusing() {
+            return Ok(());
         }
-        Ok(())
+        Err(Error::postgres("connect", reset()))
     }
 
     async fn open(&self) -> Result<Box<dyn Connection>, Error> {
@@ -81,7 +112,7 @@ impl Driver for Network {
     }
 }
 
-fn reset() -> ClientError {
+pub(super) fn reset() -> ClientError {
     ClientError::of_client(true, "connection reset")
 }
 
@@ -100,19 +131,22 @@ impl Wire {
             return Err(Error::postgres("send", reset()));
         }
         // One timer per flush, on the way there or back, keeps the simulation fast.
-        let latency = stage.random.millis(1..=if stage.random.percent(2) { 200 } else { 4 });
+        let is_slow = stage.random.percent(2) && !stage.fleet.is_scripted;
+        let latency = stage.random.millis(1..=if is_slow { 200 } else { 4 });
         let is_request_slow = stage.random.percent(50);
         if is_request_slow {
             sleep(latency).await;
         }
-        self.pass(&flush).await?;
+        let effect = trap::spring(&mut locked(&self.network.state).trap, flush.steps());
+        self.pass(&flush, matches!(effect, Some(Effect::Lose(Loss::Request) | Effect::Block)))
+            .await?;
         if flush.begins() && stage.fleet.is_pooled {
             self.server = stage.memory.connect(Duration::ZERO).await?;
         }
-        if flush
-            .steps()
-            .iter()
-            .any(|step| matches!(step, Step::Exclude { ring: Ring::Queue | Ring::DeadLetter, .. }))
+        if !stage.fleet.is_scripted
+            && flush.steps().iter().any(|step| {
+                matches!(step, Step::Exclude { ring: Ring::Queue | Ring::DeadLetter, .. })
+            })
         {
             // A prune is about to drop rows.
             stage.audit();
@@ -121,6 +155,7 @@ impl Wire {
             stage.oracle.lock().workers.insert(process.process, process.worker);
         }
         if flush.begins() {
+            locked(&self.network.state).transactions += 1;
             self.begun = stage.oracle.lock().trace.tick();
         }
         self.note_reading();
@@ -129,7 +164,10 @@ impl Wire {
         if !is_request_slow {
             sleep(latency).await;
         }
-        self.pass(&flush).await?;
+        if let Some(Effect::Delay(delay)) = effect {
+            sleep(delay).await;
+        }
+        self.pass(&flush, effect == Some(Effect::Lose(Loss::Response))).await?;
         flushed
     }
 
@@ -143,17 +181,18 @@ impl Wire {
     }
 
     /// Lets one message through, unless it is lost. The client then sees a reset, or nothing at all.
-    async fn pass(&mut self, flush: &Flush<'_>) -> Result<(), Error> {
+    async fn pass(&mut self, flush: &Flush<'_>, is_trapped: bool) -> Result<(), Error> {
+        let is_reset = is_trapped || self.network.is_refusing();
         let stage = &self.network.stage;
         let is_lost =
             stage.injects(Fault::LostMessage) && stage.random.next().is_multiple_of(2 * LOSS);
         if is_lost {
             stage.oracle.lock().count(Fault::LostMessage);
-        } else if !self.network.is_cut() {
+        } else if !is_reset && !self.network.is_cut() {
             return Ok(());
         }
         self.is_lost = true;
-        if !is_lost || stage.random.percent(25) {
+        if !is_reset && (!is_lost || stage.random.percent(25)) {
             std::future::pending::<()>().await;
         }
         self.server.discard();
@@ -195,7 +234,8 @@ impl Subscription for Listener {
     fn receive(&mut self) -> BoxFuture<'_, Result<Notification, Error>> {
         Box::pin(async {
             let received = self.server.receive().await;
-            if self.network.is_cut() { Err(Error::postgres("listen", reset())) } else { received }
+            let is_lost = self.network.is_cut() || self.network.is_refusing();
+            if is_lost { Err(Error::postgres("listen", reset())) } else { received }
         })
     }
 

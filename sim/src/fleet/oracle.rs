@@ -47,6 +47,9 @@ impl SharedOracle {
             workflows: Workflows::default(),
             limited: Limited::default(),
             timing: Timing::default(),
+            scripted: BTreeMap::new(),
+            logged: BTreeMap::new(),
+            occurrences: BTreeMap::new(),
         }))
     }
 
@@ -79,6 +82,12 @@ pub(super) struct Oracle {
     pub(super) workflows: Workflows,
     pub(super) limited: Limited,
     pub(super) timing: Timing,
+    /// How often each prediction of a scripted scene was checked.
+    pub(super) scripted: BTreeMap<&'static str, u64>,
+    /// The level at which each job's latest failure was logged.
+    pub(super) logged: BTreeMap<JobId, tracing::Level>,
+    /// The job of each due time of the schedule, since the last failover.
+    occurrences: BTreeMap<awa::Instant, JobId>,
     /// The tick and time of each failover.
     failovers: Vec<(usize, Instant)>,
     /// Running handlers that nothing excuses from the guarantees, by the tick of their start.
@@ -198,6 +207,7 @@ impl Oracle {
         self.workflows.rewind(tick);
         self.limited.rewind(tick);
         self.active.clear();
+        self.occurrences.clear();
         let now = (self.mark(), Instant::now());
         self.failovers.push(now);
     }
@@ -266,6 +276,10 @@ impl Oracle {
             Running { tick: self.trace.tick(), id, task, process, deadline, overdue_at: None };
         if self.may_be_of_lost_history(world, &running) {
             return running;
+        }
+        if let Some(due) = attempt.due_at() {
+            let first = *self.occurrences.entry(due).or_insert(id);
+            self.require(first == id, &task, "one job per due time");
         }
         if self.is_completed(world, id) {
             self.violate(&subjects, format!("job {number} runs after its success was stored"));

@@ -14,7 +14,7 @@ use super::network::Network;
 use super::oracle::SharedOracle;
 use super::random::Random;
 use super::scheduler::{Process, Scheduler};
-use super::{Fleet, operator, producer, timing, workflows};
+use super::{Fleet, operator, producer, scripted, timing, workflows};
 
 /// The queues. The first has two shards, and the second keeps dead letters.
 pub(super) const QUEUES: [&str; 2] = ["a", "b"];
@@ -53,7 +53,7 @@ impl Stage {
     }
 
     pub(super) fn injects(&self, fault: Fault) -> bool {
-        self.fleet.faults.contains(&fault) && !self.is_calm()
+        self.fleet.faults.contains(&fault) && !self.fleet.is_scripted && !self.is_calm()
     }
 
     pub(super) async fn client(
@@ -83,6 +83,10 @@ impl Stage {
     }
 
     async fn direct(self: Arc<Self>, process: Process) -> Result<(), Error> {
+        if self.fleet.is_scripted {
+            scripted::play(self).await;
+            return Ok(());
+        }
         let admin = Client::with_driver(self.memory.clone(), "awa").await?;
         let admin = admin.on_host(Arc::new(process));
         admin.declare_queue(QUEUES[0], 2).await?;

@@ -1,5 +1,7 @@
 //! Fixed seeds of the fleet simulator. `sim/examples/fleet.rs` searches for new failures.
 
+use std::ops::Range;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use awa_model_tests::world::Mutation;
@@ -9,6 +11,26 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn passes(fleet: &Fleet) -> Report {
     fleet.run().unwrap_or_else(|violation| panic!("{violation}"))
+}
+
+/// Runs the seeds on all cores. Each seed has its own runtime, so the order does not matter.
+fn all_pass(seeds: Range<u64>, fleet: impl Fn(u64) -> Fleet + Sync) -> Vec<Report> {
+    let seeds = Mutex::new(seeds);
+    let next = || seeds.lock().unwrap().next();
+    let run = || Vec::from_iter(std::iter::from_fn(next).map(|seed| passes(&fleet(seed))));
+    std::thread::scope(|scope| {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = Vec::from_iter((0..cores).map(|_| scope.spawn(run)));
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
+#[test]
+fn a_scripted_scene_replays_exactly() {
+    let run = || passes(&Fleet::new(Fleet::FIRST_SCRIPTED + 15));
+    let first = run();
+    assert!(!first.scripted.is_empty());
+    assert_eq!(run(), first);
 }
 
 #[test]
@@ -28,7 +50,9 @@ mod slow {
 
     fn assert_checked(reports: &[Report], checks: &str) {
         let all = || {
-            reports.iter().flat_map(|report| [&report.workflows, &report.limits, &report.timing])
+            reports.iter().flat_map(|report| {
+                [&report.workflows, &report.limits, &report.timing, &report.scripted]
+            })
         };
         let missed: Vec<_> = checks
             .split(", ")
@@ -40,12 +64,14 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn guarantees_hold_under_every_kind_of_fault() {
-        let reports: Vec<_> =
-            (1..=20).map(|seed| passes(&Fleet::new(seed).duration(2 * MINUTE))).collect();
+        let reports = all_pass(1..21, |seed| Fleet::new(seed).duration(2 * MINUTE));
         for fault in Fault::ALL {
             assert!(reports.iter().any(|report| report.faults.contains_key(fault)), "no {fault:?}");
         }
-        assert_checked(&reports, "full queues, full groups, ordered pairs, pauses");
+        assert_checked(
+            &reports,
+            "full queues, full groups, ordered pairs, pauses, one job per due time",
+        );
         assert_checked(
             &reports,
             "results, steps, received signals, dependencies, hooks, follow-ups, carried receipts",
@@ -55,8 +81,8 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn delays_rates_and_deadlines_hold_and_due_jobs_start() {
-        let run = |seed| passes(&Fleet::new(seed).duration(2 * MINUTE).faults([]));
-        let reports: Vec<_> = (2_000_000..2_000_005).map(run).collect();
+        let fleet = |seed| Fleet::new(seed).duration(2 * MINUTE).faults([]);
+        let reports = all_pass(2_000_000..2_000_005, fleet);
         assert_checked(
             &reports,
             "run time, backoff, retry delay, snooze, max attempts, deadline, no abort without a cause",
@@ -69,6 +95,24 @@ mod slow {
             &reports,
             "abort after the grace period, request, stored progress, replayed sleep, running after a wait",
         );
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn scripted_scenes_go_as_predicted() {
+        let reports = all_pass(Fleet::FIRST_SCRIPTED..Fleet::FIRST_SCRIPTED + 128, Fleet::new);
+        // The checks that only some random choices reach.
+        for checks in [
+            "abort, stop at the deadline, stop in a shutdown, stop beside another cancellation",
+            "progress after a lost write, progress after an outage, extension of an ended attempt",
+            "lost commit, lost commit of a step, replayed step, replayed step transaction",
+            "commit after a suspension, wait in place, timeout, start after a value",
+            "start after an early value, start after a requested retry, start of a hook",
+            "start after a parent, blamed suspect, overlapping run, skipped run",
+            "release of a prefetched job, release of a prefetched job in a shutdown",
+        ] {
+            assert_checked(&reports, checks);
+        }
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.

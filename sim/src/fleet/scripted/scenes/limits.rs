@@ -1,0 +1,113 @@
+//! Limits, rates and pauses hold jobs back for exactly as long as they must.
+//!
+//! Groups go by a job's number, so each probe has its own.
+
+use std::sync::Arc;
+
+use awa::{Limit, Limits, Rate};
+use tokio::time::{Instant, sleep};
+
+use crate::fleet::scripted::mismatch::Checked;
+use crate::fleet::scripted::settings::{QUEUE, Settings};
+use crate::fleet::scripted::site::Site;
+use crate::fleet::scripted::verdict::Verdict;
+use crate::fleet::scripted::window::{POLL, PROMPT, SECOND, Window};
+use crate::fleet::stage::Stage;
+
+pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
+    let site = Site::open(stage, Settings::patient(&stage.random)).await?;
+    queue_pauses(&site).await?;
+    concurrency(&site).await?;
+    rates(&site, true).await?;
+    rates(&site, false).await?;
+    site.client.set_limits(QUEUE, grouped().running(20)).await?;
+    group_pauses(&site).await?;
+    queue_pauses(&site).await?;
+    site.client.remove_limits(QUEUE).await?;
+    for _ in 0..2 {
+        let probe = site.probe();
+        site.idle().await;
+        probe.complete(probe.launch(probe.job()).await?).await?;
+    }
+    Ok(site)
+}
+
+fn grouped() -> Limits {
+    Limits::new().group_by_arg("number")
+}
+
+async fn queue_pauses(site: &Arc<Site>) -> Checked {
+    let (probe, client) = (site.probe(), &site.client);
+    let end = client.database_time().await?.after(site.random().millis(3_000..=6_000).into());
+    client.pause(Some(QUEUE), "operator", "a drill", Some(awa::system_time(end))).await?;
+    client.enqueue(probe.job()).await?;
+    let window = Window::at(probe.local(end)).or_later(POLL + PROMPT);
+    probe.complete(probe.start("start after a timed pause", window).await?).await?;
+
+    client.pause(Some(QUEUE), "operator", "a drill", None).await?;
+    client.enqueue(probe.job()).await?;
+    site.idle().await;
+    let asked_at = Instant::now();
+    client.resume(Some(QUEUE)).await?;
+    let handler = probe.start("start after a resume", site.promptly_since(asked_at)).await?;
+    probe.complete(handler).await.map(drop)
+}
+
+async fn concurrency(site: &Arc<Site>) -> Checked {
+    let probe = site.probe();
+    site.client.set_limits(QUEUE, grouped().running(2)).await?;
+    site.idle().await;
+    let sent_at = Instant::now();
+    site.client.enqueue_many(vec![probe.job(); 6]).await?;
+    let mut running = probe.starts("filled limit", 2, site.promptly_since(sent_at)).await?;
+    for _ in 0..3 {
+        site.idle().await;
+        let freed = probe.complete(probe.found("handler", running.pop_front())?).await?;
+        running.push_back(probe.start("start within a limit", site.promptly(freed)).await?);
+    }
+    site.idle().await;
+    let asked_at = Instant::now();
+    site.client.set_limits(QUEUE, grouped().running(3)).await?;
+    running
+        .push_back(probe.start("start after a raised limit", site.promptly_since(asked_at)).await?);
+    probe.complete_all(running).await
+}
+
+/// After its burst, each group or the whole queue starts one job per period.
+async fn rates(site: &Arc<Site>, is_per_group: bool) -> Checked {
+    let (per_minute, burst) = (site.random().pick(&[24, 80]), site.random().pick(&[1, 2]));
+    let limit = Limit::new(None, Some(Rate::per_minute(per_minute).burst(burst)));
+    let (what, limits, groups) = if is_per_group {
+        ("group rate", grouped().each_group(limit), 2)
+    } else {
+        ("queue rate", grouped().total(limit), 1)
+    };
+    site.client.set_limits(QUEUE, limits).await?;
+    site.idle().await;
+    let (probes, sent_at) = (Vec::from_iter((0..groups).map(|_| site.probe())), Instant::now());
+    site.client.enqueue_many(probes.iter().flat_map(|probe| vec![probe.job(); 5])).await?;
+    let first = site.promptly_since(sent_at);
+    for started in 1..=5_u32 {
+        let window = first.after(60 * SECOND / per_minute * started.saturating_sub(burst));
+        for probe in &probes {
+            probe.complete(probe.start(what, window).await?).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn group_pauses(site: &Arc<Site>) -> Checked {
+    let (paused, other, client) = (site.probe(), site.probe(), &site.client);
+    let (span, asked_at) = (site.random().millis(2_500..=6_000), Instant::now());
+    client.pause_group(QUEUE, &paused.number.to_string(), span).await?;
+    let end = site.promptly_since(asked_at).after(span);
+    client.enqueue(paused.job().max_attempts(1)).await?;
+    other.complete(other.launch(other.job()).await?).await?;
+    let handler = paused.start("start after a group's timed pause", end).await?;
+
+    let failed_at = paused.conclude(handler, Verdict::PauseGroup(span)).await?.at;
+    let end = site.promptly_since(failed_at).after(span);
+    sleep(PROMPT).await;
+    client.enqueue(paused.job()).await?;
+    paused.complete(paused.start("start after a handler's pause", end).await?).await.map(drop)
+}
