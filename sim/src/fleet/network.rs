@@ -30,14 +30,21 @@ pub(super) struct Network {
 struct State {
     cut_until: Instant,
     is_refusing: bool,
+    /// Whether a listener misses notifications while it has stopped listening.
+    misses_notifications: bool,
     trap: Option<Trap>,
     transactions: u64,
 }
 
 impl Network {
     pub(super) fn new(stage: &Arc<Stage>) -> Self {
-        let state =
-            State { cut_until: Instant::now(), is_refusing: false, trap: None, transactions: 0 };
+        let state = State {
+            cut_until: Instant::now(),
+            is_refusing: false,
+            misses_notifications: false,
+            trap: None,
+            transactions: 0,
+        };
         Self { stage: Arc::clone(stage), state: Arc::new(Mutex::new(state)) }
     }
 
@@ -49,6 +56,11 @@ impl Network {
     /// Resets connections and rejects new ones at once, as a stopped server does.
     pub(super) fn set_refusing(&self, is_refusing: bool) {
         locked(&self.state).is_refusing = is_refusing;
+    }
+
+    /// The in-memory database otherwise keeps notifying a worker that has stopped listening.
+    pub(super) fn miss_notifications(&self) {
+        locked(&self.state).misses_notifications = true;
     }
 
     pub(super) fn set_trap(&self, trap: Option<Trap>) {
@@ -103,7 +115,9 @@ impl Driver for Network {
             }
             self.reach().await?;
             let listener = self.stage.memory.listen(sql).await?;
-            Ok(listener.map(|server| Box::new(Listener { network: self.clone(), server }) as _))
+            Ok(listener.map(|server| {
+                Box::new(Listener { network: self.clone(), server, is_deaf: false }) as _
+            }))
         })
     }
 
@@ -228,18 +242,23 @@ impl Connection for Wire {
 struct Listener {
     network: Network,
     server: Box<dyn Subscription>,
+    is_deaf: bool,
 }
 
 impl Subscription for Listener {
     fn receive(&mut self) -> BoxFuture<'_, Result<Notification, Error>> {
         Box::pin(async {
-            let received = self.server.receive().await;
+            let mut received = self.server.receive().await;
+            while self.is_deaf && received.is_ok() {
+                received = self.server.receive().await;
+            }
             let is_lost = self.network.is_cut() || self.network.is_refusing();
             if is_lost { Err(Error::postgres("listen", reset())) } else { received }
         })
     }
 
     fn set_listening(&mut self, listens: bool) -> BoxFuture<'_, Result<(), Error>> {
+        self.is_deaf = !listens && locked(&self.network.state).misses_notifications;
         self.server.set_listening(listens)
     }
 }

@@ -88,6 +88,7 @@ struct Run<'a> {
     conduct: Conduct,
     /// The names of steps and waits that this attempt has used.
     used: BTreeSet<&'static str>,
+    has_transacted: bool,
 }
 
 impl Life {
@@ -190,7 +191,7 @@ impl Life {
         self.check_start(&handler, route)?;
         let (probe, attempt) = (self.probe.clone(), handler.attempt.clone());
         let (conduct, used) = Default::default();
-        Run { life: self, probe, attempt, conduct, used }.play(handler).await
+        Run { life: self, probe, attempt, conduct, used, has_transacted: false }.play(handler).await
     }
 
     /// Checks what a handler is told about its attempt.
@@ -237,7 +238,9 @@ impl Run<'_> {
             _ if is_last => Ending::Return(Verdict::Succeed),
             OwnEnd::Committed | OwnEnd::HandedBack => Ending::Return(Verdict::draw(self.random())),
             OwnEnd::Unconfirmed { .. } => Ending::Return(Verdict::Succeed),
-            OwnEnd::Dropped if self.random().percent(60) => Ending::Return(Verdict::Succeed),
+            _ if self.has_transacted && self.random().percent(60) => {
+                Ending::Return(Verdict::Succeed)
+            }
             _ if self.random().percent(50) => self.life.habit,
             _ => Ending::draw(self.random(), self.life.company),
         };

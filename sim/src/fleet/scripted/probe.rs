@@ -139,6 +139,13 @@ impl Probe {
         Ok(Window::since(at))
     }
 
+    /// Like [`Probe::complete`], but the handler commits its success itself.
+    pub(super) async fn commit(&self, handler: Handler) -> Checked<Window> {
+        let begun = Instant::now();
+        handler.attempt.begin(&self.site.stage.memory).await?.commit().await?;
+        self.complete(handler).await.map(|_| Window::since(begun))
+    }
+
     pub(super) async fn complete_all(&self, handlers: VecDeque<Handler>) -> Checked {
         for handler in handlers {
             self.complete(handler).await?;

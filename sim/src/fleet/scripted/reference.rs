@@ -165,7 +165,10 @@ impl Reference {
             Verdict::Succeed if conduct.own_end == OwnEnd::Nothing => {
                 Prediction::plain(Completed, JobState::Completed)
             }
-            Verdict::Succeed => self.failure(Failed, "transaction", None),
+            Verdict::Succeed if conduct.own_end == OwnEnd::Dropped => {
+                self.failure(Failed, "without a commit", None)
+            }
+            Verdict::Succeed => self.failure(Failed, "did not answer the COMMIT", None),
             Verdict::Retry | Verdict::RetryNever => self.failure(Failed, COMPLAINT, own_backoff),
             Verdict::RetryAfter(delay) | Verdict::PauseGroup(delay) => {
                 self.failure(Failed, COMPLAINT, Some(delay))

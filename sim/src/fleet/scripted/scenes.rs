@@ -5,6 +5,7 @@ mod deaths;
 mod dependencies;
 mod freezes;
 mod installations;
+mod journals;
 mod keys;
 mod limits;
 mod recovery;
@@ -38,7 +39,9 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked {
         11 => freezes::play(stage, Some(3 * SECOND)).await,
         12 => retention::play(stage).await,
         13 => streaks::play(stage).await,
-        15..=20 => lives_together(stage).await,
+        15 => deaths::past_the_deadline(stage).await,
+        16 => journals::play(stage).await,
+        17..=21 => lives_together(stage).await,
         _ => lives_alone(stage).await,
     };
     site?.close().await

@@ -32,8 +32,20 @@ impl Run<'_> {
     pub(super) async fn transact(&mut self) -> Checked {
         let loses = self.random().pick(&[None, None, Some(Loss::Request), Some(Loss::Response)]);
         let commit = Close::Commit(loses);
-        let close = self.random().pick(&[commit, commit, commit, Close::Rollback, Close::Drop]);
+        let close = self.random().pick(&[
+            commit,
+            commit,
+            commit,
+            Close::Rollback,
+            Close::Rollback,
+            Close::Drop,
+        ]);
         self.probe.note(format_args!("it ends a transaction with {close:?}"));
+        if self.random().percent(40) {
+            // Only the last transaction counts.
+            drop(self.attempt.begin(self.connection(None)).await?);
+        }
+        self.has_transacted = true;
         let mut transaction = self.attempt.begin(self.connection(loses)).await?;
         let effect = transaction.enqueue(self.probe.job().queue(UNSERVED)).await?;
         self.life.ended_itself_at = Some(Instant::now());
@@ -66,6 +78,7 @@ impl Run<'_> {
 
     pub(super) async fn hand_back(&mut self) -> Checked {
         self.probe.note("it releases its job");
+        self.probe.site.remove_trap()?;
         self.life.ended_itself_at = Some(Instant::now());
         let was_open = self.attempt.client().hand_back(&self.attempt, "scripted").await?;
         self.probe.same("release", was_open, true)?;
@@ -81,6 +94,7 @@ impl Run<'_> {
         let is_rejected = matches!(extended, Err(ExtendError::Ended));
         probe.holds("extension of an ended attempt", is_rejected, &extended)?;
         probe.same("deadline of an ended attempt", attempt.deadline(), deadline)?;
+        probe.site.remove_trap()?;
         let released = attempt.client().hand_back(attempt, "scripted").await?;
         probe.same("release of an ended attempt", released, false)?;
         let committed = attempt.begin(self.connection(None)).await?.commit().await;

@@ -59,6 +59,29 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     Ok(site)
 }
 
+/// A worker whose attempts are overdue and whose heartbeat is late counts as dead, without 30 s of silence.
+pub(super) async fn past_the_deadline(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
+    let settings = Settings {
+        deadline: Some(5 * SECOND),
+        slow_deadline: Some(5 * SECOND),
+        has_typed_handler: false,
+        heartbeat_timeout: HEARTBEAT_TIMEOUT,
+        maintains: false,
+        ..Settings::draw(&stage.random)
+    };
+    let site = Site::open(stage, settings).await?;
+    let probe = site.probe();
+    let mut handler = probe.launch(probe.job()).await?;
+    for _ in 0..2 {
+        let overdue = Window::at(handler.started_at + 10 * SECOND - PROMPT).or_later(15 * SECOND);
+        crash(&probe, &handler, true).await?;
+        handler = probe.start("start after an overdue death", overdue).await?;
+        check_charge(&probe, &handler, None)?;
+    }
+    probe.complete(handler).await?;
+    Ok(site)
+}
+
 /// Kills or drops the worker, and starts another. Returns when its jobs must start again.
 async fn crash(probe: &Probe, running: &Handler, kills: bool) -> Checked<Window> {
     let site = &probe.site;

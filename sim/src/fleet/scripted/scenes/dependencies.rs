@@ -19,6 +19,7 @@ use crate::fleet::stage::Stage;
 pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     let site = Site::open(stage, Settings::patient(&stage.random)).await?;
     after_a_life(&site).await?;
+    after_two_parents(&site).await?;
     after_a_retried_parent(&site).await?;
     after_a_batch(&site).await?;
     Ok(site)
@@ -38,6 +39,20 @@ async fn after_a_life(site: &Arc<Site>) -> Checked {
     let parents = Vec::from_iter(handler.attempt.parents().await?.iter().map(awa::Tracked::id));
     child.same("parents", parents, vec![parent.id()])?;
     child.complete(handler).await.map(drop)
+}
+
+/// The second parent commits its success itself.
+async fn after_two_parents(site: &Arc<Site>) -> Checked {
+    let (parent, child, sent_at) = (site.probe(), site.probe(), Instant::now());
+    let parents = [site.client.track(parent.job()).await?, site.client.track(parent.job()).await?];
+    site.client.track(child.job().after(parents.iter().map(awa::Tracked::handle))).await?;
+    let window = site.promptly_since(sent_at);
+    parent.complete(parent.start("start of a tracked job", window).await?).await?;
+    let last = parent.start("start of a tracked job", window).await?;
+    site.idle().await;
+    let handler =
+        child.start("start after a committed parent", site.promptly(parent.commit(last).await?));
+    child.complete(handler.await?).await.map(drop)
 }
 
 async fn after_a_retried_parent(site: &Arc<Site>) -> Checked {

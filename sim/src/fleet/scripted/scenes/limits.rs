@@ -7,6 +7,7 @@ use std::sync::Arc;
 use awa::{Limit, Limits, Rate};
 use tokio::time::{Instant, sleep};
 
+use super::recovery::cancelled_before_its_claim;
 use crate::fleet::scripted::mismatch::Checked;
 use crate::fleet::scripted::settings::{QUEUE, Settings};
 use crate::fleet::scripted::site::Site;
@@ -22,6 +23,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     rates(&site, false).await?;
     site.client.set_limits(QUEUE, grouped().running(20)).await?;
     group_pauses(&site).await?;
+    cancelled_before_its_claim(&site.probe(), None).await?;
     queue_pauses(&site).await?;
     site.client.remove_limits(QUEUE).await?;
     for _ in 0..2 {
@@ -58,11 +60,13 @@ async fn concurrency(site: &Arc<Site>) -> Checked {
     site.client.set_limits(QUEUE, grouped().running(2)).await?;
     site.idle().await;
     let sent_at = Instant::now();
-    site.client.enqueue_many(vec![probe.job(); 6]).await?;
+    site.client.enqueue_many(vec![probe.job(); 7]).await?;
     let mut running = probe.starts("filled limit", 2, site.promptly_since(sent_at)).await?;
-    for _ in 0..3 {
+    for commits in [false, true, false, true] {
         site.idle().await;
-        let freed = probe.complete(probe.found("handler", running.pop_front())?).await?;
+        let handler = probe.found("handler", running.pop_front())?;
+        let freed =
+            if commits { probe.commit(handler).await? } else { probe.complete(handler).await? };
         running.push_back(probe.start("start within a limit", site.promptly(freed)).await?);
     }
     site.idle().await;

@@ -27,19 +27,22 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
         ..Settings::draw(&stage.random)
     };
     let site = Site::open(stage, settings).await?;
-    for fault in 0..9 {
+    for fault in 0..12 {
         sleep_until(site.recovered_at()).await;
         site.idle().await;
         let probe = &site.probe();
         match fault {
-            0 => cancelled_before_its_claim(probe).await,
+            0 => cancelled_before_its_claim(probe, None).await,
             1 => cancelled_during_its_claim(probe).await,
             2 => shutdown_during_a_claim(probe).await,
             3 => shutdown_in_an_outage(probe).await,
             4 => lost_claim_response(probe).await,
             5 => failover_loses_a_claim(probe).await,
-            6 => failover_loses_an_outcome(probe).await,
-            7 => unstored_past_the_deadline(probe).await,
+            6 => failover_loses_an_outcome(probe, false).await,
+            7 => failover_loses_an_outcome(probe, true).await,
+            8 => cancelled_before_its_claim(probe, Some(Loss::Request)).await,
+            9 => cancelled_before_its_claim(probe, Some(Loss::Response)).await,
+            10 => unstored_past_the_deadline(probe).await,
             _ => unstored_after_a_cancellation(probe).await,
         }?;
     }
@@ -61,15 +64,16 @@ async fn reruns(probe: &Probe, what: &'static str, window: Window, number: i16) 
     probe.complete(handler).await.map(drop)
 }
 
-async fn cancelled_before_its_claim(probe: &Probe) -> Checked {
+/// The worker ends the attempt without a start, even if it `loses` a message in doing so.
+pub(super) async fn cancelled_before_its_claim(probe: &Probe, loses: Option<Loss>) -> Checked {
     let (site, client, other) = (&probe.site, &probe.site.client, probe.site.probe());
     client.pause(Some(QUEUE), "operator", "a drill", None).await?;
     let ids = client.enqueue_many([probe.job(), other.job()]).await?;
     let mut transaction = site.stage.memory.transaction().await;
     client.cancel(&ids[..1], SECOND).tx(&mut transaction).await?;
     transaction.commit()?;
-    if site.random().percent(50) {
-        site.trap(closes)?;
+    if let Some(loss) = loses {
+        site.set_trap(closes, Effect::Lose(loss))?;
     }
     let asked_at = Instant::now();
     client.resume(Some(QUEUE)).await?;
@@ -151,13 +155,18 @@ async fn failover_loses_a_claim(probe: &Probe) -> Checked {
     reruns(probe, "start after a failover", site.promptly(noticed), 1).await
 }
 
-async fn failover_loses_an_outcome(probe: &Probe) -> Checked {
+/// The worker releases the job when it notices, or when it `shuts_down` before that.
+async fn failover_loses_an_outcome(probe: &Probe, shuts_down: bool) -> Checked {
     let site = &probe.site;
     let handler = probe.launch(probe.job()).await?;
     let standby = site.stage.memory.with_world(|world| world.clone());
     probe.complete(handler).await?;
     sleep(PROMPT).await;
     let noticed = fail_over(site, &standby)?;
+    if shuts_down {
+        site.shut_down(probe).await?;
+        site.deploy().await?;
+    }
     reruns(probe, "start after a lost outcome", noticed.or_later(POLL), 1).await
 }
 
@@ -168,6 +177,7 @@ async fn unstored_past_the_deadline(probe: &Probe) -> Checked {
     let overdue = Window::since(sent_at).after(DEADLINE + 5 * SECOND);
     sleep(DEADLINE - SECOND).await;
     site.set_trap(closes, Effect::Block)?;
+    site.with_worker(|worker| worker.excuse())?;
     probe.conclude(handler, Verdict::Permanent).await?;
     let handler =
         probe.start("start after a missed deadline", overdue.or_later(15 * SECOND)).await?;
@@ -183,6 +193,7 @@ async fn unstored_after_a_cancellation(probe: &Probe) -> Checked {
     let handler = probe.launch(probe.job()).await?;
     let (id, asked_at) = (handler.attempt.job(), Instant::now());
     site.set_trap(closes, Effect::Block)?;
+    site.with_worker(|worker| worker.excuse())?;
     let mut transaction = site.stage.memory.transaction().await;
     site.client.cancel(&[id], SECOND).tx(&mut transaction).await?;
     transaction.commit()?;

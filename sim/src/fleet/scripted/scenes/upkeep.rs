@@ -24,6 +24,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     reports(&probe).await?;
     busy_handler(&probe).await?;
     new_lanes(&probe).await?;
+    flood(&probe).await?;
     handover(&probe).await?;
     Ok(site)
 }
@@ -126,6 +127,20 @@ async fn new_lanes(probe: &Probe) -> Checked {
     probe.complete(handler.await?).await?;
     site.idle().await;
     probe.complete(probe.launch(probe.job().shard(1)).await?).await.map(drop)
+}
+
+/// A worker that stops listening for a second during a flood of notifications misses no job.
+async fn flood(probe: &Probe) -> Checked {
+    let site = &probe.site;
+    site.with_worker(|worker| worker.network.miss_notifications())?;
+    site.idle().await;
+    for _ in 0..8 {
+        site.client.notify_workers(QUEUE).await?;
+    }
+    sleep(SECOND * 3 / 5).await;
+    probe.complete(probe.launch(probe.job()).await?).await?;
+    site.idle().await;
+    probe.complete(probe.launch(probe.job()).await?).await.map(drop)
 }
 
 /// One worker leads. When it shuts down, the other takes over and promotes due jobs.
