@@ -27,7 +27,7 @@ fn all_pass(seeds: Range<u64>, fleet: impl Fn(u64) -> Fleet + Sync) -> Vec<Repor
 
 #[test]
 fn a_scripted_scene_replays_exactly() {
-    let run = || passes(&Fleet::new(Fleet::FIRST_SCRIPTED + 15));
+    let run = || passes(&Fleet::new(Fleet::FIRST_SCRIPTED + 17));
     let first = run();
     assert!(!first.scripted.is_empty());
     assert_eq!(run(), first);

@@ -11,3 +11,7 @@ mod schedules;
 mod sequences;
 mod timing;
 mod unannounced;
+
+/// The fleet simulator spends much of its time allocating.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -22,6 +22,8 @@ struct Tally {
     stats: WorkerStats,
     /// Whether a fault may have made outcomes stale, or have hidden a claim from the worker.
     is_inexact: bool,
+    /// Whether a claim may have lost its response, after which a shutdown leaves the row.
+    was_disconnected: bool,
 }
 
 impl Tally {
@@ -63,6 +65,11 @@ impl Deployment {
         locked(&self.tally).is_inexact = true;
     }
 
+    pub(super) fn disconnect(&self) {
+        locked(&self.tally).was_disconnected = true;
+        self.network.set_refusing(true);
+    }
+
     pub(super) fn shut_down(self, grace: Duration) -> Shutdown {
         let Self { process, worker, tally, .. } = self;
         Shutdown { task: process.spawn(worker.shutdown(grace)), process, tally }
@@ -100,6 +107,8 @@ impl Shutdown {
             probe.same("counters after a fault", counted, [tally.stats.claimed; 2])?;
         } else {
             probe.same("counters", stats, tally.stats)?;
+        }
+        if !tally.is_inexact && !tally.was_disconnected {
             probe.same("listed after a shutdown", probe.listed(&self.process).await?, None)?;
         }
         Ok(stats)

@@ -24,7 +24,8 @@ use super::window::SECOND;
 use crate::fleet::stage::Stage;
 
 pub(super) async fn play(stage: &Arc<Stage>) -> Checked {
-    let site = match stage.fleet.seed % 32 {
+    let seed = stage.fleet.seed;
+    let site = match seed % 32 {
         0 => capacity::concurrency(stage).await,
         1 | 14 => capacity::prefetch(stage).await,
         2 => deaths::play(stage).await,
@@ -33,7 +34,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked {
         5 => keys::play(stage).await,
         6 => limits::play(stage).await,
         7 => recovery::play(stage).await,
-        8 => schedules::play(stage).await,
+        8 => schedules::play(stage, seed / 32).await,
         9 => upkeep::play(stage).await,
         10 => freezes::play(stage, None).await,
         11 => freezes::play(stage, Some(3 * SECOND)).await,

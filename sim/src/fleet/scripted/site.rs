@@ -121,7 +121,7 @@ impl Site {
 
     /// Resets the worker's connections, and rejects new ones until [`Site::reconnect`].
     pub(super) async fn disconnect(&self) -> Checked {
-        self.with_worker(|worker| worker.network.set_refusing(true))?;
+        self.with_worker(Deployment::disconnect)?;
         // Its listener notices with the next notification.
         Ok(self.client.notify_workers(UNSERVED).await?)
     }

@@ -1,4 +1,4 @@
-//! Steps and waits in situations that a job's random life does not reach.
+//! Steps, waits and transactions in situations that a job's random life does not reach.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     };
     let site = Site::open(stage, settings).await?;
     keyed_steps(&site.probe()).await?;
+    abandoned_transaction(&site.probe()).await?;
     overlapping_waits(&site.probe()).await?;
     cancelled_wait(&site.probe()).await?;
     open_sender(&site.probe()).await?;
@@ -54,6 +55,14 @@ async fn keyed_steps(probe: &Probe) -> Checked {
         )?;
     }
     Ok(())
+}
+
+/// A dropped transaction does not fail an attempt whose last transaction is rolled back.
+async fn abandoned_transaction(probe: &Probe) -> Checked {
+    let (memory, handler) = (&probe.site.stage.memory, probe.launch(probe.job()).await?);
+    drop(handler.attempt.begin(memory).await?);
+    handler.attempt.begin(memory).await?.rollback().await?;
+    probe.complete(handler).await.map(drop)
 }
 
 /// A job waits until its last wait in place ends, which may be after its first deadline.

@@ -69,15 +69,16 @@ pub(super) async fn cancelled_before_its_claim(probe: &Probe, loses: Option<Loss
     let (site, client, other) = (&probe.site, &probe.site.client, probe.site.probe());
     client.pause(Some(QUEUE), "operator", "a drill", None).await?;
     let ids = client.enqueue_many([probe.job(), other.job()]).await?;
+    // A worker reacts to at most one resume per second, in which the leader could run the request.
+    site.idle().await;
     let mut transaction = site.stage.memory.transaction().await;
     client.cancel(&ids[..1], SECOND).tx(&mut transaction).await?;
     transaction.commit()?;
     if let Some(loss) = loses {
-        site.set_trap(closes, Effect::Lose(loss))?;
+        site.set_trap(|step| matches!(step, Step::SettleRequests { .. }), Effect::Lose(loss))?;
     }
     let asked_at = Instant::now();
     client.resume(Some(QUEUE)).await?;
-    // A worker reacts to at most one resume per second.
     let window = site.promptly_since(asked_at).or_later(SECOND + PROMPT);
     reruns(&other, "start beside a cancelled job", window, 1).await?;
     probe.reaches(ids[0], JobState::Cancelled, window).await?;

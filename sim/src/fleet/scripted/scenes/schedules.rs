@@ -16,9 +16,16 @@ use crate::fleet::stage::Stage;
 
 const MINUTE_US: i64 = 60_000_000;
 
-pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
+/// Consecutive `round`s go through the options.
+pub(super) async fn play(stage: &Arc<Stage>, round: u64) -> Checked<Arc<Site>> {
     let random = &stage.random;
-    let cron = Cron { catch_up: random.pick(&[0, 1, 2, 2, 5]), skips_overlap: random.percent(35) };
+    let (catch_up, skips_overlap) = match round % 4 {
+        0 => (random.pick(&[0, 1]), false),
+        1 => (2, false),
+        2 => (5, false),
+        _ => (2, true),
+    };
+    let cron = Cron { catch_up, skips_overlap };
     let site =
         Site::open(stage, Settings { cron: Some(cron), ..Settings::patient(random) }).await?;
     let (name, number) = SCHEDULE;
