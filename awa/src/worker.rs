@@ -248,15 +248,10 @@ impl Worker {
                 .await?;
         let maintenance = self.reserve_maintenance().await;
         #[cfg(feature = "cron")]
-        let schedules =
-            match std::mem::take(&mut self.schedules).declare(&self.client, lease.worker()).await {
-                Ok(schedules) => schedules,
-                Err(error) => {
-                    // Heartbeats continue while the lease is held, and would keep the worker's row.
-                    drop(lease);
-                    return Err(heartbeats.not_started(error).await);
-                }
-            };
+        let (schedules, lease) = match self.declare_schedules(lease).await {
+            Ok(declared) => declared,
+            Err(error) => return Err(heartbeats.not_started(error).await),
+        };
         let (cancels, states) = (heartbeats.cancels().clone(), self.handlers.states.clone());
         let context = WorkerContext::new(self.client.clone(), cancels, states);
         let (ends, flusher) =

@@ -18,6 +18,7 @@ use crate::cron::Times;
 use crate::cron::definition::{Definition, NewSchedule, checked_catch_up, read, warn_if_ambiguous};
 use crate::job::Job;
 use crate::worker::copies::Copies;
+use crate::worker::heartbeat::HeldLease;
 
 /// Time until the next look after an error.
 const RETRY: Span = Span::from_secs(5);
@@ -93,6 +94,16 @@ impl Worker {
     pub fn skip_overlap(mut self, name: &str) -> Self {
         let set = self.schedules.declared(name).map(|own| own.skip_overlap = true);
         self.noting(set)
+    }
+
+    /// Stores the schedules. A failure drops the lease: heartbeats continue while it is held, and
+    /// would keep the row of a worker that cannot start.
+    pub(super) async fn declare_schedules(
+        &mut self,
+        lease: HeldLease,
+    ) -> Result<(Schedules, HeldLease), Error> {
+        let own = std::mem::take(&mut self.schedules);
+        Ok((own.declare(&self.client, lease.worker()).await?, lease))
     }
 
     pub(crate) fn schedule_names(&self) -> Vec<String> {
