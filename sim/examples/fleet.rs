@@ -1,6 +1,6 @@
 //! Simulates a range of seeds and prints each violation, then the totals and the speed.
 //!
-//! Usage: `fleet FIRST LAST [MINUTES [WORKERS]]`
+//! Usage: `fleet FIRST LAST [MINUTES [WORKERS]]`, or `fleet --scripted FIRST LAST`
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -13,15 +13,17 @@ use awa_sim::fleet::Fleet;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let mut args = std::env::args().skip(1).peekable();
+    let is_scripted = args.next_if_eq("--scripted").is_some();
+    let args: Vec<String> = args.collect();
     let [first, last, options @ ..] = &args[..] else {
-        return Err("usage: fleet FIRST LAST [MINUTES [WORKERS]]".into());
+        return Err("usage: fleet FIRST LAST [MINUTES [WORKERS]] | --scripted FIRST LAST".into());
     };
     let (begun, mut simulated, mut jobs) = (Instant::now(), Duration::ZERO, 0);
     let (mut faults, mut violations) = (BTreeMap::<_, u64>::new(), 0);
     let mut limits = BTreeMap::<_, u64>::new();
     for seed in first.parse()?..=last.parse()? {
-        let mut fleet = Fleet::new(seed);
+        let mut fleet = if is_scripted { Fleet::scripted(seed) } else { Fleet::new(seed) };
         if let Some(minutes) = options.first() {
             fleet = fleet.duration(Duration::from_secs(60) * minutes.parse()?);
         }

@@ -61,20 +61,14 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// The first seed that plays a scripted scene.
-    pub const FIRST_SCRIPTED: u64 = 3_000_000;
-
     /// Two to five workers for five minutes, with about half of the kinds of fault. Every fifth
     /// seed has no faults, and checks timing and progress instead.
     ///
     /// Half of the seeds add workflows to the workload, and half add limits. Those from 1,000,000
     /// always have workflows, and those from 2,000,000 always have both.
-    ///
-    /// Seeds from [`Fleet::FIRST_SCRIPTED`] play a scripted scene instead, in which every outcome
-    /// and its time are predicted. A scene chooses its own workers, duration and faults.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let (random, is_scripted) = (Random::new(seed), seed >= Self::FIRST_SCRIPTED);
+        let random = Random::new(seed);
         Self {
             seed,
             workers: random.within(2..=5),
@@ -85,14 +79,20 @@ impl Fleet {
                 .filter(|_| random.percent(50) && seed % 5 != 4)
                 .collect(),
             enqueue_every: Duration::from_millis(random.pick(&[500, 1_500, 4_000, 15_000])),
-            is_pooled: random.percent(30) && !is_scripted,
+            is_pooled: random.percent(30),
             has_workflows: seed >= 1_000_000 || random.percent(50),
             limited_queue: (seed >= 2_000_000 || random.percent(50))
-                .then(|| random.pick(&stage::QUEUES))
-                .filter(|_| !is_scripted),
-            is_scripted,
+                .then(|| random.pick(&stage::QUEUES)),
+            is_scripted: false,
             mutation: Mutation::None,
         }
+    }
+
+    /// A scripted scene, in which every outcome and its time are predicted. The scene chooses its own
+    /// workers, duration and faults.
+    #[must_use]
+    pub fn scripted(seed: u64) -> Self {
+        Self { is_scripted: true, is_pooled: false, limited_queue: None, ..Self::new(seed) }
     }
 
     /// Sets the number of worker processes.
@@ -132,7 +132,7 @@ impl Fleet {
         let runtime = runtime.unwrap_or_else(|error| panic!("cannot create a runtime: {error}"));
         runtime.block_on(async {
             let (stage, begun) = (Stage::new(self.clone()), Instant::now());
-            let _logs = tracing::subscriber::set_default(logs::Logs(Arc::clone(&stage.oracle)));
+            let _logs = logs::capture(Arc::clone(&stage.oracle));
             stage.play().await;
             let mut oracle = stage.oracle.lock();
             match oracle.violation.take() {

@@ -1,12 +1,13 @@
 //! Reads Awa's log. Faults may cause warnings, but an error means a bug, and is a violation.
 
 use std::fmt::{self, Write as _};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use awa::JobId;
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber};
+use tracing::subscriber::{DefaultGuard, NoSubscriber};
+use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 use super::oracle::SharedOracle;
 use super::scripted::OBSERVER_PANIC;
@@ -14,7 +15,15 @@ use super::scripted::OBSERVER_PANIC;
 /// The target under which a worker logs failed attempts.
 const ATTEMPTS: &str = "awa::worker::run";
 
-pub(super) struct Logs(pub(super) Arc<SharedOracle>);
+/// Sends this thread's events to the oracle.
+pub(super) fn capture(oracle: Arc<SharedOracle>) -> DefaultGuard {
+    /// With a single subscriber, `tracing` lets the first thread that reaches an event disable it for all threads.
+    static SECOND: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoSubscriber::new()));
+    LazyLock::force(&SECOND);
+    tracing::subscriber::set_default(Logs(oracle))
+}
+
+struct Logs(Arc<SharedOracle>);
 
 impl Subscriber for Logs {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {

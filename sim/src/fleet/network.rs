@@ -67,6 +67,10 @@ impl Network {
         locked(&self.state).trap = trap;
     }
 
+    pub(super) fn has_trap(&self) -> bool {
+        locked(&self.state).trap.is_some()
+    }
+
     /// The number of transactions that the process has begun.
     pub(super) fn transactions(&self) -> u64 {
         locked(&self.state).transactions

@@ -17,6 +17,7 @@ mod verdict;
 mod window;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use mismatch::Mismatch;
 
@@ -25,9 +26,14 @@ use super::stage::Stage;
 /// The text of a panic that an observer raises on purpose.
 pub(super) const OBSERVER_PANIC: &str = "a scripted observer panics";
 
+/// Much more virtual time than any scene takes. Heartbeats would let a stuck scene run forever.
+const SCENE_MAX: Duration = Duration::from_secs(12 * 3_600);
+
 /// Plays the seed's scene.
 pub(super) async fn play(stage: Arc<Stage>) {
-    if let Err(Mismatch { subject, what }) = scenes::play(&stage).await {
-        stage.oracle.lock().violate(&[subject], what);
+    match tokio::time::timeout(SCENE_MAX, scenes::play(&stage)).await {
+        Ok(Ok(())) => {}
+        Ok(Err(Mismatch { subject, what })) => stage.oracle.lock().violate(&[subject], what),
+        Err(_elapsed) => stage.oracle.lock().violate(&[], "the scene does not end".to_owned()),
     }
 }

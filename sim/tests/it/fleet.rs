@@ -27,7 +27,7 @@ fn all_pass(seeds: Range<u64>, fleet: impl Fn(u64) -> Fleet + Sync) -> Vec<Repor
 
 #[test]
 fn a_scripted_scene_replays_exactly() {
-    let run = || passes(&Fleet::new(Fleet::FIRST_SCRIPTED + 17));
+    let run = || passes(&Fleet::scripted(17));
     let first = run();
     assert!(!first.scripted.is_empty());
     assert_eq!(run(), first);
@@ -100,7 +100,7 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn scripted_scenes_go_as_predicted() {
-        let reports = all_pass(Fleet::FIRST_SCRIPTED..Fleet::FIRST_SCRIPTED + 128, Fleet::new);
+        let reports = all_pass(3_000_000..3_000_128, Fleet::scripted);
         // The checks that only some random choices reach.
         for checks in [
             "abort, stop at the deadline, stop in a shutdown, stop beside another cancellation",

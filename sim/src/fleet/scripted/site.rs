@@ -115,6 +115,11 @@ impl Site {
         self.with_worker(|worker| worker.network.set_trap(Some(Trap { is_aimed_at, effect })))
     }
 
+    /// Whether a trap is still waiting for its step.
+    pub(super) fn has_trap(&self) -> Checked<bool> {
+        self.with_worker(|worker| worker.network.has_trap())
+    }
+
     pub(super) fn remove_trap(&self) -> Checked {
         self.with_worker(|worker| worker.network.set_trap(None))
     }

@@ -63,6 +63,7 @@ impl Run<'_> {
             self.report_progress()?;
         }
         sleep(PROGRESS_EVERY * (1 + u32::from(is_lost)) + PROMPT).await;
+        self.probe.same("unused trap", is_lost && self.site().has_trap()?, false)?;
         self.check_progress(if is_lost { "progress after a lost write" } else { "progress" }).await
     }
 

@@ -49,11 +49,12 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
         sleep_until(rescue.latest).await;
         check_isolation(&probe).await?;
     }
-    let freed_at = Instant::now();
+    let (freed_at, freed) = (Instant::now(), suspect.attempt.job());
     probe.same("running until it returns", suspect.conclude(Verdict::Succeed), true)?;
     let last =
         probe.start("start of a suspect", site.led(Window::at(freed_at)).or_later(SECOND)).await?;
     check_charge(&probe, &last, blamed)?;
+    probe.reaches(freed, JobState::Completed, Window::at(Instant::now()).or_later(PROMPT)).await?;
     site.desk.with_inbox(probe.number, |inbox| inbox.outcomes.clear());
     probe.complete(last).await?;
     Ok(site)

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use awa::engine::Step;
 use awa::worker::OutcomeKind::{Cancelled, OutOfTurn};
-use awa::{JobState, Until};
+use awa::{Error, JobState, Until, UserError};
 use tokio::time::Instant;
 
+use crate::fleet::scripted::connection::Connection;
 use crate::fleet::scripted::mismatch::Checked;
 use crate::fleet::scripted::probe::Probe;
 use crate::fleet::scripted::settings::Settings;
@@ -18,6 +19,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     let site = Site::open(stage, Settings::patient(&stage.random)).await?;
     turns(&site, stage.random.pick(&[Until::InTurn, Until::Replaced])).await?;
     replacement(&site).await?;
+    own_key(&site).await?;
     open_producer(&site, stage.random.pick(&[Until::InTurn, Until::Started])).await?;
     Ok(site)
 }
@@ -59,6 +61,26 @@ async fn replacement(site: &Arc<Site>) -> Checked {
     let handler = new.launch(keyed(&new)).await?;
     old.denial("replaced job", due, (Cancelled, JobState::Cancelled)).await?;
     new.complete(handler).await.map(drop)
+}
+
+/// A follow-up with the key that its own job holds would be dropped, so each way to enqueue one fails.
+async fn own_key(site: &Arc<Site>) -> Checked {
+    let probe = site.probe();
+    let job = probe.job().key("own").unique(Until::Done);
+    let handler = probe.launch(job.clone()).await?;
+    let connection = Connection { memory: site.stage.memory.clone(), loses: None };
+    let mut transaction = handler.attempt.begin(connection).await?;
+    let results = [
+        transaction.enqueue(job.clone()).await.map(drop),
+        transaction.enqueue_many([job.clone()]).await.map(drop),
+        transaction.enqueue_keyed([job]).await.map(drop),
+    ];
+    for result in results {
+        let error = result.as_ref().err().and_then(Error::as_user_error);
+        probe.holds("own key", matches!(error, Some(UserError::OwnKey { .. })), &result)?;
+    }
+    transaction.rollback().await?;
+    probe.complete(handler).await.map(drop)
 }
 
 /// A job is deferred twice for an open producer. It then starts, and a copy sees the commit.

@@ -83,7 +83,7 @@ pub(super) async fn cancelled_before_its_claim(probe: &Probe, loses: Option<Loss
     reruns(&other, "start beside a cancelled job", window, 1).await?;
     probe.reaches(ids[0], JobState::Cancelled, window).await?;
     probe.is_waiting("cancellation before a claim")?;
-    site.remove_trap()
+    probe.same("unused trap", site.has_trap()?, false)
 }
 
 async fn cancelled_during_its_claim(probe: &Probe) -> Checked {
@@ -131,7 +131,8 @@ async fn lost_claim_response(probe: &Probe) -> Checked {
     site.with_worker(|worker| worker.excuse())?;
     site.client.enqueue(probe.job()).await?;
     let window = site.promptly_since(sent_at).or_later(HEARTBEAT_EVERY + POLL);
-    reruns(probe, "start after a lost claim", window, 1).await
+    reruns(probe, "start after a lost claim", window, 1).await?;
+    probe.same("unused trap", site.has_trap()?, false)
 }
 
 /// Returns when the worker must have noticed.
