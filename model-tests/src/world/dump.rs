@@ -219,8 +219,8 @@ impl World {
             let jobs: Vec<&Taken> = c.jobs.iter().map(|(taken, _)| taken).collect();
             row! { out, "receipt_completion_batches", [at(c.at, c.lane), arrays(&jobs)].concat();
             claim_slot = c.claim_slot.0, completed_count = jobs.len(), finalized_at = "set",
-            first_seq = or_null(jobs.first().map(|t| t.seq.0)),
-            last_seq = or_null(jobs.last().map(|t| t.seq.0)), attempted_at = "set" }
+            first_seq = or_null(jobs.iter().map(|t| t.seq.0).min()),
+            last_seq = or_null(jobs.iter().map(|t| t.seq.0).max()), attempted_at = "set" }
         }
     }
 
