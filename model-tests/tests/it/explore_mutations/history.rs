@@ -116,9 +116,9 @@ pub(super) fn waiting() -> Vec<Case> {
         ),
         case(
             "along, claimed",
-            "a job is claimed after it was copied",
-            invariant::NO_JOB_TWICE,
-            promise::NOTHING_LOST,
+            "claims during the move go unnoticed",
+            promise::NO_FAULT,
+            promise::NO_FAULT,
             Mutation::EvidenceUncounted,
             Twist::None,
         ),
