@@ -22,7 +22,12 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let (begun, mut simulated, mut jobs) = (Instant::now(), Duration::ZERO, 0);
     let (mut faults, mut violations) = (BTreeMap::<_, u64>::new(), 0);
     let mut limits = BTreeMap::<_, u64>::new();
-    for seed in first.parse()?..=last.parse()? {
+    let mut predictions = BTreeMap::<_, u64>::new();
+    let seeds = first.parse()?..=last.parse()?;
+    if seeds.is_empty() {
+        return Err("the first seed is after the last".into());
+    }
+    for seed in seeds {
         let mut fleet = if is_scripted { Fleet::scripted(seed) } else { Fleet::new(seed) };
         if let Some(minutes) = options.first() {
             fleet = fleet.duration(Duration::from_secs(60) * minutes.parse()?);
@@ -35,6 +40,9 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
                 (simulated, jobs) = (simulated + report.simulated, jobs + report.jobs);
                 report.faults.iter().for_each(|(fault, n)| *faults.entry(*fault).or_default() += n);
                 report.limits.iter().for_each(|(what, n)| *limits.entry(*what).or_default() += n);
+                for (what, n) in report.scripted {
+                    *predictions.entry(what).or_default() += n;
+                }
             }
             Err(violation) => {
                 println!("{violation}");
@@ -44,10 +52,14 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     }
     let (hours, speed) =
         (simulated.as_secs_f64() / 3600.0, simulated.div_duration_f64(begun.elapsed()));
-    println!(
-        "{violations} violations; {jobs} jobs in {hours:.1} hours, at {speed:.0} times real time"
-    );
-    println!("{faults:?}");
+    if is_scripted {
+        println!("{violations} violations; predictions checked: {predictions:#?}");
+    } else {
+        println!(
+            "{violations} violations; {jobs} jobs in {hours:.1} hours, at {speed:.0} times real time"
+        );
+        println!("{faults:?}");
+    }
     if !limits.is_empty() {
         println!("{limits:?}");
     }

@@ -179,7 +179,9 @@ fn blockers(
         let (these, since) = (numbered(&slots), scene.since(since_us));
         let (subject, why) = match blocker {
             Blocker::Waiting(queue) => {
-                let why = format!("job {job} in queue {queue:?} has been waiting {since}.");
+                let why = format!(
+                    "job {job} in queue {queue:?} has been waiting {since}. Maintenance moves waiting jobs when that frees enough space, and `awa prune` does if the ring is full."
+                );
                 (queue, why)
             }
             Blocker::Running(job) => {
