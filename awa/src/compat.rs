@@ -19,18 +19,10 @@ use crate::{Attempt, Client, Instant, Job, JobId, RunningWorker, SchemaName};
 
 #[doc(hidden)]
 pub use awa_driver::core::{
-    Ring, RingView, Slot, SlotLoad, SlotState, json, limits,
+    self, Ring, RingView, Slot, SlotLoad, SlotState, json, limits,
     ops::{PruneOutcome, RollupOutcome, RotateOutcome},
     runtime::policy::RingReport,
 };
-
-#[doc(hidden)]
-pub mod core {
-    pub use awa_driver::core::*;
-
-    #[allow(hidden_glob_reexports, reason = "keeps an internal module of core out of the API")]
-    mod attempt {}
-}
 
 #[doc(hidden)]
 pub use crate::client::installations;
