@@ -17,7 +17,7 @@ pub(crate) mod settings;
 mod silence;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa_driver::Error;
@@ -433,7 +433,7 @@ impl Shared {
     }
 
     fn decide(&self, ring: Ring, observed: &RingObservation) -> Result<RingAction, Error> {
-        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.policies();
         let Some(policy) = policies.get_mut(&ring) else {
             return Ok(RingAction::Nothing { until: Instant::LAST });
         };

@@ -129,7 +129,7 @@ impl Shared {
         Ok(())
     }
 
-    fn policies(&self) -> MutexGuard<'_, BTreeMap<Ring, RingPolicy>> {
+    pub(super) fn policies(&self) -> MutexGuard<'_, BTreeMap<Ring, RingPolicy>> {
         self.policies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

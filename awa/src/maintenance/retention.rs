@@ -83,7 +83,7 @@ impl Shared {
     /// Schedules prunes by `stored` from now on. Each prune reads the value again itself.
     pub(super) fn adopt(&self, stored: StoredRetention) {
         *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = stored;
-        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.policies();
         for (ring, policy) in policies.iter_mut() {
             policy.reconfigure(self.maintenance.policy(*ring, stored));
         }
