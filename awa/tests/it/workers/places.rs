@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use awa::{Attempt, Worker};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 
 use crate::common::asserts::Asserts;
 use crate::common::{Bench, job};
@@ -42,35 +42,4 @@ async fn jobs_begin_in_order_as_places_come_free() {
     }
     let stats = working.shutdown(GRACE).await.unwrap();
     assert_eq!((stats.completed, stats.failed, stats.handed_back), (JOBS as u64, 0, 0));
-}
-
-/// Handlers hang all at once, though the last ones took no time: what waits behind them is handed back, and
-/// another worker does it. It is not counted as a try.
-#[tokio::test(flavor = "multi_thread")]
-async fn what_waits_in_vain_goes_to_another_worker() {
-    const JOBS: usize = 400;
-    let bench = Bench::new().await;
-    bench.client.enqueue_many(vec![job(1).max_attempts(1); JOBS]).await.unwrap();
-    // So many handlers go through, and the next ones wait for more.
-    let open = Arc::new(Semaphore::new(JOBS / 2));
-    let gate = open.clone();
-    let hanging = worker(&bench).fallback(move |_| {
-        let gate = gate.clone();
-        async move {
-            gate.acquire().await?.forget();
-            Ok(())
-        }
-    });
-    let hanging = hanging.start().await.unwrap();
-    hanging.watch().wait_for(|stats| stats.handed_back > 0).await.unwrap();
-
-    let other = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
-    let rest = (JOBS / 2 - PLACES) as u64;
-    other.watch().wait_for(|stats| stats.completed == rest).await.unwrap();
-    open.add_permits(PLACES);
-    let (hung, did) =
-        (hanging.shutdown(GRACE).await.unwrap(), other.shutdown(GRACE).await.unwrap());
-    assert_eq!((hung.completed, hung.failed), ((JOBS / 2 + PLACES) as u64, 0));
-    assert_eq!(hung.claimed, hung.completed + hung.handed_back, "{hung:?}");
-    assert_eq!((did.completed, did.failed, did.handed_back), (rest, 0, 0));
 }

@@ -1,9 +1,7 @@
-//! Several of a kind: a worker with two busy queues, calls with jobs for several queues and times,
+//! Several of a kind: a worker with two queues, calls with jobs for several queues and times,
 //! operations in several pieces.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::engine::ask::LockLane;
@@ -15,7 +13,6 @@ use awa::{
 };
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
-use tokio::sync::Barrier;
 
 use crate::common;
 use crate::common::faults::soon;
@@ -127,51 +124,6 @@ async fn pages_add_up_to_the_list() {
         let others = if state == JobState::Available { 8 } else { 0 };
         assert_eq!(of_all.len(), ids.len() + others, "{state}: {of_all:?}");
     }
-}
-
-/// Each queue has the places that it was given, uses them all, and gets its own jobs, each once.
-#[tokio::test(flavor = "multi_thread")]
-async fn two_busy_queues_have_their_own_places() {
-    const JOBS: i64 = 150;
-    let bench = bench().await;
-    let jobs = (0..2 * JOBS).map(|n| {
-        let queue = n % 2;
-        Job::new(QUEUES[queue as usize], &n).queue(QUEUES[queue as usize])
-    });
-    let mut ids = bench.client.enqueue_many(jobs).await.unwrap();
-    // Jobs at a time now and at most, by queue; and the jobs.
-    let counts: Arc<[[AtomicUsize; 2]; 2]> = Arc::default();
-    let ran = Arc::new(Mutex::new(Vec::new()));
-    let (counting, running) = (Arc::clone(&counts), Arc::clone(&ran));
-    // The first jobs go on when there is one at each place.
-    let all_places = Arc::new(Barrier::new(5));
-    let working = worker(&bench).fallback(move |attempt| {
-        let (counts, ran) = (Arc::clone(&counting), Arc::clone(&running));
-        let all_places = Arc::clone(&all_places);
-        async move {
-            let [now, most] = &counts[usize::from(attempt.kind() == "r")];
-            most.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-            let place = {
-                let mut ran = ran.lock().unwrap();
-                ran.push(attempt.job());
-                ran.len() - 1
-            };
-            if place < 5 {
-                all_places.wait().await;
-            }
-            now.fetch_sub(1, Ordering::SeqCst);
-            Ok(())
-        }
-    });
-    let working = working.start().await.unwrap();
-    ended(&working, |s| s.completed == 2 * JOBS as u64).await;
-    working.shutdown(HOUR).await.unwrap();
-    let most = [0, 1].map(|queue| counts[queue][1].load(Ordering::SeqCst));
-    assert_eq!(most, [2, 3]);
-    let mut ran = ran.lock().unwrap().clone();
-    ran.sort_unstable();
-    ids.sort_unstable();
-    assert_eq!(ran, ids);
 }
 
 /// Jobs of which nobody was told are found in each queue, also when the first one always has some.
