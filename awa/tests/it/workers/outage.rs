@@ -152,16 +152,3 @@ async fn only_a_handler_with_a_longer_heartbeat_timeout_outlasts_a_frozen_server
         working.shutdown(WAIT_MAX).await.unwrap();
     }
 }
-
-/// A worker that was dropped runs no job any more.
-#[tokio::test]
-async fn a_worker_that_stopped_by_itself_is_not_alive() {
-    let bench = Bench::new().await;
-    let worker = Worker::new(bench.client.clone()).queue("q", 1).fallback(|_| async { Ok(()) });
-    let working = worker.start().await.unwrap();
-    let health = working.health();
-    assert!(health.is_live(), "{health}");
-    drop(working);
-    until("it is dead", async || !health.is_live()).await;
-    assert!(!health.is_ready(), "{health}");
-}

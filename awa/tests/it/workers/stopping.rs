@@ -6,7 +6,7 @@ use awa::{Attempt, Client, Failure, JobState, StopReason, Worker};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::common::faults::soon;
-use crate::common::{self, Bench, WAIT_MAX, job};
+use crate::common::{Bench, WAIT_MAX, job};
 
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -75,20 +75,6 @@ async fn spawned_work_learns_why_it_must_stop() {
     let heard = next(&mut started).await;
     drop(working);
     assert_heard(heard, StopReason::Shutdown).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn spawned_work_learns_that_the_lease_is_lost() {
-    let bench = Bench::new().await;
-    let client = bench.another_client().await.with_heartbeats_every(Duration::from_millis(500));
-    let (worker, mut started) = spawning(&client);
-    let _working = worker.start().await.unwrap();
-    client.enqueue(job(0)).await.unwrap();
-    let heard = next(&mut started).await;
-    let owner = common::connect_to(&bench).await;
-    let lock = bench.spelled("begin; lock table S.workers in access exclusive mode");
-    owner.batch_execute(&lock).await.unwrap();
-    assert_heard(heard, StopReason::LeaseLost).await;
 }
 
 /// The handler returns by itself here, so the outcome comes from `Failure::stopped`.

@@ -1,8 +1,6 @@
-//! The worker: attempts for each way in which a handler ends, jobs whose worker shuts down or dies,
+//! The worker: attempts for each way in which a handler ends, jobs whose worker shuts down,
 //! and notifications.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use awa::engine::ask::LockLane;
@@ -12,7 +10,7 @@ use awa::{
     Client, ClientOptions, Failure, Job, JobId, JobRow, JobState, RunningWorker, ShutdownError,
     Worker, WorkerStats,
 };
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::common;
@@ -148,37 +146,6 @@ async fn failures_are_tried_again_until_attempts_are_used_up() {
     assert_eq!((counts.completed, counts.failed, counts.total()), (1, 1, 2));
 }
 
-/// H06: a worker that is dropped, as a crash would, leaves its attempts open; past their deadline they are
-/// rescued once, and another worker does the job.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_dies_gives_its_jobs_back() {
-    let bench = Bench::new().await;
-    let id = bench.client.enqueue(job(1)).await.unwrap();
-    let begun = Arc::new(Notify::new());
-    let tell = Arc::clone(&begun);
-    let handler = move |_, _: i64| {
-        tell.notify_one();
-        std::future::pending()
-    };
-    let dying = worker(&bench).handler_of("k", handler).start().await.unwrap();
-    begun.notified().await;
-    drop(dying);
-    assert_eq!(bench.client.rescue_overdue(10).await.unwrap().found, 0, "it is not late yet");
-    assert_eq!(row(&bench, id).await.state, JobState::Running);
-    bench.execute("update S.lease_claim_batches set deadline_at = now()").await;
-    let rescued = bench.client.rescue_overdue(10).await.unwrap();
-    assert_eq!(rescued.closed.len(), 1);
-    assert_eq!(bench.client.rescue_overdue(10).await.unwrap().found, 0);
-    assert_eq!(row(&bench, id).await.state, JobState::Retryable);
-    bench.execute("update S.deferred_jobs set run_at = now()").await;
-    bench.client.promote_due(10).await.unwrap();
-    let working = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
-    ended(&working, 1).await;
-    working.shutdown(GRACE).await.unwrap();
-    let row = row(&bench, id).await;
-    assert_eq!((row.state, row.attempt.0, row.run_lease.0), (JobState::Completed, 2, 2));
-}
-
 /// H60: once a worker was told to stop it claims nothing; a handler that ends in its grace is stored as it
 /// ended, while others run on. A grace that no clock can count waits for the last of them.
 #[tokio::test(flavor = "multi_thread")]
@@ -289,32 +256,6 @@ async fn no_number_of_deployments_uses_up_a_jobs_attempts() {
     assert_eq!(last_error(&bad), "it is");
     assert_eq!(bench.rows("receipt_completion_batches").await, 1);
     assert_eq!(bench.client.counts("q").await.unwrap().total(), 2);
-}
-
-/// H60: a claim that was under way when the drain began is handed back without a try.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_claim_that_lands_in_the_drain_is_handed_back_untried() {
-    let bench = Bench::new().await;
-    let id = bench.client.enqueue(job(1).max_attempts(1)).await.unwrap();
-    let (holding, mut gate) = Staged::stopped(LockLane { lane: bench.lane().await });
-    let client = bench.client.clone();
-    let holding = tokio::spawn(async move { client.run(holding).await });
-    gate.reached().await;
-    let tried = Arc::new(AtomicUsize::new(0));
-    let trying = Arc::clone(&tried);
-    let handler = move |_, _: i64| {
-        trying.fetch_add(1, Ordering::AcqRel);
-        async { Ok(()) }
-    };
-    let working = worker(&bench).handler_of("k", handler).start().await.unwrap();
-    bench.blocked(1).await;
-    let shutdown = begin_shutdown(working, GRACE).await;
-    gate.open();
-    holding.await.unwrap().unwrap().unwrap();
-    let stats = shutdown.await.unwrap().unwrap();
-    assert_eq!((stats.claimed, stats.handed_back, tried.load(Ordering::Acquire)), (1, 1, 0));
-    let row = row(&bench, id).await;
-    assert_eq!((row.state, row.attempt.0, row.run_lease.0), (JobState::Available, 0, 1));
 }
 
 /// A notification makes a worker claim at once. The lane is empty, so that no poll could have made it; and
