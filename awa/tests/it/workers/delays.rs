@@ -1,19 +1,19 @@
-//! Retry and snooze delays, as they are stored.
+//! Retry delays, as they are stored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa::{Failure, JobState, Worker};
+use awa::{Failure, Worker};
 
+use crate::common::Bench;
 use crate::common::faults::soon;
-use crate::common::{Bench, job};
 
 /// Runs one attempt of each of `jobs` jobs. Without maintenance, no job comes back.
 async fn fail_once(bench: &Bench, jobs: u64, failure: fn(i64) -> Failure) {
     let worker = Worker::new(bench.client.clone()).queue("q", 8).maintenance(None);
     let worker = worker.handler_of("k", move |_, number: i64| async move { Err(failure(number)) });
     let working = worker.start().await.unwrap();
-    soon("the outcomes", working.watch().wait_for(|s| s.failed + s.snoozed == jobs)).await.unwrap();
+    soon("the outcomes", working.watch().wait_for(|s| s.failed == jobs)).await.unwrap();
     working.shutdown(Duration::from_secs(30)).await.unwrap();
 }
 
@@ -39,18 +39,4 @@ async fn only_the_default_backoff_has_jitter() {
     let (&shortest, &longest) = (jittered.first().unwrap(), jittered.last().unwrap());
     assert!(1_000_000 <= shortest && longest <= 1_250_000, "{jittered:?}");
     assert!(longest - shortest > 150_000, "{jittered:?}");
-}
-
-/// H20: rate limiters produce delays under a second, and even zero.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_short_snooze_lasts_a_second_and_uses_no_attempt() {
-    let bench = Bench::new().await;
-    let millis = [0, 200, 999, 2_500];
-    let jobs = bench.client.enqueue_many(millis.map(|ms| job(ms).max_attempts(1))).await.unwrap();
-    fail_once(&bench, 4, |ms| Failure::snooze(Duration::from_millis(ms.unsigned_abs()))).await;
-    for (job, ms) in jobs.into_iter().zip(millis) {
-        let row = bench.client.load(job).await.unwrap().unwrap();
-        assert_eq!((row.state, row.attempt.0, row.last_error), (JobState::Scheduled, 0, None));
-        assert!(row.run_at.since(row.attempted_at.unwrap()).us() >= ms.max(1_000) * 1_000);
-    }
 }

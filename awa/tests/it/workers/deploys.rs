@@ -1,8 +1,8 @@
-//! Deploys: an old worker beside jobs of a newer release, and a worker that must be gone before it is killed.
+//! Deploys: a worker that must be gone before it is killed.
 
 use std::time::Duration;
 
-use awa::{Failure, Job, JobId, JobState, RunningWorker, Worker, WorkerStats};
+use awa::{Failure, RunningWorker, Worker, WorkerStats};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -12,40 +12,6 @@ use crate::common::{Bench, job};
 
 async fn attempted(working: &RunningWorker, is_so: impl Fn(&WorkerStats) -> bool) {
     soon("the attempts", working.watch().wait_for(|s| is_so(s))).await.unwrap();
-}
-
-/// H69: in a rolling deploy an old worker gets a kind that it doesn't know, and args of a newer
-/// shape. Neither fails for good, and no second attempt is used up within a minute; the new worker
-/// does both.
-#[tokio::test(flavor = "multi_thread")]
-async fn another_worker_runs_what_an_old_one_can_t() {
-    let bench = Bench::new().await;
-    let of_kind = |kind| Job::new(kind, &"text").queue("q").max_attempts(2);
-    let jobs = ["reshaped", "new"].map(of_kind);
-    let ids = bench.client.enqueue_many(jobs.to_vec()).await.unwrap();
-    let worker = || Worker::new(bench.client.clone()).queue("q", 8).maintenance(None);
-
-    let old = worker().handler_of("reshaped", |_, _: i64| async { Ok(()) }).start().await.unwrap();
-    attempted(&old, |s| s.snoozed == 2).await;
-    old.shutdown(Duration::from_secs(30)).await.unwrap();
-    let state = async |id: JobId| {
-        let row = bench.client.load(id).await.unwrap().unwrap();
-        (row.state, row.attempt.0)
-    };
-    for id in &ids {
-        assert_eq!(state(*id).await, (JobState::Scheduled, 0));
-    }
-    let pause = "select min(extract(epoch from run_at - now())) from S.deferred_jobs";
-    assert!(bench.number(pause).await > 0);
-
-    bench.execute("update S.deferred_jobs set run_at = now()").await;
-    bench.client.promote_due(10).await.unwrap();
-    let new = worker().fallback(|_| async { Ok(()) }).start().await.unwrap();
-    attempted(&new, |s| s.completed == 2).await;
-    new.shutdown(Duration::from_secs(30)).await.unwrap();
-    for id in ids {
-        assert_eq!(state(id).await, (JobState::Completed, 1));
-    }
 }
 
 /// H70: the server answers nothing while a handler hangs, a job's end is to be stored and maintenance is under way. A

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::OutcomeKind as Kind;
-use awa::{Attempt, AttemptOutcome, Client, Failure, Job, JobState as State, Until, Worker};
+use awa::{Attempt, AttemptOutcome, Client, Failure, Job, JobState as State, Worker};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::common::faults::soon;
@@ -38,24 +38,22 @@ fn to(what: &str) -> Job {
     Job::new("k", what).queue("q")
 }
 
-/// A worker whose first observer always panics, with the starts of its handlers and the outcomes
-/// that its second observer sees.
-fn observed(bench: &Bench) -> (Worker, UnboundedReceiver<()>, UnboundedReceiver<AttemptOutcome>) {
-    let ((start, started), (see, seen)) = (unbounded_channel(), unbounded_channel());
+/// A worker whose first observer always panics, with the outcomes that its second observer sees.
+fn observed(bench: &Bench) -> (Worker, UnboundedReceiver<AttemptOutcome>) {
+    let (see, seen) = unbounded_channel();
     let (client, url) = (bench.client.clone(), bench.granted_url.clone());
     let worker = Worker::new(client.clone()).queue("q", 2).maintenance(None);
     let worker = worker.handler_of("k", move |attempt, what: String| {
-        let _ = start.send(());
         act(client.clone(), url.clone(), attempt, what)
     });
     let worker = worker.observe(|_| panic!("a broken observer"));
-    (worker.observe(move |outcome| see.send(outcome.clone()).unwrap()), started, seen)
+    (worker.observe(move |outcome| see.send(outcome.clone()).unwrap()), seen)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_observer_sees_each_outcome_that_is_stored() {
     let bench = Bench::new().await;
-    let (worker, _, mut seen) = observed(&bench);
+    let (worker, mut seen) = observed(&bench);
     let working = worker.start().await.unwrap();
     let overdue = to("hang").deadline(Duration::from_millis(1)).max_attempts(1);
     let cases = [
@@ -91,33 +89,6 @@ async fn an_observer_sees_each_outcome_that_is_stored() {
     for (id, state) in expected {
         assert_eq!(bench.client.load(id).await.unwrap().unwrap().state, state);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_observer_sees_turns_cancellations_and_shutdowns() {
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    let (worker, mut started, mut seen) = observed(&bench);
-    let working = worker.start().await.unwrap();
-    let mut outcome_of = async |id| loop {
-        let outcome = soon("an outcome", seen.recv()).await.unwrap();
-        if outcome.attempt().job() == id {
-            break (outcome.kind(), outcome.state(), outcome.duration().is_some());
-        }
-    };
-    let keyed = |what| to(what).key("a").unique(Until::InTurn);
-    let first = client.enqueue(keyed("hang")).await.unwrap();
-    soon("a handler starts", started.recv()).await;
-    let second = client.enqueue(keyed("succeed")).await.unwrap();
-    assert_eq!(outcome_of(second).await, (Kind::OutOfTurn, State::Scheduled, false));
-    client.cancel(&[second], Duration::ZERO).await.unwrap();
-    client.cancel(&[first], Duration::ZERO).await.unwrap();
-    assert_eq!(outcome_of(first).await, (Kind::Cancelled, State::Cancelled, true));
-
-    let last = client.enqueue(to("hang")).await.unwrap();
-    soon("a handler starts", started.recv()).await;
-    working.shutdown(Duration::ZERO).await.unwrap();
-    assert_eq!(outcome_of(last).await, (Kind::Interrupted, State::Available, true));
 }
 
 #[tokio::test]

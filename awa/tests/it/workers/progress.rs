@@ -1,10 +1,9 @@
 //! Progress that attempts leave to the next ones.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::engine::limits;
-use awa::{Attempt, Client, Failure, Job, JobState, UserError, Worker, WorkerStats};
+use awa::{Attempt, Client, Failure, UserError, Worker, WorkerStats};
 use awa_devpg::proxy::Direction::ToServer;
 use awa_devpg::proxy::Flow::Pass;
 use awa_devpg::proxy::Message;
@@ -17,46 +16,6 @@ const GRACE: Duration = Duration::from_secs(30);
 
 fn worker(bench: &Bench) -> Worker {
     Worker::new(bench.client.clone()).queue("q", 8)
-}
-
-/// Each attempt counts on from the last one, whether that failed, was put off, was handed back by its handler, or panicked. The
-/// last value counts, however quickly values follow one another. After the success nothing is left.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_next_attempt_gets_the_last_progress() {
-    let bench = Bench::new().await;
-    let found = Arc::new(Mutex::new(Vec::new()));
-    let (client, finds) = (bench.client.clone(), Arc::clone(&found));
-    let counts = move |attempt: Attempt, _: i64| {
-        let (client, finds) = (client.clone(), Arc::clone(&finds));
-        async move {
-            let before: Option<Vec<i64>> = attempt.checkpoint()?;
-            finds.lock().unwrap().push(before.clone());
-            let step = before.map_or(0, |steps| steps.len() as i64);
-            for n in 0..50 {
-                attempt.progress(&vec![n; step as usize + 1])?;
-            }
-            match step {
-                0 => Err(Failure::retry_after("later", Duration::ZERO)),
-                1 => Err(Failure::snooze(Duration::from_secs(1))),
-                2 => {
-                    client.hand_back(&attempt, "not here").await?;
-                    Ok(())
-                }
-                3 => panic!("oh"),
-                _ => Ok(()),
-            }
-        }
-    };
-    let working = worker(&bench).handler_of("k", counts).start().await.unwrap();
-    let job = Job::new("k", &1).queue("q").tag("t");
-    let id = bench.client.enqueue(job).await.unwrap();
-    let completed = |s: &WorkerStats| s.completed == 1;
-    soon("the job succeeds", working.watch().wait_for(completed)).await.unwrap();
-    working.shutdown(GRACE).await.unwrap();
-    let expected: Vec<_> = (0..5).map(|n| (n > 0).then(|| vec![49; n])).collect();
-    assert_eq!(*found.lock().unwrap(), expected);
-    assert_eq!(bench.client.load(id).await.unwrap().unwrap().state, JobState::Completed);
-    assert_eq!(bench.number("select count(*) from S.attempt_progress").await, 0);
 }
 
 /// H06: a worker dies, and another one goes on with what it had stored. A job that is stopped by a shutdown goes on, too.

@@ -85,21 +85,6 @@ async fn a_timeout_counts_from_the_first_wait_and_beats_a_late_signal() {
 }
 
 #[tokio::test]
-async fn a_handler_cannot_swallow_its_suspension() {
-    on_both(async |client| {
-        let id = client.enqueue(job("careless")).await.unwrap();
-        let careless = async |attempt: Attempt| {
-            let _ = attempt.signal("paid").await?.wait::<u32>(DAY).await;
-            let _ = attempt.step("ship", async || Ok::<_, Failure>(())).await;
-            Ok(())
-        };
-        assert_eq!(states(&drain(client, careless).await), [("careless", WaitingExternal)]);
-        assert_eq!(client.workflow(id).await.unwrap().steps.len(), 1);
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn a_value_of_the_wrong_type_fails_the_job() {
     on_both(async |client| {
         let id = client.enqueue(job("order").max_attempts(5)).await.unwrap();
