@@ -228,7 +228,10 @@ impl Claimer {
         }
     }
 
-    fn hear(&mut self, PlaceFreed { queue, ran }: PlaceFreed) {
+    fn hear(&mut self, PlaceFreed { queue, ran, is_released }: PlaceFreed) {
+        if is_released && let Some(lane) = self.lanes_of[queue.0].first() {
+            self.scheduler.handle_throttled(*lane, self.clock.now());
+        }
         if let Err(fault) = self.scheduler.handle_finished(queue, 1, ran.map(Into::into)) {
             tracing::error!(%fault, "the scheduler's books");
         }

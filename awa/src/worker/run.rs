@@ -10,7 +10,7 @@ use std::time::Duration;
 use awa_driver::core::attempt::{By, Decision, Deferral, Facts, Outcome, Run, decide};
 use awa_driver::core::runtime::overdue::may_begin;
 use awa_driver::core::runtime::scheduler::QueueNo;
-use awa_driver::core::{QueueName, Span};
+use awa_driver::core::{JobState, QueueName, Span};
 pub(crate) use report::Reporter;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -41,6 +41,8 @@ pub(crate) struct PlaceFreed {
     pub(crate) queue: QueueNo,
     /// How long the attempt ran; `None`: it was not tried.
     pub(crate) ran: Option<Duration>,
+    /// Whether its job returns to its lane, which no notification announces.
+    pub(crate) is_released: bool,
 }
 
 /// Settings and channels that all attempts of a worker share.
@@ -99,18 +101,20 @@ impl Runner {
             }
         };
 
-        let unstored = {
+        let (is_released, unstored) = {
             let ran = began.map(|at| at.elapsed());
             self.reporter.time(queue_name, attempt.kind(), &run, ran);
             let decision = decide(&job, job.claimed_at, self.facts(&attempt, &payload, run));
             self.reporter.report(&self.handlers, &attempt, queue_name, &decision, ran);
-            self.unstored(&job, decision)
+            (decision.state() == JobState::Available, self.unstored(&job, decision))
         };
 
         // While the flushers are full, keeping the place stops further claims. Other installations
         // need a shared place, so their worker stops claiming by itself.
-        let free =
-            || drop(self.events.send(PlaceFreed { queue, ran: began.map(|at| at.elapsed()) }));
+        let free = || {
+            let ran = began.map(|at| at.elapsed());
+            drop(self.events.send(PlaceFreed { queue, ran, is_released }));
+        };
         let Some(outcome) = unstored else { return free() };
         if self.shares_places {
             free();

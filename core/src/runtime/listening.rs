@@ -11,14 +11,15 @@ use super::Tick;
 use crate::LaneId;
 use crate::time::Span;
 
-/// Length of the window in which notifications are counted.
-const WINDOW: Span = Span::from_ms(50);
+/// Length of the window in which notifications are counted. In a shorter one, jobs that arrive at random would often look
+/// like a flood, and each such mistake costs about a hundred empty claims.
+const WINDOW: Span = Span::from_ms(200);
 /// Notifications per window from which a worker stops listening: 120 a second. Less than a producer sends at its
 /// most, so that a worker which waits for single jobs isn't held up by them.
-const MANY: u32 = 6;
+const MANY: u32 = 24;
 /// The same for notifications about other workers' queues: 1,000 a second. The threshold is higher because a worker that
 /// stops for their sake finds its own jobs late.
-const MANY_UNRELATED: u32 = 50;
+const MANY_UNRELATED: u32 = 200;
 /// How long it doesn't listen.
 const PAUSE: Span = Span::from_secs(1);
 
@@ -111,12 +112,23 @@ mod tests {
             assert_eq!(listening.poll(ms(2_000 + n)), None);
             listening.handle_notified(&[LaneId(1 + n as i64 % 2)], ms(2_000 + n));
         }
-        let (now, until) = (ms(2_010), ms(3_010));
+        let (now, until) = (ms(2_030), ms(3_030));
         let stop = ListeningAction::Stop { lanes: vec![LaneId(1), LaneId(2)], pause: PAUSE };
         assert_eq!((listening.poll(now), listening.poll(now)), (Some(stop), None));
         assert_eq!(listening.next_wake(), Some(until));
         assert_eq!(listening.poll(until), Some(ListeningAction::Start));
         assert_eq!((listening.poll(until), listening.next_wake()), (None, None));
+    }
+
+    /// Thirty jobs a second for an hour. Each millisecond has the same chance of one.
+    #[test]
+    fn random_arrivals_at_an_ordinary_rate_never_stop_a_worker_listening() {
+        let mut listening = Listening::default();
+        for ms in (0..3_600_000).filter(|ms| crate::runtime::scrambled(*ms) % 100 < 3) {
+            let now = Tick(0).after(Span::from_ms(ms));
+            listening.handle_notified(&[LaneId(1)], now);
+            assert_eq!(listening.poll(now), None, "after {ms} ms");
+        }
     }
 
     #[test]

@@ -275,6 +275,8 @@ struct Lane {
     asked_at: Tick,
     /// Whether new work was reported while its claim was in flight.
     again: bool,
+    /// Whether a notification named the lane since its last claim.
+    announced: bool,
     /// Whether its queue was paused when last heard of: new jobs are no reason to claim then.
     paused: bool,
     /// The queue's claim count at this lane's last claim.

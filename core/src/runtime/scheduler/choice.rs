@@ -249,6 +249,10 @@ impl Scheduler {
         let queues: Vec<usize> = (0..self.queues.len())
             .filter(|&queue| (all || self.queues[queue].woken) && self.is_pollable(queue))
             .collect();
+        for queue in 0..self.queues.len() {
+            // A full queue misses this poll, and makes up for it as soon as it has room.
+            self.queues[queue].woken |= all && self.rows(queue) == 0;
+        }
         queues.iter().for_each(|&queue| self.queues[queue].woken = false);
         self.polling.in_flight = true;
         self.polling.covers_all = all;

@@ -26,6 +26,7 @@ impl Scheduler {
             asked: None,
             asked_at: Tick::default(),
             again: false,
+            announced: false,
             paused: false,
             served: 0,
             backoff: Backoff::new(self.config.retry_first, self.config.retry_longest, seed),
@@ -69,10 +70,11 @@ impl Scheduler {
         let pace = if claimed.rows > 0 { lane.assumed.restart() } else { lane.assumed.widen() };
         lane.retry_at = now.after(if is_assumed { delay.max(pace) } else { delay });
         lane.wanted = claimed.more || lane.again || is_assumed;
-        lane.again = false;
-        if claimed.rows > 0 {
-            // Only claimed jobs prove that there is work: a poll may see jobs that no claim can
-            // take.
+        let was_announced = lane.announced;
+        (lane.announced, lane.again) = (was_announced && lane.again, false);
+        if claimed.rows > 0 && !was_announced {
+            // Jobs arrive without notifications, so more may follow. Only claimed jobs prove that: a poll may see jobs that no
+            // claim can take.
             self.restart_polling(now);
         }
         if claimed.rows > asked {
@@ -177,7 +179,10 @@ impl Scheduler {
     pub fn handle_wake(&mut self, wake: Wake) {
         match wake {
             Wake::Lane(lane) => match self.lane_index(lane) {
-                Some(place) => self.want(place),
+                Some(place) => {
+                    self.lanes[place].announced = true;
+                    self.want(place);
+                }
                 None => self.handle_wake(Wake::All),
             },
             Wake::Queue(queue) => self.queues[queue.0].woken = true,
@@ -321,6 +326,57 @@ mod tests {
         hears(&mut scheduler, &[], &[], now(20_000));
         scheduler.handle_wake(Wake::Lane(lane));
         assert_eq!(scheduler.poll(now(20_001)), Some(claim));
+    }
+
+    #[test]
+    fn polls_start_over_only_after_jobs_that_no_notification_announced() {
+        let lane = LaneId(1);
+        let spec = LaneSpec { lane, priority: Priority(1), shard: Shard(0) };
+        let queue = QueueSpec { limit: 5, lanes: vec![spec] };
+        let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), vec![queue]);
+        let poll = |scheduler: &mut Scheduler, holding: &[LaneId]| {
+            let at = scheduler.next_wake().expect("an idle worker polls");
+            assert!(matches!(scheduler.poll(at), Some(SchedulerAction::Poll { .. })));
+            scheduler.handle_polled(holding, at).expect("a poll is in flight");
+            at
+        };
+        // Returns the milliseconds until the next poll.
+        let run_a_job = |scheduler: &mut Scheduler, at: Tick| {
+            assert!(matches!(scheduler.poll(at), Some(SchedulerAction::Claim { .. })));
+            let claimed = Claimed { rows: 1, more: false, waited: Span::ZERO };
+            scheduler.handle_claimed(lane, claimed, at).expect("a claim is in flight");
+            assert!(matches!(scheduler.poll(at), Some(SchedulerAction::Begin { .. })));
+            scheduler.handle_finished(QueueNo(0), 1, None).expect("a job is running");
+            scheduler.next_wake().expect("an idle worker polls").since(at).us() / 1_000
+        };
+        let idle = (0..8).fold(Tick::default(), |_, _| poll(&mut scheduler, &[]));
+        scheduler.handle_wake(Wake::Lane(lane));
+        assert_eq!(run_a_job(&mut scheduler, idle), 2_000);
+        let found = poll(&mut scheduler, &[lane]);
+        assert_eq!(run_a_job(&mut scheduler, found), 50);
+    }
+
+    #[test]
+    fn a_queue_that_was_full_at_a_poll_is_polled_once_it_has_room() {
+        let queue = |lane| {
+            let spec = LaneSpec { lane: LaneId(lane), priority: Priority(1), shard: Shard(0) };
+            QueueSpec { limit: 1, lanes: vec![spec] }
+        };
+        let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), vec![queue(1), queue(2)]);
+        let (begun, later) = (Tick(0), Tick(1_000_000));
+        let poll = |queue| Some(SchedulerAction::Poll { queues: vec![QueueNo(queue)] });
+        assert!(matches!(scheduler.poll(begun), Some(SchedulerAction::Poll { .. })));
+        scheduler.handle_polled(&[LaneId(1)], begun).expect("a poll is in flight");
+        assert!(matches!(scheduler.poll(begun), Some(SchedulerAction::Claim { .. })));
+        let claimed = Claimed { rows: 1, more: false, waited: Span::ZERO };
+        scheduler.handle_claimed(LaneId(1), claimed, begun).expect("a claim is in flight");
+        assert!(matches!(scheduler.poll(begun), Some(SchedulerAction::Begin { .. })));
+
+        assert_eq!(scheduler.poll(later), poll(1));
+        scheduler.handle_polled(&[], later).expect("a poll is in flight");
+        assert_eq!(scheduler.poll(later), None);
+        scheduler.handle_finished(QueueNo(0), 1, None).expect("a job is running");
+        assert_eq!(scheduler.poll(later), poll(0));
     }
 
     #[test]

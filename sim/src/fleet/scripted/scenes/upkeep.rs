@@ -134,7 +134,7 @@ async fn flood(probe: &Probe) -> Checked {
     let site = &probe.site;
     site.with_worker(|worker| worker.network.miss_notifications())?;
     site.idle().await;
-    for _ in 0..8 {
+    for _ in 0..32 {
         site.client.notify_workers(QUEUE).await?;
     }
     sleep(SECOND * 3 / 5).await;
