@@ -129,7 +129,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::PromoteDue { limit } => {
             sql.plan_and_bind(sql!(enqueue, "PromoteDue"), values![*limit])
         }
-        Step::ReadNextDue => sql.plan_and_bind(sql!(enqueue, "ReadNextDue"), values![]),
+        Step::ReadNextDue => sql.bind(sql!(enqueue, "ReadNextDue"), values![]),
         Step::Wake { lanes } => jobs::wake(sql, lanes),
         Step::WakeCommitted { waiting } => jobs::wake_committed(sql, waiting),
         Step::FindHolders { keys } => {
@@ -350,9 +350,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::TakeLease { holder, lease } => {
             sql.plan_and_bind(sql!(worker, "TakeLease"), values![*holder, lease.us()])
         }
-        Step::CheckLease { holder } => {
-            sql.plan_and_bind(sql!(worker, "CheckLease"), values![*holder])
-        }
+        Step::CheckLease { holder } => sql.bind(sql!(worker, "CheckLease"), values![*holder]),
         Step::ReadHome => sql.plan_and_bind(sql!(installation, "ReadHome"), values![]),
         Step::AcceptCopy => sql.plan_and_bind(sql!(installation, "AcceptCopy"), values![]),
         Step::ExpectCopies => sql.plan_and_bind(sql!(installation, "ExpectCopies"), values![]),

@@ -190,11 +190,11 @@ impl Client {
     /// # Errors
     /// Fails if `limit` is out of range.
     pub async fn promote_due(&self, limit: i64) -> Result<usize, Error> {
-        Ok(self.promote_piece(limit).await?.jobs.len())
+        Ok(self.promote_piece(Promote::new(limit)?).await?.jobs.len())
     }
 
-    pub(crate) async fn promote_piece(&self, limit: i64) -> Result<Promoted, Error> {
-        let promoted = self.run_settled(Promote::new(limit)?).await?;
+    pub(crate) async fn promote_piece(&self, promote: Promote) -> Result<Promoted, Error> {
+        let promoted = self.run_settled(promote).await?;
         self.wake(promoted.jobs.iter().map(|(_, lane)| *lane).collect());
         Ok(promoted)
     }

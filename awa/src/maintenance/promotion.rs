@@ -2,7 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::limits;
-use awa_driver::core::ops::SweepPromises;
+use awa_driver::core::ops::{Promote, SweepPromises};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 
 use super::Shared;
@@ -10,7 +10,8 @@ use crate::workflow::wake_ups::{self, Left};
 
 impl Shared {
     pub(super) async fn promote(&self) -> Result<DutyReport, Error> {
-        let promoted = self.client.promote_piece(limits::MOVE_ROWS_MAX).await?;
+        let promote = Promote::new(limits::MOVE_ROWS_MAX)?.if_due();
+        let promoted = self.client.promote_piece(promote).await?;
         let done = promoted.jobs.len() as u64;
         self.stats.send_if_modified(|s| {
             s.promoted += done;

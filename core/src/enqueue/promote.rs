@@ -16,6 +16,7 @@ use crate::time::{Instant, Span};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Promote {
     limit: i64,
+    checks_first: bool,
 }
 
 /// The result of a promotion.
@@ -48,7 +49,13 @@ impl Promote {
     /// # Errors
     /// `limit` lies outside 1 to [`MOVE_ROWS_MAX`].
     pub fn new(limit: i64) -> Result<Self, UserError> {
-        Ok(Self { limit: in_range(Field::Limit, limit, 1, MOVE_ROWS_MAX)? })
+        Ok(Self { limit: in_range(Field::Limit, limit, 1, MOVE_ROWS_MAX)?, checks_first: false })
+    }
+
+    /// Checks first whether any job is due. That costs a round trip, and saves planning the promotion if none is.
+    #[must_use]
+    pub const fn if_due(self) -> Self {
+        Self { checks_first: true, ..self }
     }
 }
 
@@ -56,7 +63,13 @@ impl Operation for Promote {
     type Outcome = Promoted;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Promoted> {
-        let limit = self.limit;
+        let Self { limit, checks_first } = self;
+        if checks_first {
+            let (now, due, requests) = tx.ask(ReadNextDue).await?;
+            if due.is_none_or(|due| due > now) {
+                return Ok(Promoted { jobs: Vec::new(), now, due, requests });
+            }
+        }
         let (jobs, (now, due, requests)) = tx.last((PromoteDue { limit }, ReadNextDue)).await?;
         within("jobs promoted beyond the limit", limit, len(&jobs))?;
         Ok(Promoted { jobs, now, due, requests })

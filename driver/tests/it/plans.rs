@@ -47,7 +47,7 @@ const READ_WHOLE: &[(&str, &str, &str)] = &[
 ];
 
 /// Steps that are planned each time: `Mode::PlanAndBind` in awa-sqlgen says why.
-const PLANNED_ANEW: &[&str] = &["PromoteDue", "ReadNextDue", "FindOverdue"];
+const PLANNED_ANEW: &[&str] = &["PromoteDue", "FindOverdue"];
 
 /// Flows and steps in which a session plans something for the first time. One stores the first payload: a check constraint
 /// calls `can_be_read` for it, and PostgreSQL plans the expressions of that function then, once. The other step is in no other

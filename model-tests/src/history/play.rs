@@ -456,7 +456,9 @@ impl<S: Storage> Player<S> {
     }
 
     fn promote(&mut self, limit: u16, acts: &mut Acts) -> Said {
-        let promoted = match self.ask(Promote::new(limit.into())?, acts) {
+        let promote = Promote::new(limit.into())?;
+        let promote = if limit.is_multiple_of(2) { promote.if_due() } else { promote };
+        let promoted = match self.ask(promote, acts) {
             Ok(promoted) => promoted,
             Err(trouble) => return Ok(Err(trouble)),
         };

@@ -221,6 +221,20 @@ fn due_jobs_are_promoted_and_the_next_one_is_told() {
 }
 
 #[test]
+fn a_promotion_that_checks_first_is_sent_only_if_a_job_is_due() {
+    let (machine, now) = (Promote::new(100).expect("in range").if_due(), at_hour(100));
+    let next = |due| Reply::NextDue { now, due, requests: true };
+    for due in [None, Some(at_hour(101))] {
+        let idle = outcome(machine.clone(), vec![vec![next(due)]]).expect("checked");
+        assert_eq!(idle, Promoted { jobs: vec![], now, due, requests: true });
+    }
+    let jobs = vec![(JobId(4), LaneId(2))];
+    let script = vec![vec![next(Some(now))], vec![Reply::Promoted(jobs.clone()), next(None)]];
+    let promoted = outcome(machine, script).expect("promoted");
+    assert_eq!(promoted, Promoted { jobs, now, due: None, requests: true });
+}
+
+#[test]
 fn promotion_is_bounded() {
     for (limit, fits) in [(1, true), (MOVE_ROWS_MAX, true), (0, false), (MOVE_ROWS_MAX + 1, false)]
     {

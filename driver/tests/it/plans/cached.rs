@@ -47,6 +47,7 @@ const SCANS: &[(&str, &[&str])] = &[
     ("receipt_completion_batches_*", &["HideCompleted", "ObserveLoads"]),
     ("queue_terminal_count_deltas_*", &["FindDeltas", "FoldDeltas", "ObserveLoads"]),
     ("lease_claim_batches_*", &["CountClaims", "ObserveLoads"]),
+    ("requests", &["ReadNextDue"]),
 ];
 
 /// Steps that take long to plan and leave the choice of a generic plan to the server. The penalty for a
