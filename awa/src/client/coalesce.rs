@@ -4,15 +4,18 @@
 //! down; it is dropped with its last caller. If its transaction fails for a reason that may lie in one call,
 //! each call runs by itself and gets its own error.
 
+mod keyed;
+
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::marker::PhantomData;
+use std::sync::{Mutex, PoisonError};
 
 use awa_driver::core::ops::EnqueueAll;
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::enqueue_groups::{
     CallSize, EnqueueGroups, Next, PATIENCE, Place, Ticket, Turn,
 };
-use awa_driver::core::{JobId, NewJob};
+use awa_driver::core::{JobId, KeyedNewJob, NewJob, Refusal};
 use awa_driver::{ClientError, Error};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
@@ -21,95 +24,148 @@ use tokio::time::timeout;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
+pub(crate) use keyed::KeyedCall;
 
 /// Turns that other tasks get between two groups. With one, callers that another thread runs come too late,
 /// and wait for a whole transaction.
 const YIELDS: usize = 3;
 
-/// The small enqueues of this client that are under way or wait.
+/// The small enqueues of this client that are under way or wait. Plain calls never wait for keyed ones.
+#[derive(Default)]
 pub(crate) struct Groups {
-    calls: Mutex<EnqueueGroups<Call>>,
+    plain: Calls<NewJob>,
+    keyed: Calls<KeyedNewJob>,
+    keys: keyed::KeysInFlight,
+}
+
+/// Calls that may share transactions with one another.
+pub(crate) struct Calls<J: Groupable> {
+    waiting: Mutex<EnqueueGroups<Call<J>>>,
     clock: HostClock,
 }
 
-impl Default for Groups {
+impl<J: Groupable> Default for Calls<J> {
     fn default() -> Self {
-        Self { calls: Mutex::default(), clock: HostClock::start() }
+        Self { waiting: Mutex::default(), clock: HostClock::start() }
+    }
+}
+
+impl<J: Groupable> Calls<J> {
+    /// Passes a client's calls and the time to `decide`, under their lock.
+    fn with<T>(client: &Client, decide: impl FnOnce(&mut EnqueueGroups<Call<J>>, Tick) -> T) -> T {
+        let Self { waiting, clock } = J::calls(&client.shared.groups);
+        decide(&mut waiting.lock().unwrap_or_else(PoisonError::into_inner), clock.now())
+    }
+}
+
+/// A job that can be stored together with those of other callers.
+pub(crate) trait Groupable: Clone + Send + Sync + 'static {
+    /// What its caller is told about it.
+    type Outcome: Send + 'static;
+
+    fn calls(groups: &Groups) -> &Calls<Self>;
+
+    /// Stores jobs in one transaction and notifies workers. Returns an outcome for each job.
+    fn store(
+        client: &Client,
+        jobs: Vec<Self>,
+    ) -> impl Future<Output = Result<Result<Vec<Self::Outcome>, Refusal>, Error>> + Send;
+}
+
+impl Groupable for NewJob {
+    type Outcome = JobId;
+
+    fn calls(groups: &Groups) -> &Calls<Self> {
+        &groups.plain
+    }
+
+    async fn store(client: &Client, jobs: Vec<Self>) -> Result<Result<Vec<JobId>, Refusal>, Error> {
+        Ok(client.run(EnqueueAll::new(jobs, Vec::new())?).await?.map(|done| {
+            client.wake(done.ready.lanes);
+            done.ready.jobs
+        }))
     }
 }
 
 /// A call that may wait for others.
-struct Call {
-    jobs: Vec<NewJob>,
-    caller: oneshot::Sender<Result<Joined, Error>>,
+struct Call<J: Groupable> {
+    jobs: Vec<J>,
+    caller: oneshot::Sender<Result<Joined<J>, Error>>,
 }
 
-impl Call {
-    fn answer(self, answer: impl FnOnce(Vec<NewJob>) -> Result<Joined, Error>) {
+impl<J: Groupable> Call<J> {
+    fn answer(self, answer: impl FnOnce(Vec<J>) -> Result<Joined<J>, Error>) {
         // If the caller has gone, its place is dropped here.
         let _ = self.caller.send(answer(self.jobs));
     }
 }
 
 /// How a call goes on.
-pub(crate) enum Joined {
+pub(crate) enum Joined<J: Groupable> {
     /// Its jobs were enqueued with those of others.
-    Enqueued(Vec<JobId>),
+    Enqueued(Vec<J::Outcome>),
     /// It must run by itself, and keep the place until it has ended.
-    Alone(Vec<NewJob>, Option<Kept>),
+    Alone(Vec<J>, Option<Kept<J>>),
 }
 
 /// The place of a call that runs by itself. When it is dropped, calls that wait may begin.
-pub(crate) struct Kept {
+pub(crate) struct Kept<J: Groupable> {
     client: Client,
     place: Place,
+    of: PhantomData<J>,
 }
 
-impl Drop for Kept {
+impl<J: Groupable> Drop for Kept<J> {
     fn drop(&mut self) {
-        let Self { client, place } = self;
-        if !client.groups().handle_ended(*place, client.groups_now()) {
+        let Self { client, place, .. } = self;
+        if !Calls::<J>::with(client, |calls, now| calls.handle_ended(*place, now)) {
             return;
         }
-        let task = GroupTask { client: client.led_by(None), place: *place, has_ended: false };
+        let task = GroupTask::<J> {
+            client: client.led_by(None),
+            place: *place,
+            has_ended: false,
+            of: PhantomData,
+        };
         // Outside a runtime the task is dropped here.
         client.process().try_spawn(task.run());
     }
 }
 
 /// A caller that waits. When it is dropped, its call doesn't begin any more.
-struct Waits<'a> {
+struct Waits<'a, J: Groupable> {
     client: &'a Client,
     ticket: Ticket,
+    of: PhantomData<J>,
 }
 
-impl Drop for Waits<'_> {
+impl<J: Groupable> Drop for Waits<'_, J> {
     fn drop(&mut self) {
-        let withdrawn = self.client.groups().handle_withdrawn(self.ticket);
-        drop(withdrawn);
+        Calls::<J>::with(self.client, |calls, _| calls.handle_withdrawn(self.ticket));
     }
 }
 
 /// The task that runs groups, one after another, while several calls wait.
-struct GroupTask {
+struct GroupTask<J: Groupable> {
     client: Client,
     place: Place,
     has_ended: bool,
+    of: PhantomData<J>,
 }
 
-impl GroupTask {
+impl<J: Groupable> GroupTask<J> {
     async fn run(mut self) {
         while !self.has_ended {
             // Callers that have just been answered come first: they may enqueue again, and join.
             for _ in 0..YIELDS {
                 yield_now().await;
             }
-            let next = self.client.groups().poll(self.place, self.client.groups_now());
-            match next {
+            let place = self.place;
+            match Calls::<J>::with(&self.client, |calls, now| calls.poll(place, now)) {
                 Some(Next::Group(calls)) => self.client.enqueue_group(calls).await,
                 Some(Next::Alone(call)) => {
                     self.has_ended = true;
-                    let kept = Kept { client: self.client.led_by(None), place: self.place };
+                    let kept = Kept { client: self.client.led_by(None), place, of: PhantomData };
                     call.answer(|jobs| Ok(Joined::Alone(jobs, Some(kept))));
                 }
                 None => self.has_ended = true,
@@ -118,46 +174,44 @@ impl GroupTask {
     }
 }
 
-impl Drop for GroupTask {
+impl<J: Groupable> Drop for GroupTask<J> {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.client.groups().handle_lost_task(self.place);
+            Calls::<J>::with(&self.client, |calls, _| calls.handle_lost_task(self.place));
         }
     }
 }
 
 impl Client {
-    fn groups(&self) -> MutexGuard<'_, EnqueueGroups<Call>> {
-        self.shared.groups.calls.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn groups_now(&self) -> Tick {
-        self.shared.groups.clock.now()
-    }
-
-    /// Enqueues jobs together with those of other callers, if several calls are under way and the jobs are few
-    /// and small.
+    /// Enqueues jobs together with those of other callers, if several calls are under way. Without a `size`, the jobs are
+    /// too many or too large for that.
     ///
     /// # Errors
     /// Of the shared transaction, unless its reason may lie in one of the calls.
-    pub(crate) async fn join_others(&self, jobs: Vec<NewJob>) -> Result<Joined, Error> {
-        let size = CallSize::shared(&jobs).filter(|_| self.leader.is_none());
+    pub(crate) async fn join_others<J: Groupable>(
+        &self,
+        jobs: Vec<J>,
+        size: Option<CallSize>,
+    ) -> Result<Joined<J>, Error> {
+        let size = size.filter(|_| self.leader.is_none());
         let Some(size) = size else { return Ok(Joined::Alone(jobs, None)) };
-        let alone = |call: Call, place| {
-            Ok(Joined::Alone(call.jobs, Some(Kept { client: self.clone(), place })))
+        let alone = |call: Call<J>, place| {
+            let kept = Kept { client: self.clone(), place, of: PhantomData };
+            Ok(Joined::Alone(call.jobs, Some(kept)))
         };
         let (caller, mut answer) = oneshot::channel();
-        let turn = self.groups().handle_call(size, Call { jobs, caller }, self.groups_now());
+        let call = Call { jobs, caller };
+        let turn = Calls::with(self, |calls, now| calls.handle_call(size, call, now));
         let ticket = match turn {
             Turn::Now(call, place) => return alone(call, place),
             Turn::Wait(ticket) => ticket,
         };
-        let _waits = Waits { client: self, ticket };
+        let _waits = Waits::<J> { client: self, ticket, of: PhantomData };
         let answer = loop {
             if let Ok(answer) = timeout(PATIENCE.into(), &mut answer).await {
                 break answer;
             }
-            let passes = self.groups().handle_impatient(ticket, self.groups_now());
+            let passes = Calls::with(self, |calls, now| calls.handle_impatient(ticket, now));
             if let Some((call, place)) = passes {
                 return alone(call, place);
             }
@@ -169,14 +223,14 @@ impl Client {
     }
 
     /// Runs the transaction of a group, and answers each call.
-    async fn enqueue_group(&self, mut calls: Vec<Call>) {
+    async fn enqueue_group<J: Groupable>(&self, mut calls: Vec<Call<J>>) {
         // Calls whose futures were dropped meanwhile are left out.
         calls.retain(|call| !call.caller.is_closed());
         if calls.is_empty() {
             return;
         }
         let jobs = calls.iter().flat_map(|call| call.jobs.iter().cloned()).collect();
-        let enqueue = async { self.run(EnqueueAll::new(jobs, Vec::new())?).await };
+        let enqueue = J::store(self, jobs);
         let abandoned = async {
             for call in &mut calls {
                 call.caller.closed().await;
@@ -188,12 +242,11 @@ impl Client {
             () = abandoned => return,
         };
         match enqueued {
-            Ok(Ok(done)) => {
-                self.wake(done.ready.lanes);
-                let mut ids = done.ready.jobs.into_iter();
+            Ok(Ok(outcomes)) => {
+                let mut outcomes = outcomes.into_iter();
                 for call in calls {
                     call.answer(|jobs| {
-                        Ok(Joined::Enqueued(ids.by_ref().take(jobs.len()).collect()))
+                        Ok(Joined::Enqueued(outcomes.by_ref().take(jobs.len()).collect()))
                     });
                 }
             }

@@ -9,6 +9,7 @@ use awa_driver::core::ops::{
     EnqueueAll, EnqueueCopy, EnqueueKeyed, EnqueueLater, EnqueueOutcome, WAKE_UP_LANE, lane_of,
 };
 use awa_driver::core::promise::{Tracked, TrackedJob, Tracking};
+use awa_driver::core::runtime::enqueue_groups::CallSize;
 use awa_driver::core::{
     DueTime, Field, Instant, JobId, KeyedNewJob, Lane, LaneId, NewJob, Operation, QueueName,
     Refusal, Shard, UserError, Xid, check_name, limits,
@@ -16,7 +17,7 @@ use awa_driver::core::{
 use awa_driver::{Error, Executor, Mismatch};
 
 use super::request::{Member, TrackRequest, Untracked};
-use crate::client::coalesce::Joined;
+use crate::client::coalesce::{Joined, KeyedCall};
 use crate::client::{Client, OwnTransaction, TRIES};
 use crate::job::digest::{jobs_digest, token_digest};
 use crate::job::links::Hook;
@@ -104,7 +105,8 @@ impl<Tx: Executor> Sender<'_, Tx> {
         let run_at = self.run_times(&due).await?;
         let mut _place = None;
         if self.transaction.is_none() && run_at.iter().all(Option::is_none) {
-            (jobs, _place) = match self.client.join_others(jobs).await? {
+            let size = CallSize::shared(&jobs);
+            (jobs, _place) = match self.client.join_others(jobs, size).await? {
                 Joined::Enqueued(ids) => return Ok(ids),
                 Joined::Alone(jobs, place) => (jobs, place),
             };
@@ -144,10 +146,18 @@ impl<Tx: Executor> Sender<'_, Tx> {
         let (jobs, due) = self.place_all(jobs).await?;
         let run_at = self.run_times(&due).await?;
         let (wait_ms, is_alone) = (self.key_wait_ms(), self.transaction.is_none());
-        let operation = |jobs: Vec<_>| {
+        let keyed = |jobs: Vec<_>| {
             let jobs = jobs.into_iter().zip(&run_at).zip(&keys);
-            let jobs = jobs.map(|((job, &run_at), &key)| KeyedNewJob { job, run_at, key });
-            let enqueue = EnqueueKeyed::new(jobs.collect(), wait_ms)?;
+            jobs.map(|((job, &run_at), &key)| KeyedNewJob { job, run_at, key }).collect()
+        };
+        let call = is_alone.then(|| KeyedCall::begin(self.client, &keys));
+        if let (Some(call), None, Some(size)) = (&call, token, CallSize::shared(&jobs))
+            && let Some(outcomes) = call.try_with_others(keyed(jobs.clone()), size).await?
+        {
+            return Ok(outcomes);
+        }
+        let operation = |jobs| {
+            let enqueue = EnqueueKeyed::new(keyed(jobs), wait_ms)?;
             let enqueue = if is_alone { enqueue.alone() } else { enqueue };
             match token {
                 Some((token, digest)) => enqueue.once(token, digest),

@@ -4,5 +4,6 @@ mod changes;
 mod key_races;
 mod keys;
 mod one_statement;
+mod shared;
 mod sql_keys;
 mod turns;

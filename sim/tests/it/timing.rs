@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use awa::testing::{self, World};
-use awa::{Client, Failure, Job, JobId, JobState, RunningWorker, Worker};
-use tokio::time::sleep;
+use awa::{Client, EnqueueOutcome, Failure, Job, JobId, JobState, RunningWorker, Until, Worker};
+use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -106,4 +106,73 @@ async fn an_unlimited_response_time_does_not_overflow() {
     let driver = testing::driver(World::default());
     let client = Client::with_driver_options(driver, "awa", options).await.unwrap();
     assert_eq!(client.declare_queue("default", 1).await.unwrap(), 1);
+}
+
+/// Three held keys begin by themselves and a fourth joins the free ones, so each way of waiting occurs once.
+#[tokio::test(start_paused = true)]
+async fn a_key_that_an_open_transaction_holds_delays_other_keys_once_and_briefly() {
+    let memory = testing::driver(World::default());
+    let client = Client::with_driver(memory.clone(), "awa").await.unwrap();
+    client.declare_queue("default", 1).await.unwrap();
+    let job = |key: &str| Job::new("usual", &0).key(key);
+    let begin = |key: &str| {
+        let (client, job, begun) = (client.clone(), job(key), Instant::now());
+        tokio::spawn(
+            async move { (client.enqueue_keyed([job]).await.unwrap()[0], begun.elapsed()) },
+        )
+    };
+    let (held, mut open) = (["a", "b", "c", "d"], memory.transaction().await);
+    let holders = client.enqueue_many(held.map(job)).tx(&mut open).await.unwrap();
+
+    let mut waiting = Vec::new();
+    for (round, limit) in [(0, SECOND / 40), (1, Duration::ZERO)] {
+        waiting.extend(held.map(begin).into_iter().zip(&holders));
+        for call in Vec::from_iter((0..8).map(|n| begin(&format!("free {round} {n}")))) {
+            let (outcome, took) = call.await.unwrap();
+            assert!(matches!(outcome, EnqueueOutcome::New(_)), "{outcome:?}");
+            assert!(took <= limit, "{took:?} in round {round}");
+        }
+        sleep(SECOND).await;
+    }
+    assert!(waiting.iter().all(|(call, _)| !call.is_finished()));
+    open.commit().unwrap();
+    for (call, holder) in waiting {
+        assert_eq!(call.await.unwrap().0, EnqueueOutcome::Exists(*holder));
+    }
+}
+
+/// The first job must not wait for a group while the second passes it.
+#[tokio::test(start_paused = true)]
+async fn the_later_of_two_replacing_jobs_wins_while_other_keys_are_held_up() {
+    let memory = testing::driver(World::default());
+    let client = Client::with_driver(memory.clone(), "awa").await.unwrap();
+    client.declare_queue("default", 1).await.unwrap();
+    let (held, mut open) =
+        (["a", "b", "c"].map(|key| Job::new("usual", &0).key(key)), memory.transaction().await);
+    client.enqueue_many(held.clone()).tx(&mut open).await.unwrap();
+    let replacing = || Job::new("usual", &0).key("latest").unique(Until::Replaced);
+    let calls = held.into_iter().chain([replacing(), replacing()]).map(|job| {
+        let client = client.clone();
+        tokio::spawn(async move { client.enqueue(job).await.unwrap() })
+    });
+    let [.., older, newer] = <[_; 5]>::try_from(Vec::from_iter(calls)).unwrap();
+    assert!(older.await.unwrap() < newer.await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_its_handler_releases_restarts_before_the_idle_poll() {
+    let client = client().await;
+    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    let worker = Worker::new(client.clone()).queue("default", 8);
+    let worker = worker.handler_of("k", move |attempt: awa::Attempt, (): ()| {
+        started.send(Instant::now()).unwrap();
+        async move {
+            attempt.client().hand_back(&attempt, "busy").await.map(drop).map_err(Failure::retry)
+        }
+    });
+    let _worker = worker.start().await.unwrap();
+    sleep(60 * SECOND).await;
+    client.enqueue(Job::new("k", &())).await.unwrap();
+    let (first, second) = (starts.recv().await.unwrap(), starts.recv().await.unwrap());
+    assert!((SECOND / 50..SECOND / 10).contains(&(second - first)), "{:?}", second - first);
 }
