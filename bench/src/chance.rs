@@ -35,6 +35,13 @@ impl Chance {
         choices[self.below(choices.len() as u64) as usize]
     }
 
+    /// The time between two independent events that are `mean` apart on average.
+    pub(crate) fn exponential(&mut self, mean: Duration) -> Duration {
+        const STEPS: u64 = 1 << 32;
+        let uniform = (self.below(STEPS) + 1) as f64 / STEPS as f64;
+        mean.mul_f64(uniform.ln().abs())
+    }
+
     /// A time from the first number of milliseconds to below the second.
     pub(crate) fn ms(&mut self, from: u64, to: u64) -> Duration {
         Duration::from_millis(from + self.below(to - from))

@@ -88,7 +88,9 @@ async fn run<L: Library>(url: &str, command: &[&str]) -> Result<()> {
     let pool = pool.connect_lazy_with(options);
     match command {
         ["install", jobs] => install::<L>(pool, jobs.parse()?).await,
-        ["keyed", jobs, within] => keyed::<L>(pool, jobs.parse()?, within.parse()?).await,
+        ["keyed", tasks, jobs, within] => {
+            keyed::<L>(pool, tasks.parse()?, jobs.parse()?, within.parse()?).await
+        }
         ["produce"] => produce::<L>(pool).await,
         ["work", concurrency] => work::<L>(pool, concurrency.parse()?, None).await,
         ["work", concurrency, warm_up_ms] => {
@@ -109,20 +111,24 @@ async fn install<L: Library>(pool: PgPool, jobs: u64) -> Result<()> {
     Ok(())
 }
 
-/// Enqueues keyed jobs one by one, and prints the duration of each call.
-async fn keyed<L: Library>(pool: PgPool, jobs: u64, within: bool) -> Result<()> {
-    let producer = L::producer(pool).await?;
-    // A task avoids waking the main thread for each response.
-    let calls = tokio::spawn(async move {
-        let mut durations = Vec::new();
-        for number in 0..jobs {
-            let called = Instant::now();
-            producer.enqueue_keyed(Noop::numbered(number), within).await?;
-            durations.push(called.elapsed());
-        }
-        anyhow::Ok(durations)
-    });
-    println!("{}", json!(calls.await??));
+/// Has each task enqueue `jobs` keyed jobs one by one, and prints the durations of each task's calls.
+async fn keyed<L: Library>(pool: PgPool, tasks: u64, jobs: u64, within: bool) -> Result<()> {
+    let producer = Arc::new(L::producer(pool).await?);
+    let mut running = JoinSet::new();
+    for task in 0..tasks {
+        let producer = Arc::clone(&producer);
+        running.spawn(async move {
+            let mut durations = Vec::new();
+            for number in task * jobs..(task + 1) * jobs {
+                let called = Instant::now();
+                producer.enqueue_keyed(Noop::numbered(number), within).await?;
+                durations.push(called.elapsed());
+            }
+            anyhow::Ok(durations)
+        });
+    }
+    let calls = running.join_all().await.into_iter().collect::<Result<Vec<_>>>()?;
+    println!("{}", json!(calls));
     Ok(())
 }
 

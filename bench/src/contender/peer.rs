@@ -55,9 +55,16 @@ impl Peer {
         Ok(())
     }
 
-    /// Enqueues jobs with unique keys one by one, and returns the duration of each call.
-    pub(crate) async fn keyed(&self, url: &str, jobs: u64, within: bool) -> Result<Vec<Duration>> {
-        let output = self.output(url, &["keyed", &jobs.to_string(), &within.to_string()]).await?;
+    /// Has each task enqueue `jobs` jobs with unique keys one by one, and returns the durations of each task's calls.
+    pub(crate) async fn keyed(
+        &self,
+        url: &str,
+        tasks: u64,
+        jobs: u64,
+        within: bool,
+    ) -> Result<Vec<Vec<Duration>>> {
+        let (tasks, jobs, within) = (tasks.to_string(), jobs.to_string(), within.to_string());
+        let output = self.output(url, &["keyed", &tasks, &jobs, &within]).await?;
         Ok(serde_json::from_slice(&output)?)
     }
 

@@ -69,18 +69,31 @@ enum Library {
 }
 
 impl SingleProducer {
-    pub(crate) async fn connect(url: &str, via: Via, shape: Shape) -> Result<Self> {
-        let sql = connect(url).await?;
-        let library = match (via, shape) {
-            (Via::Plain, Shape::Immediate) => Library::Plain(sql.prepare(IMMEDIATE).await?),
-            (Via::Plain, Shape::Keyed) => Library::Plain(sql.prepare(KEYED).await?),
-            (Via::Plain, Shape::Scheduled) => Library::Plain(sql.prepare(SCHEDULED).await?),
-            (Via::Awa | Via::AwaPrepared, _) => {
-                let prepared = (via == Via::AwaPrepared).then(Prepared::default);
-                Library::Awa(Client::connect(url, SCHEMA).await?, prepared)
-            }
+    /// Creates a producer for each task. Awa's share one client.
+    pub(crate) async fn connect(
+        url: &str,
+        via: Via,
+        shape: Shape,
+        tasks: u64,
+    ) -> Result<Vec<Self>> {
+        let client = match via {
+            Via::Awa | Via::AwaPrepared => Some(Client::connect(url, SCHEMA).await?),
+            Via::Plain => None,
         };
-        Ok(Self { shape, sql, library })
+        let mut producers = Vec::new();
+        for _ in 0..tasks {
+            let sql = connect(url).await?;
+            let library = match (&client, shape) {
+                (None, Shape::Immediate) => Library::Plain(sql.prepare(IMMEDIATE).await?),
+                (None, Shape::Keyed) => Library::Plain(sql.prepare(KEYED).await?),
+                (None, Shape::Scheduled) => Library::Plain(sql.prepare(SCHEDULED).await?),
+                (Some(client), _) => {
+                    Library::Awa(client.clone(), (via == Via::AwaPrepared).then(Prepared::default))
+                }
+            };
+            producers.push(Self { shape, sql, library });
+        }
+        Ok(producers)
     }
 
     /// Enqueues a job, alone or between the caller's BEGIN and COMMIT. `number` makes its key unique.

@@ -9,13 +9,15 @@ use crate::meter::Cost;
 use crate::processes::{Processes, Work, now_us};
 use crate::report::Sample;
 use crate::route::Route;
+use crate::scenario::production::enqueues::keyed_concurrently;
 use crate::scenario::workers::{Pickup, WARM_COST, install};
 use crate::scenario::{Bench, steady};
 use crate::target::{Metric, Target};
 
 pub(crate) const SCENARIO: &str = "everyday";
-pub(crate) const NOTE: &str = "a call runs from a job's enqueue time to the start of its handler. Transactions include the \
-    start of the producer and the worker. The idle worker's units are seconds.";
+pub(crate) const NOTE: &str = "single jobs arrive at random, and a call runs from a job's enqueue time to the start of its \
+    handler. Transactions include the start of the producer and the worker. With unique keys, a call is one enqueue. The idle \
+    worker's units are seconds.";
 
 const TRANSACTIONS: &str = "transactions per job";
 const TRAFFIC: &str = "kB a minute";
@@ -34,6 +36,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
             bench.take(sample);
         }
     }
+    keyed_concurrently(bench, SCENARIO).await?;
     for (name, system) in systems {
         if !bench.skips(format!("{SCENARIO}: {IDLE}: {name}")) {
             let sample = idle(bench, name, system).await?;

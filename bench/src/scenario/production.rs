@@ -3,7 +3,7 @@
 
 mod commits;
 mod drains;
-mod enqueues;
+pub(super) mod enqueues;
 mod handlers;
 mod pickups;
 

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::calls::Times;
+use crate::chance::Chance;
 use crate::contender::{
     Contender, ERROR, KIND, Notifying, Ours, PeerProducer, Plain, PlainWorker, SCHEMA, System,
     queue_name,
@@ -38,6 +39,8 @@ pub(crate) struct Case {
     /// Jobs of a tick, which is one transaction.
     batch: u64,
     tick: Duration,
+    /// Whether transactions are independent of one another, so that `tick` is only the mean time between two.
+    is_random: bool,
     pinned: bool,
     held: u64,
     /// One handler in so many fails for good, or none.
@@ -48,12 +51,17 @@ pub(crate) const SLOW: Case = Case {
     name: "500/s, one a transaction",
     batch: 1,
     tick: Duration::from_millis(2),
+    is_random: false,
     pinned: false,
     held: 0,
     fails: None,
 };
-pub(crate) const TRICKLE: Case =
-    Case { name: "30 single jobs a second", tick: Duration::from_micros(33_333), ..SLOW };
+pub(crate) const TRICKLE: Case = Case {
+    name: "30 single jobs a second",
+    tick: Duration::from_micros(33_333),
+    is_random: true,
+    ..SLOW
+};
 const FAST: Case = Case {
     name: "10,000/s, 100 a transaction",
     batch: 100,
@@ -137,8 +145,10 @@ impl Offer {
         // The worker's first claims would measure a new connection, not the rate.
         let mut due = Instant::now() + Duration::from_millis(500);
         let mut under_way = JoinSet::new();
+        let mut chance = Chance::new(1, 0);
         for tick in 0..self.ticks {
-            due += self.case.tick;
+            let Case { tick: mean, is_random, .. } = self.case;
+            due += if is_random { chance.exponential(mean) } else { mean };
             tokio::time::sleep_until(due).await;
             let due_at = Due { at: (due - begun).as_micros() as u64 };
             let sent = sending.clone().send(tick, due_at, self.case.batch);
