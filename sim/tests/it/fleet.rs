@@ -26,6 +26,11 @@ fn all_pass(seeds: Range<u64>, fleet: impl Fn(u64) -> Fleet + Sync) -> Vec<Repor
 }
 
 #[test]
+fn each_scripted_scene_goes_as_predicted() {
+    assert!(all_pass(32..64, Fleet::scripted).iter().all(|report| !report.scripted.is_empty()));
+}
+
+#[test]
 fn a_scripted_scene_replays_exactly() {
     let run = || passes(&Fleet::scripted(17));
     let first = run();
