@@ -28,7 +28,8 @@ impl Client {
     /// [`Enqueue::tx`].
     ///
     /// Concurrent calls on a client and its clones share transactions, which makes them several
-    /// times cheaper. Each call gets its own result, and no call is delayed to fill a batch.
+    /// times cheaper. Each call gets its own result, and no call is delayed to fill a batch. A
+    /// unique key that an open transaction holds can delay calls with other keys, once and briefly.
     ///
     /// If another job holds the same unique key ([`Job::key`]), nothing is stored and that job's id
     /// is returned. Use [`Client::enqueue_keyed`] to distinguish the two cases.

@@ -70,7 +70,7 @@ pub struct SchedulerConfig {
     pub patience: Span,
     /// The most jobs that a queue claims ahead; 0 for none.
     pub ahead_max: u32,
-    /// The wait before the next poll when work was found by the last.
+    /// The wait between polls when they start over.
     pub poll_first: Span,
     /// The longest wait between polls of an idle process.
     pub poll_longest: Span,

@@ -1,7 +1,7 @@
 //! Lets concurrent enqueues with unique keys share transactions.
 //!
 //! Another transaction may hold a key for seconds. So a call that others may be waiting for waits only briefly for its
-//! keys, and then continues by itself. So does every later call with one of those keys, from the start.
+//! keys, and then continues by itself. A later call with one of those keys runs by itself at once.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -41,8 +41,9 @@ impl<'a> KeyedCall<'a> {
         let mut in_flight = client.shared.groups.keys.lock();
         // No two calls of a group have the same key, so each gets the outcome that it would get alone.
         let is_first = !keys.iter().any(|key| in_flight.contains_key(key));
-        // While a call waits for its group, a later one with the same key overtakes it. The older job would then replace the newer.
+        // If a replacing call waited for a group, a later one with its key would overtake it, and the older job would win.
         let replaces = untils.contains(&Until::Replaced);
+        // A lone call holds nobody up, so it waits the usual time.
         let may_share = !in_flight.is_empty() && is_first && !replaces;
         for key in &keys {
             *in_flight.entry(*key).or_default() += 1;

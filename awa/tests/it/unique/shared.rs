@@ -34,7 +34,7 @@ async fn keyed_callers_share_transactions_and_get_their_own_outcomes() {
         next = numbers.end;
         let holder = bench.client.enqueue(keyed(next - 5)).await.unwrap();
         let calls = Vec::from_iter(numbers.clone().map(|number| begin(&bench, keyed(number))));
-        // In one call, the second of these would hide the first.
+        // In one group, the second of these would hide the first.
         let replacing =
             [-1, -2].map(|number| begin(&bench, job(number).key("r").unique(Until::Replaced)));
         for (number, call) in numbers.zip(calls) {

@@ -73,8 +73,8 @@ impl Scheduler {
         let was_announced = lane.announced;
         (lane.announced, lane.again) = (was_announced && lane.again, false);
         if claimed.rows > 0 && !was_announced {
-            // Jobs arrive without notifications, so more may follow. Only claimed jobs prove that: a poll may see jobs that no
-            // claim can take.
+            // No notification announced these jobs, so more may follow unannounced. A poll's result would not prove that:
+            // it may see jobs that no claim can take.
             self.restart_polling(now);
         }
         if claimed.rows > asked {
@@ -190,8 +190,8 @@ impl Scheduler {
         }
     }
 
-    /// A notification for this lane was throttled: the jobs that follow it may get none. Polls start over at their shortest
-    /// interval, even if the claim finds nothing. Lanes of other workers' queues are ignored.
+    /// Jobs may enter this lane's queue without a notification, because one was throttled or a job was released. Polls start
+    /// over at their shortest interval, even if the claim finds nothing. Lanes of other workers' queues are ignored.
     pub fn handle_throttled(&mut self, lane: LaneId, now: Tick) {
         if self.lane_index(lane).is_some_and(|place| !self.lanes[place].paused) {
             self.restart_polling(now);

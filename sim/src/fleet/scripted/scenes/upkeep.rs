@@ -134,6 +134,7 @@ async fn flood(probe: &Probe) -> Checked {
     let site = &probe.site;
     site.with_worker(|worker| worker.network.miss_notifications())?;
     site.idle().await;
+    // More than the 24 that make a worker stop listening.
     for _ in 0..32 {
         site.client.notify_workers(QUEUE).await?;
     }
