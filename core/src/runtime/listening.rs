@@ -11,15 +11,17 @@ use super::Tick;
 use crate::LaneId;
 use crate::time::Span;
 
-/// Length of the window in which notifications are counted. In a shorter one, jobs that arrive at random would often look
-/// like a flood, and each such mistake costs about a hundred empty claims.
-const WINDOW: Span = Span::from_ms(200);
+/// Length of the window in which notifications are counted after a pause.
+const WINDOW: Span = Span::from_ms(50);
 /// Notifications per window from which a worker stops listening: 120 a second. Less than a producer sends at its
 /// most, so that a worker which waits for single jobs isn't held up by them.
-const MANY: u32 = 24;
+const MANY: u32 = 6;
 /// The same for notifications about other workers' queues: 1,000 a second. The threshold is higher because a worker that
 /// stops for their sake finds its own jobs late.
-const MANY_UNRELATED: u32 = 200;
+const MANY_UNRELATED: u32 = 50;
+/// The factor by which the window and the thresholds are larger at other times. Jobs that arrive at random would often look
+/// like a flood in a short window, and each such mistake costs about a hundred empty claims.
+const CAUTION: u32 = 4;
 /// How long it doesn't listen.
 const PAUSE: Span = Span::from_secs(1);
 
@@ -49,6 +51,8 @@ pub struct Listening {
     lanes: BTreeSet<LaneId>,
     /// Until when it doesn't listen.
     paused: Option<Tick>,
+    /// Whether this is the first window after a pause.
+    was_flooded: bool,
 }
 
 impl Listening {
@@ -66,15 +70,22 @@ impl Listening {
     }
 
     fn advance_window(&mut self, now: Tick) {
-        if self.window.is_none_or(|begin| now >= begin.after(WINDOW)) {
-            *self = Self { window: Some(now), paused: self.paused, ..Self::default() };
+        let length = Span::from_us(WINDOW.us().unsigned_abs() * u64::from(self.scale()));
+        match self.window {
+            None => self.window = Some(now),
+            Some(begin) if now < begin.after(length) => {}
+            Some(_) => *self = Self { window: Some(now), paused: self.paused, ..Self::default() },
         }
+    }
+
+    const fn scale(&self) -> u32 {
+        if self.was_flooded { 1 } else { CAUTION }
     }
 
     /// The next action. Call until `None`.
     pub fn poll(&mut self, now: Tick) -> Option<ListeningAction> {
         let Some(until) = self.paused else {
-            if self.own < MANY && self.unrelated < MANY_UNRELATED {
+            if self.own < MANY * self.scale() && self.unrelated < MANY_UNRELATED * self.scale() {
                 return None;
             }
             self.paused = Some(now.after(PAUSE));
@@ -84,7 +95,7 @@ impl Listening {
         if until > now {
             return None;
         }
-        *self = Self::default();
+        *self = Self { was_flooded: true, ..Self::default() };
         Some(ListeningAction::Start)
     }
 
@@ -108,7 +119,7 @@ mod tests {
             listening.handle_notified(&[LaneId(1)], ms(10 * n));
             assert_eq!((listening.poll(ms(10 * n)), listening.next_wake()), (None, None));
         }
-        for n in 0..u64::from(MANY) {
+        for n in 0..u64::from(CAUTION * MANY) {
             assert_eq!(listening.poll(ms(2_000 + n)), None);
             listening.handle_notified(&[LaneId(1 + n as i64 % 2)], ms(2_000 + n));
         }
@@ -118,6 +129,21 @@ mod tests {
         assert_eq!(listening.next_wake(), Some(until));
         assert_eq!(listening.poll(until), Some(ListeningAction::Start));
         assert_eq!((listening.poll(until), listening.next_wake()), (None, None));
+    }
+
+    #[test]
+    fn a_flood_that_outlasts_a_pause_is_recognised_sooner() {
+        let mut listening = Listening::default();
+        // Notifies every 5 ms from `from` on, and returns how often it did until the worker stopped listening.
+        let mut flood = |from: u64| {
+            let at = |n: u64| Tick(0).after(Span::from_ms(from + 5 * n));
+            listening.poll(at(0));
+            (1..100).find(|n| {
+                listening.handle_notified(&[LaneId(1)], at(*n));
+                listening.poll(at(*n)).is_some()
+            })
+        };
+        assert_eq!([flood(0), flood(2_000)], [Some(24), Some(6)]);
     }
 
     /// Thirty jobs a second for an hour. Each millisecond has the same chance of one.
@@ -138,7 +164,7 @@ mod tests {
             listening.handle_unrelated(us(2_000 * n));
             assert_eq!(listening.poll(us(2_000 * n)), None);
         }
-        (0..MANY_UNRELATED).for_each(|_| listening.handle_unrelated(us(3_000_000)));
+        (0..CAUTION * MANY_UNRELATED).for_each(|_| listening.handle_unrelated(us(3_000_000)));
         let stop = ListeningAction::Stop { lanes: vec![], pause: PAUSE };
         assert_eq!(listening.poll(us(3_000_000)), Some(stop));
     }
