@@ -280,7 +280,16 @@ async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
     let service = service(&bench, HOUR).await;
     until(&service, awaits).await;
     bench.execute("alter table S.done_entries_2 drop constraint refuse").await;
-    let done = bench.client.prune(Ring::Queue, Some(Slot(0)), HOUR).await.unwrap();
+    // The leader reads the slot meanwhile, and on a busy machine for longer than a prune waits.
+    let prune = async {
+        loop {
+            match bench.client.prune(Ring::Queue, Some(Slot(0)), HOUR).await.unwrap() {
+                PruneOutcome::Blocked { .. } => common::pause().await,
+                done => break done,
+            }
+        }
+    };
+    let done = common::faults::soon("a prune that is not blocked", prune).await;
     assert!(matches!(done, PruneOutcome::Pruned { carried_failed_rows: 300, .. }), "{done}");
     until(&service, |s| held(s).is_empty()).await;
     assert_eq!(bench.client.counts("q").await.unwrap().failed, 302);
