@@ -15,6 +15,7 @@ mod retention;
 mod sequences;
 pub(crate) mod settings;
 mod silence;
+mod summaries;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,7 +31,7 @@ use awa_driver::core::runtime::policy::{RingAction, RingObservation, RingPolicy,
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
 use awa_driver::core::sequences::Witness;
-use awa_driver::core::{Instant, JobKey, Ring, Segment, Span, StoredRetention, limits};
+use awa_driver::core::{Instant, JobKey, Ring, Segment, Slot, Span, StoredRetention, limits};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -120,6 +121,7 @@ impl MaintenanceService {
             clock,
             blockers: Mutex::default(),
             quiet: Mutex::default(),
+            summarized_at: Mutex::default(),
             looked_at: Mutex::new(Some(keys::anywhere(seed))),
             requests: Mutex::new(requests::Progress::START),
             sequences: Mutex::default(),
@@ -199,6 +201,7 @@ struct Shared {
     /// The last unique key that was looked at; `None`: begin with the first.
     looked_at: Mutex<Option<JobKey>>,
     quiet: Mutex<Option<activity::Quiet>>,
+    summarized_at: Mutex<BTreeMap<Slot, tokio::time::Instant>>,
     requests: Mutex<requests::Progress>,
     sequences: Mutex<SequenceRepair<Witness>>,
     overdue: Mutex<rescue::Overdue>,
@@ -323,6 +326,9 @@ impl Shared {
         // This also samples the activity, which matters most while something is failing.
         if let Err(error) = self.forget_keys().await {
             self.client.log_failed("deleting unused unique keys", &error);
+        }
+        if let Err(error) = self.summarize().await {
+            self.client.log_failed("summarising sealed slots", &error);
         }
         let outcomes = outcomes?;
         for outcome in &outcomes {

@@ -9,7 +9,7 @@ pub(crate) mod enqueue;
 pub(crate) mod everyday;
 pub(crate) mod failing;
 pub(crate) mod growth;
-mod history;
+pub(crate) mod history;
 pub(crate) mod idle;
 pub(crate) mod killed;
 pub(crate) mod limited;

@@ -99,6 +99,10 @@ pub enum UserError {
     NotGrouped { queue: String },
     /// The queue's keys cannot change while it has ordered jobs.
     HasOrderedJobs { queue: String },
+    /// The job has stored no step, wait or signal with this name.
+    UnknownStep { job: JobId, name: String },
+    /// The job that holds the unique key does not wait for all the given parents, and one of those has not succeeded.
+    HolderLacksParent { job: JobId },
 }
 
 texts! {
@@ -304,6 +308,14 @@ impl fmt::Display for UserError {
             Self::UntrackedHolder { job } => {
                 write!(f, "job {job} holds the unique key and is not tracked: track every job with this key")
             }
+            Self::HolderLacksParent { job } => write!(
+                f,
+                "job {job} holds the unique key and does not wait for all these parents: use another key, or the same parents"
+            ),
+            Self::UnknownStep { job, name } => write!(
+                f,
+                "job {job} has stored no step {name:?}: `awa show {job}` lists its steps, and any retry runs the others"
+            ),
             Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
             Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
             Self::Unsupported { why } => f.write_str(why),

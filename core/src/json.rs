@@ -48,6 +48,23 @@ pub fn check_field(field: Field, text: &str) -> Result<Shape, UserError> {
     }
 }
 
+/// Checks the text of `field`, and returns its length as `jsonb` prints it: with a space after each comma and colon, and
+/// with numbers in full. Escapes and repeated keys count as they are written.
+pub(crate) fn printed_bytes(field: Field, text: &str) -> Result<usize, UserError> {
+    let mut scan = Scan::new(text.as_bytes(), None);
+    scan.document().map_err(|flaw| located(field, text.as_bytes(), flaw))?;
+    let (mut bytes, mut in_string, mut escaped) = (scan.printed_extra, false, false);
+    for byte in text.bytes() {
+        bytes += match byte {
+            b',' | b':' if !in_string => 2,
+            _ => usize::from(in_string || !byte.is_ascii_whitespace()),
+        };
+        in_string ^= byte == b'"' && !escaped;
+        escaped = byte == b'\\' && !escaped;
+    }
+    Ok(bytes)
+}
+
 /// Whether `text`, which is JSON, is nested deeper than [`ARGS_DEPTH_MAX`], as rows inserted by
 /// hand may be. A recursive reader would overflow its stack, and end its process (H87).
 #[must_use]

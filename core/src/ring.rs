@@ -9,6 +9,7 @@ pub(crate) mod rebuild;
 pub(crate) mod retention;
 pub(crate) mod rollup;
 pub(crate) mod rotate;
+pub(crate) mod summarize;
 pub(crate) mod yield_to_backups;
 pub(crate) mod yielding;
 

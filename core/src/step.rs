@@ -547,8 +547,9 @@ steps! {
     StoreWatches { watches: Vec<Watch> } -> Executed [waits]: "store {} watches", watches.len();
     /// Append a wake-up for the watches on these jobs' promises.
     AppendWakeUp { jobs: Vec<JobId> } -> Executed: "append a wake-up for {} jobs", jobs.len();
-    /// Delete up to `limit` wake-ups that no other session has taken, and return their jobs.
-    TakeWakeUps { limit: i64 } -> JobsFound: "take up to {limit} wake-ups";
+    /// Delete up to `limit` wake-ups that no other session has taken, and return their jobs. Point each watch that has a
+    /// settled promise of these jobs among its others at that promise.
+    TakeWakeUps { limit: i64 } -> JobsFound [waits]: "take up to {limit} wake-ups";
     /// Find up to `limit` watches on these jobs' settled promises, and try to lock them. For a batch, also try to lock its
     /// registration against new members.
     LockWatches { on: Vec<JobId>, limit: i64 } -> WatchesLocked: "lock up to {limit} due watches on {} jobs", on.len();
@@ -711,4 +712,16 @@ steps! {
     MeasureBacklog { slot: Slot } -> WaitingMeasured [reads]: "measure the backlog of {slot}";
     /// Count the queue slot's rows of evidence. Claiming, cancelling or moving one of its jobs adds a row.
     CountEvidence { slot: Slot } -> EvidenceCounted [reads]: "count the evidence in {slot}";
+
+    // --- Summaries ---
+    /// Find the sealed slots of the queue ring whose compact successes are worth summarising, or summarising again.
+    FindUnsummarized -> SlotsFound [reads]: "find slots to summarise";
+    /// Store each idle lane's number of compact successes in a sealed slot, so that counts need not read them. No reply of
+    /// another step changes. Needs `LockRing`.
+    SummarizeSlot { slot: Slot } -> Executed: "summarise the successes in {slot}";
+
+    // --- Repairing workflows ---
+    /// Forget the job's promises from the first of those named that was settled, and all that are unsettled. A signal keeps
+    /// its token. Only for a job that this transaction has retried.
+    ForgetSteps { job: JobId, from: Vec<String> } -> Executed [waits]: "forget steps of job {job}, from one of {}", from.len();
 }

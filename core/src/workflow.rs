@@ -2,3 +2,4 @@
 
 pub(crate) mod operations;
 pub mod promise;
+pub(crate) mod rewind;

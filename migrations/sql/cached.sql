@@ -74,7 +74,13 @@ spent as materialized (
    from (select unnest(n.ranges) as range
            from near n
           where n.last_seq > (select position from spent_floor)) as e) as positions
-    from lanes l
+    from (select k.lane_id, case when k.low > 0 then k.low
+     else (select coalesce(max(e.spent_to), 0)
+             from (select e.spent_to
+                     from %2$s.ready_claim_attempt_batches%7$s e
+                    where e.lane_id = k.lane_id
+                    order by e.last_seq desc
+                    limit 8) as e) end as low from lanes k offset 0) as l
 ),
 stretches as (
   select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
@@ -172,7 +178,15 @@ spent as materialized (
    from (select unnest(n.ranges) as range
            from near n
           where n.last_seq > (select position from spent_floor)) as e) as positions
-    from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as l
+    from (select k.lane_id, case when k.low > 0 then k.low
+     else (select coalesce(max(e.spent_to), 0)
+             from (select e.spent_to
+                     from %2$s.ready_claim_attempt_batches%7$s e
+                    where e.lane_id = k.lane_id
+                    order by e.last_seq desc
+                    limit 8) as e) end as low
+            from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as k
+          offset 0) as l
 ),
 stretches as (
   select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi

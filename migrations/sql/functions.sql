@@ -48,6 +48,35 @@ begin
 end
 {quote};
 
+-- Deletes the summaries of a slot whose compact successes are changed or moved, also by a program that doesn't know
+-- summaries. The argument is the slot; without it, any slot may have changed.
+create or replace function {schema}.forget_summaries() returns trigger
+language plpgsql security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  delete from {schema}.completion_summaries m where tg_nargs = 0 or m.ready_slot = tg_argv[0]::int;
+  return null;
+end
+{quote};
+do {quote}
+declare
+  part record;
+begin
+  for part in
+    select p.relid, case when p.isleaf then pg_catalog.substring(c.relname, '[0-9]+$') end as slot
+      from pg_catalog.pg_partition_tree(pg_catalog.format('%I.receipt_completion_batches', {schema_name})::pg_catalog.regclass) as p
+      join pg_catalog.pg_class c on c.oid = p.relid
+     where not exists (select from pg_catalog.pg_trigger t where t.tgrelid = p.relid and t.tgname = 'forget_summaries')
+     order by p.level, c.oid
+  loop
+    execute pg_catalog.format('create trigger forget_summaries after update or delete on %s execute function %I.forget_summaries(%s)',
+                              part.relid, {schema_name}, part.slot);
+    execute pg_catalog.format('alter table only %s enable always trigger forget_summaries', part.relid);
+  end loop;
+end
+{quote};
+
 {activation_functions}
 
 -- Identifies the server's history (docs/VISIBILITY.md, section 9). The result changes whenever committed transactions may

@@ -25,7 +25,8 @@ select m.version
                (51, 'schedules', 'skip_overlap'),
                (52, 'queue_limits', null),
                (53, 'activity_samples', null),
-               (54, 'notification_settings', null)) as m (version, relation, part)
+               (54, 'notification_settings', null),
+               (55, 'completion_summaries', null)) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

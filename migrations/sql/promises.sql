@@ -165,6 +165,45 @@ begin
 end
 {quote};
 
+-- Points each watch that has a settled promise of the woken jobs among its others at that promise, so that whoever serves the
+-- wake-ups finds the watch, an older worker too. It waits for a locked watch, because the holder may not serve it.
+create or replace function {schema}.redirect_watches() returns trigger
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+declare
+  woken constant bigint[] := array(select distinct unnest(t.job_ids) from taken t);
+  watch record;
+  due   record;
+begin
+  for watch in
+    select w.job_id, w.other_jobs, w.other_names from {schema}.watches w where w.other_jobs && woken order by w.job_id
+  loop
+    select o.job_id, o.name into due
+      from unnest(watch.other_jobs, watch.other_names) with ordinality as o (job_id, name, place)
+     where o.job_id = any (woken)
+       and (select p.outcome is not null from {schema}.promises p where p.job_id = o.job_id and p.name = o.name)
+     order by o.place
+     limit 1;
+    continue when not found;
+    -- A watch that was replaced meanwhile has its own wake-up.
+    update {schema}.watches w set on_job = due.job_id, on_name = due.name, other_jobs = null, other_names = null
+     where w.job_id = watch.job_id and (w.other_jobs, w.other_names) = (watch.other_jobs, watch.other_names);
+  end loop;
+  return null;
+end
+{quote};
+do {quote}
+begin
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.wake_ups', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'redirect_watches') then
+    create trigger redirect_watches after delete on {schema}.wake_ups referencing old table as taken
+      execute function {schema}.redirect_watches();
+  end if;
+end
+{quote};
+
 -- Enqueues and registers jobs: see TrackJobs.sql. Every problem is found before the first job is stored.
 create or replace function {schema}.track_jobs(
   lanes bigint[], kinds text[], args jsonb[], max_attempts smallint[], payloads jsonb[], run_at timestamptz[], roles text[],
@@ -286,6 +325,14 @@ begin
   end if;
   if handle is null then
     problem := 'untracked';
+    handle := jobs[1];
+  -- Older programs don't know this problem, and give the role `job`.
+  elsif roles[1] = 'dependent job' and not is_new and exists (
+    select from unnest(needed) as u (parent)
+     where (select p.outcome from {schema}.promises p where p.job_id = u.parent and p.name = '') is distinct from 'completed'
+       and (select n.gates from {schema}.needs n where n.job_id = jobs[1] and n.on_job = u.parent) is not true
+  ) then
+    problem := 'other parents';
     handle := jobs[1];
   end if;
 end

@@ -178,13 +178,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v054.sql"),
     },
+    Migration {
+        version: 55,
+        name: "summaries of sealed slots, and concurrent waits",
+        oldest: 35,
+        template: include_str!("../sql/v055.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 13;
+pub const FUNCTIONS: u32 = 14;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;

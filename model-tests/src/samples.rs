@@ -123,6 +123,8 @@ fn rings() -> Vec<Step> {
         Step::MeasureWaiting { slot: SLOT },
         Step::MeasureBacklog { slot: SLOT },
         Step::CountEvidence { slot: SLOT },
+        Step::FindUnsummarized,
+        Step::SummarizeSlot { slot: SLOT },
         Step::ExcludeWriters { slot: SLOT, timeout_ms: 50 },
         Step::SurveyTerminal { slot: SLOT, cutoff },
         Step::CarryForward { from: SLOT, to: segment(4, 9), cutoff: Cutoff(at()) },

@@ -40,6 +40,7 @@ pub const TABLES: &[Table] = &[
     plain(name_of(Relation::Counters)),
     plain("queue_terminal_rollups"),
     plain("terminal_count_trust"),
+    plain("completion_summaries"),
     plain("queues"),
     plain("queue_lanes"),
     plain("removed_queues"),

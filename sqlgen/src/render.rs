@@ -30,6 +30,9 @@ pub(crate) use texts::{Text, Texts};
 use crate::Statement;
 use crate::encode::{Json, Values};
 
+/// Smaller slots are counted about as quickly without a summary.
+const SUMMARIZED_BLOCKS_MIN: i64 = 16;
+
 /// The values of `$1`, `$2`, ...
 macro_rules! values {
     ($($value:expr),*) => { $crate::encode::Values::default()$(.one($value))* };
@@ -61,6 +64,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::CountEvidence { slot } => {
             sql.plan_and_bind(sql!(ring, "CountEvidence").in_slot(*slot), values![])
+        }
+        Step::FindUnsummarized => {
+            sql.bind(sql!(ring, "FindUnsummarized"), values![SUMMARIZED_BLOCKS_MIN])
+        }
+        Step::SummarizeSlot { slot } => {
+            sql.plan_and_bind(sql!(ring, "SummarizeSlot").in_slot(*slot), values![])
         }
         Step::SurveyTerminal { slot, cutoff } => {
             let texts = [sql!(ring, "SurveyTerminal"), sql!(ring, "SurveyTerminalDeadLetter")];
@@ -394,6 +403,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::TakeWakeUps { limit } => {
             sql.plan_and_bind(sql!(workflow, "TakeWakeUps"), values![*limit])
         }
+        Step::ForgetSteps { job, from } => sql.plan_and_bind(
+            sql!(workflow, "ForgetSteps"),
+            values![job.0].many(from.iter().map(String::as_str)),
+        ),
         Step::LockWatches { on, limit } => {
             sql.plan_and_bind(sql!(workflow, "LockWatches"), ids(on).one(*limit))
         }

@@ -7,3 +7,4 @@ mod discards;
 mod lock_order;
 mod many_queues;
 mod rollup;
+mod summaries;

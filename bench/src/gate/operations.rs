@@ -3,6 +3,7 @@
 mod batch;
 mod later;
 mod pooled;
+mod summaries;
 
 use std::time::Duration;
 
@@ -53,6 +54,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.prune().await?;
     bench.later().await?;
     bench.pooled().await?;
+    bench.summaries().await?;
     bench.batch().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop((bench, contender));

@@ -1,12 +1,14 @@
-//! Writes terminal rows as the engine itself does: by COPY, claims and completions.
+//! Writes terminal rows as the engine itself does: by COPY, claims and completions. Only single jobs, of which a million
+//! would take too long, are generated in SQL.
 
 use anyhow::{Context, Result, bail, ensure};
 use awa::engine::ops::{Finished, PruneOutcome, RotateOutcome};
-use awa::engine::{Ring, limits};
+use awa::engine::{LaneId, Ring, limits};
 use awa::{Client, Job};
 use std::time::Duration;
 
 use crate::contender::{Contender, KIND, Ours, args, failure, queue_name};
+use crate::lab::Place;
 use crate::scenario::{FILL_ROWS, SMALL};
 
 /// Claims and ends jobs of one queue after another, on connections that stay.
@@ -70,6 +72,19 @@ pub(crate) async fn interleave(client: &Client, queues: usize, jobs: u64) -> Res
         filled += rows;
     }
     Ok(())
+}
+
+/// Generates the rows of completed single jobs in the open slot, which ended between so many hours ago. The lanes must be
+/// empty. Returns the first id.
+pub(crate) async fn write_single_jobs(
+    place: &Place,
+    lanes: &[LaneId],
+    jobs: u64,
+    (from_h, to_h): (f64, f64),
+) -> Result<i64> {
+    const WRITE: &str = include_str!("../../sql/everyday/single_jobs.sql");
+    let (jobs, lanes) = (i64::try_from(jobs)?, Vec::from_iter(lanes.iter().map(|lane| lane.0)));
+    Ok(place.sql.query_one(WRITE, &[&jobs, &lanes, &from_h, &to_h]).await?.get(0))
 }
 
 /// Seals the open slot of a ring and opens the next; returns `false` if the ring is full.

@@ -232,6 +232,7 @@ async fn still_stored<T: Transaction>(
 pub(crate) async fn retry_jobs<T: Transaction>(
     tx: &mut T,
     jobs: impl Iterator<Item = JobId>,
+    args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
     let jobs: Vec<JobId> = jobs.collect();
     if jobs.is_empty() {
@@ -243,14 +244,14 @@ pub(crate) async fn retry_jobs<T: Transaction>(
     if rows.is_empty() {
         return Ok(KeysTaken::default());
     }
-    let retry = RetryTerminal { rows: rows.clone(), args: None, keyed: false };
+    let retry = RetryTerminal { rows: rows.clone(), args: args.clone(), keyed: false };
     let mut moved = tx.ask(retry).await?;
     within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
     let left = without(rows, &moved);
     if left.is_empty() {
         return Ok(KeysTaken { moved, ..KeysTaken::default() });
     }
-    let keyed = retry_left(tx, left, None).await?;
+    let keyed = retry_left(tx, left, args).await?;
     moved.extend(keyed.moved);
     Ok(KeysTaken { moved, ..keyed })
 }

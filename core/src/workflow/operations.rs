@@ -25,7 +25,9 @@ pub const WAKE_UP_LANE: LaneId = LaneId(0);
 
 /// Stores watches with the wake-up that they need. Whichever of a watch and its promise commits last, its wake-up sees both.
 pub(crate) fn watch(watches: Vec<Watch>) -> Option<(StoreWatches, AppendWakeUp)> {
-    let jobs = Vec::from_iter(watches.iter().map(|watch| watch.on_job).collect::<BTreeSet<_>>());
+    let others = watches.iter().flat_map(|watch| &watch.others).map(|(job, _)| *job);
+    let jobs: BTreeSet<_> = watches.iter().map(|watch| watch.on_job).chain(others).collect();
+    let jobs = Vec::from_iter(jobs);
     (!watches.is_empty()).then_some((StoreWatches { watches }, AppendWakeUp { jobs }))
 }
 
@@ -61,6 +63,12 @@ impl Record {
     #[must_use]
     pub const fn new(attempt: AttemptId, entry: Entry) -> Self {
         Self { attempt, entry, members: None, in_handlers_transaction: None }
+    }
+
+    /// The entry that is written.
+    #[must_use]
+    pub const fn entry(&self) -> &Entry {
+        &self.entry
     }
 
     /// Also adds members to a batch, unless the entry exists.

@@ -1,5 +1,6 @@
 //! Promises: the write-once outcomes behind results, signals, durable steps, dependencies and batches.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
@@ -169,17 +170,29 @@ impl Promise {
         let handle = secret.map(|secret| Handle { job, kind, secret });
         Self { job, name, kind, handle, outcome: None, value: None, deadline: None }
     }
+
+    /// The name of the step, if this is an [`Entry::failure`].
+    #[must_use]
+    pub fn failed_step(&self) -> Option<&str> {
+        Some(self.name.split_once(FAILURE)?.0)
+    }
+
+    pub(crate) fn step_name(&self) -> &str {
+        self.failed_step().unwrap_or(&self.name)
+    }
 }
+
+/// Separates a step's name from the number of its failure. No handler can use a name with a control character.
+const FAILURE: &str = "\tfailure ";
 
 /// Checks the JSON text of a result, a signal or a step.
 ///
 /// # Errors
-/// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`].
+/// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`], as given or as `jsonb` prints it.
 pub fn check_value(field: Field, text: &str) -> Result<(), UserError> {
-    if text.len() > PROMISE_BYTES_MAX {
-        return Err(UserError::TooLong { field, bytes: text.len(), max: PROMISE_BYTES_MAX });
-    }
-    json::check_field(field, text).map(drop)
+    let max = PROMISE_BYTES_MAX;
+    let bytes = if text.len() > max { text.len() } else { json::printed_bytes(field, text)? };
+    if bytes > max { Err(UserError::TooLong { field, bytes, max }) } else { Ok(()) }
 }
 
 /// A job to enqueue with a registration.
@@ -262,6 +275,13 @@ impl Entry {
     pub fn new(name: &str, kind: PromiseKind) -> Self {
         Self { name: name.into(), kind, value: None, timeout: None, awaits: None }
     }
+
+    /// The `nth` permanent failure of a step in one run, whose value is the error. It has a name of its own, because an
+    /// older worker would replay any entry with the step's name as a success.
+    #[must_use]
+    pub fn failure(step: &str, nth: u32) -> Self {
+        Self::new(&format!("{step}{FAILURE}{nth}"), PromiseKind::Step)
+    }
 }
 
 /// The subscription of a suspended job or a batch to one promise.
@@ -276,13 +296,15 @@ pub struct Watch {
     pub on_job: JobId,
     /// The promise's name.
     pub on_name: String,
+    /// Further promises, by owner and name. The first of all to be settled ends the suspension.
+    pub others: Vec<(JobId, String)>,
 }
 
 impl Watch {
-    /// See the fields.
+    /// A watch on one promise. See the fields.
     #[must_use]
     pub fn new(job: JobId, run_lease: Option<RunLease>, on_job: JobId, on_name: &str) -> Self {
-        Self { job, run_lease, on_job, on_name: on_name.into() }
+        Self { job, run_lease, on_job, on_name: on_name.into(), others: Vec::new() }
     }
 }
 

@@ -75,7 +75,7 @@ const BLOCKS: &[(&str, &str, i64)] = &[
     ("claim 512", "ClaimReady", 120),
     ("claim 512, first of a process", "ClaimReady", 240),
     ("claim 1 of a quiet lane", "ClaimReady", 30),
-    ("claim from an empty lane", "ClaimReady", 90),
+    ("claim from an empty lane", "ClaimReady", 120),
     ("complete 1", "CompleteCompact", 30),
     ("complete 512", "CompleteCompact", 32),
     ("fail 1", "CloseAttempts", 16),

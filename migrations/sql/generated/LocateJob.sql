@@ -24,19 +24,48 @@
                               and e.last_seq >= r.lane_seq and e.first_seq <= r.lane_seq and e.ranges @> r.lane_seq
                            offset 0) as e
     ),
-    compact as materialized (
-      select coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
-             coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease,
-             coalesce(b.attempted_at[i.place], b.attempted_at[1]) as attempted_at, b.finalized_at
+    claimed_in as materialized (
+      with recursive search (ready_slot, claimed_at, block, stride) as (
+        select r.ready_slot, e.spent_at, 0, 1 << 19
+          from newest r
+         cross join lateral (select e.spent_at
+                               from {schema}.ready_claim_attempt_batches e
+                              where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
+                              order by e.last_seq
+                              limit 1) as e
+         union all
+        select s.ready_slot, s.claimed_at,
+               s.block + case when (select b.finalized_at
+                                      from {schema}.receipt_completion_batches b
+                                     where b.ready_slot = s.ready_slot and b.ctid >= format('(%s,0)', s.block + s.stride)::tid
+                                     limit 1) < s.claimed_at then s.stride else 0 end,
+               s.stride / 2
+          from search s
+         where s.stride >= 4
+      )
+      select s.block from search s where s.stride < 4 limit 1
+    ),
+    looks as materialized (
+      select b.*
         from newest r
-       cross join lateral (select b.*
-                             from {schema}.receipt_completion_batches b
-                            where b.ready_slot = r.ready_slot and b.ready_generation = r.ready_generation
-                              and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq and b.ctid >= '(0,0)'
-                           offset 0) as b
-       cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
-       where i.place is not null
-         and not exists (select from {schema}.receipt_completion_tombstones t
+       cross join claimed_in c
+       cross join lateral (values (c.block - 8, c.block + 16), (c.block + 16, c.block + 256), (c.block - 256, c.block - 8),
+                                  (c.block + 256, 4294967294), (0, c.block - 256)) as w (low, high)
+        left join lateral (
+          select true as is_found, coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
+                 coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease,
+                 coalesce(b.attempted_at[i.place], b.attempted_at[1]) as attempted_at, b.finalized_at
+            from {schema}.receipt_completion_batches b
+           cross join lateral (select array_position(b.lane_seqs, r.lane_seq) as place) as i
+           where b.ready_slot = r.ready_slot and b.ready_generation = r.ready_generation
+             and b.ctid >= format('(%s,0)', greatest(w.low, 0))::tid and b.ctid < format('(%s,0)', greatest(w.high, 0))::tid
+             and b.lane_id = r.lane_id and r.lane_seq between b.first_seq and b.last_seq and i.place is not null
+           limit 1) as b on true
+    ),
+    unhidden as materialized (
+      select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq
+        from newest r
+       where not exists (select from {schema}.receipt_completion_tombstones t
                           where t.ready_slot = r.ready_slot and t.lane_id = r.lane_id and t.lane_seq = r.lane_seq
                          offset 0)
     ),
@@ -117,15 +146,19 @@
                      null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
                 from (select d.* from {schema}.deferred_jobs d where d.job_id between $1 and $1 order by d.job_id limit 1) as d
                union all
+              select 'compact', 'completed', r.*, b.attempt, b.run_lease, b.attempted_at, b.finalized_at
+                from unhidden r
+               cross join (select * from looks limit 1) as b
+               where b.is_found
+               union all
               select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
                      a.attempt, a.run_lease, a.claimed_at, null
                 from newest r
                cross join running a
                union all
-              select 'compact', 'completed', r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
-                     b.attempt, b.run_lease, b.attempted_at, b.finalized_at
-                from newest r
-               cross join compact b
+              select 'compact', 'completed', r.*, b.attempt, b.run_lease, b.attempted_at, b.finalized_at
+                from unhidden r
+               cross join (select * from looks where is_found limit 1) as b
                union all
               select 'ready', 'available', r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
                      r.attempt, r.run_lease, null, null

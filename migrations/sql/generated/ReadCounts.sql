@@ -52,10 +52,47 @@
             and r.lane_seq >= s.lo and r.lane_seq < s.hi
             and not p.positions @> r.lane_seq) as found
     ),
+    summarized_slots as materialized (
+      select s.slot, s.generation
+        from {schema}.queue_ring_slots s
+       where s.slot >= 0 and s.slot < 1000000 and s.state = 'sealed'
+         and (select m.ready_generation from {schema}.completion_summaries m where m.ready_slot = s.slot order by m.lane_id limit 1)
+             = s.generation
+         and (select t.trusted from {schema}.terminal_count_trust t where t.ctid >= '(0,0)')
+    ),
+    pairs as (select s.slot, s.generation, l.lane_id from summarized_slots s cross join lanes l),
+    summaries as materialized (
+      select p.slot, p.lane_id, m.spent_to, m.evidence, m.completed, m.newest_at,
+             coalesce(m.evidence, 0) = (select count(*)
+                                          from (select from {schema}.ready_claim_attempt_batches e
+                                                 where e.ready_slot = p.slot and e.lane_id = p.lane_id
+                                                   and e.last_seq > coalesce(m.spent_to, 0)
+                                                 order by e.last_seq
+                                                 limit coalesce(m.evidence, 0) + 1) as e) as holds
+        from pairs p
+        left join lateral (select m.*
+                             from {schema}.completion_summaries m
+                            where m.ready_slot = p.slot and m.lane_id = p.lane_id and m.ready_generation = p.generation
+                           offset 0) as m on true
+    ),
+    current_slots as materialized (
+      select array(select slot from summarized_slots except select slot from summaries where not holds) as slots
+    ),
+    completions (slot, lane_id, n, newest_at) as not materialized (
+      select m.slot, m.lane_id, m.completed, m.newest_at
+        from summaries m
+       where m.completed > 0 and m.slot = any ((select slots from current_slots)::int[])
+       union all
+      select s.slot, b.lane_id, b.completed_count, b.finalized_at
+        from {schema}.queue_ring_slots s
+       cross join lateral (select b.lane_id, b.completed_count, b.finalized_at
+                             from {schema}.receipt_completion_batches b
+                            where b.ready_slot = s.slot and b.ctid >= '(0,0)'
+                           offset 0) as b
+       where s.slot >= 0 and s.slot < 1000000 and s.slot <> all ((select slots from current_slots)::int[])
+    ),
     compact as materialized (
-      select coalesce(sum(b.completed_count), 0) as n
-        from {schema}.receipt_completion_batches b
-       where b.ctid >= '(0,0)' and b.lane_id in (select lane_id from lanes)
+      select coalesce(sum(c.n), 0) as n from completions c where c.lane_id in (select lane_id from lanes)
     ),
     hidden as materialized (
       select count(*) as n

@@ -1,7 +1,8 @@
 -- Generated from sqlgen/sql/leaf/own_functions.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
     select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
       from (values
-        (array[]::text[], 'never', array['announce_row()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
+        (array[]::text[], 'never', array[
+          'announce_row()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array['counts(text)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
         (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),

@@ -8,7 +8,7 @@ grant update on {schema}.queue_ring_state, {schema}.lease_ring_state, {schema}.c
   {schema}.dead_letter_ring_state to {role};
 grant update on {schema}.queue_ring_slots, {schema}.lease_ring_slots, {schema}.claim_ring_slots,
   {schema}.dead_letter_ring_slots to {role};
-grant insert, update, delete on {schema}.queue_terminal_live_counts to {role};
+grant insert, update, delete on {schema}.queue_terminal_live_counts, {schema}.completion_summaries to {role};
 grant insert, update on {schema}.queue_terminal_rollups to {role};
 grant update on {schema}.terminal_count_trust to {role};
 grant insert, update, delete on {schema}.prune_yields to {role};

@@ -116,6 +116,8 @@ actions! {
         lost: bool = RARELY }
     /// Sends a signal.
     Signal "signal" { token: u16 = RECENT, value: u32 = SMALL }
+    /// Retries the job of a recent attempt from one of its promises, or from the start.
+    Rewind "rewind" { attempt: u16 = RECENT, from: PromiseKind = ENTRIES, fresh: bool = RARELY }
     /// Serves wake-ups once.
     Wake "wake" {}
     /// Reviews the registrations that are due.

@@ -9,7 +9,7 @@ use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
 use awa_core::flow::{Limit, Limits, Rate};
 use awa_core::ops::{
     ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FireAlone, LimitedOutcome, Prune, Record,
-    ServeWakeUps, Stop, SweepPromises, Transaction,
+    Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
@@ -113,6 +113,11 @@ impl<S: Storage> Player<S> {
                 Some(token) => Step::SendSignal { token, value: value.to_string() },
                 None => return nothing(),
             },
+            Verb::Rewind { attempt, from, fresh } => {
+                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+                let rewind = Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?;
+                return self.answer(rewind, acts);
+            }
             Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
             Verb::Limit { queue, running, rate, grouped, each, each_rate, ordered } => {
@@ -348,7 +353,11 @@ impl<S: Storage> Player<S> {
         if let Ok(recorded) = recorded {
             self.memory.signals.extend(recorded.promise.handle);
             if suspends && recorded.promise.outcome.is_none() {
-                let watch = Watch::new(own, Some(job.receipt.run_lease), on_job, on_name);
+                let mut watch = Watch::new(own, Some(job.receipt.run_lease), on_job, on_name);
+                // Most jobs also wait for their own signal and for the newest tracked job.
+                let newest = self.memory.handles.last().map(|job| (job.id(), String::new()));
+                let others = newest.into_iter().chain([(own, "signal".to_owned())]);
+                watch.others.extend(others.filter(|_| on < 2));
                 let (whose, how) = (Whose::Jobs(vec![own.0]), How::Snooze(DELAY_S));
                 let closed = heard!(self.finish(&whose, how, &Also::Watch(watch), acts)?);
                 said = format!("{said}\n{closed}");

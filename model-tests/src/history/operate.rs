@@ -1,10 +1,11 @@
 //! Operations of operators and of maintenance.
 
-use awa_core::ask::{KeepDeadLetters, ReadPauses, ResumeQueue, SetTrust};
+use awa_core::ask::{KeepDeadLetters, ObserveRing, ReadPauses, ResumeQueue, SetTrust};
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
     DiscardFailed, FindRollups, KeepCompleted, Prune, PruneOutcome, Rebuild, Reschedule,
     RescheduleOutcome, RetryFailed, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome,
+    Summarize,
 };
 use awa_core::rules::Floor;
 use awa_core::{JobFilter, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
@@ -214,11 +215,21 @@ impl<S: Storage> Player<S> {
     }
 
     pub(super) fn rotate(&mut self, ring: Ring, acts: &mut Acts) -> Said {
-        Ok(Ok(match heard!(self.ask(Rotate::ring(ring), acts)) {
+        let outcome = heard!(self.ask(Rotate::ring(ring), acts));
+        if let (Ring::Queue, RotateOutcome::Rotated { sealed, .. }) = (ring, &outcome) {
+            self.summarize(sealed.slot)?;
+        }
+        Ok(Ok(match outcome {
             RotateOutcome::Rotated { sealed, opened } => format!("{sealed} sealed, {opened} open"),
             RotateOutcome::AlreadyRotated { current } => format!("{current} is open already"),
             RotateOutcome::RingFull { current } => format!("full: {current} stays open"),
         }))
+    }
+
+    /// Summaries must change no answer, so they are made in passing: once a slot is sealed, and before each rollup.
+    fn summarize(&mut self, slot: Slot) -> Result<(), Wrong> {
+        let done = self.ask(Summarize::new(slot), &mut Acts::all());
+        done.map_err(|trouble| Wrong(format!("summarise {slot}: {trouble}")))
     }
 
     pub(super) fn prune(
@@ -258,6 +269,10 @@ impl<S: Storage> Player<S> {
     }
 
     pub(super) fn rollup(&mut self, acts: &mut Acts) -> Said {
+        let ring = heard!(self.ask(ObserveRing { ring: Ring::Queue }, &mut Acts::all()));
+        for sealed in ring.sealed_oldest_first() {
+            self.summarize(sealed.slot)?;
+        }
         let slots = match heard!(self.ask(FindRollups, acts)) {
             RollupPlan::Slots(slots) => slots,
             RollupPlan::Deferred { .. } => {

@@ -63,6 +63,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::LockDuePromises { limit },
         Step::ExpirePromises { jobs: vec![JOB] },
         Step::PostponeReviews { until: vec![(JOB, at())] },
+        Step::ForgetSteps { job: JOB, from: vec!["paid".to_owned()] },
         Step::CountMembers { batch },
         Step::CancelBatch { batch, grace: Span::from_secs(10) },
     ]);

@@ -12,7 +12,7 @@ use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
 use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
 
 use super::World;
-use super::json::without_times;
+use super::json::{quoted, without_times};
 use super::keys::KEY_STATES;
 use super::rows::{Body, FlowRow, Installation, Link, Taken};
 use super::table::Ranges;
@@ -324,7 +324,13 @@ impl World {
                     row! { out, "needs"; job_id = job.0, on_job = on.0, gates = gates }
                 }
                 Link::Watch(w) => {
+                    let others = (!w.others.is_empty()).then_some(&w.others);
+                    let jobs = others.map(|all| array(all.iter().map(|(job, _)| job.0)));
+                    let names =
+                        others.map(|all| Vec::from_iter(all.iter().map(|(_, name)| quoted(name))));
+                    let names = names.map(|names| format!("[{}]", names.join(", ")));
                     row! { out, "watches"; job_id = w.job.0, on_job = w.on_job.0, on_name = w.on_name,
+                    other_jobs = or_null(jobs), other_names = or_null(names),
                     run_lease = or_null(w.run_lease.map(|lease| lease.0)) }
                 }
                 Link::WakeUp(_, jobs) => {

@@ -197,6 +197,19 @@ impl World {
         Ok(Reply::EvidenceCounted { rows: rows as i64 })
     }
 
+    /// The World keeps no summaries. It counts every success, which makes it the oracle for them.
+    pub(crate) fn find_unsummarized(&mut self, s: SessionId) -> Done<Reply> {
+        self.read(s, &[Rel::Evidence])?;
+        Ok(Reply::SlotsFound(Vec::new()))
+    }
+
+    pub(crate) fn summarize_slot(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+        self.read(s, &[Rel::Evidence])?;
+        self.hold(s, &[Rel::Compact], slot, Mode::AccessShare)?;
+        self.read(s, super::attempt::CLAIMS)?;
+        Ok(Reply::Executed)
+    }
+
     pub(crate) fn measure_waiting(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
         self.measure_backlog(s, slot, (limits::WAITING_CARRIED_MAX + 1) as usize)
     }

@@ -97,6 +97,11 @@ fn cause(op: &Op, from: Option<JobState>, to: Option<JobState>) -> Option<Event>
             Some(JobState::Cancelled),
             Op::Action(_) | Op::Finish(..) | Op::RunRequests | Op::Rescue | Op::RescueSilent,
         ) => Some(Event::Cancelled),
+        (Some(JobState::Failed | JobState::Cancelled), _, Op::Action(action))
+            if action.to_string().starts_with("rewind") =>
+        {
+            Some(Event::Retried)
+        }
         _ => event(op),
     }
 }

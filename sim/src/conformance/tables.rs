@@ -5,8 +5,10 @@ use awa::tokio_postgres::Client;
 use awa_model_tests::history::Rings;
 use awa_model_tests::world::World;
 
-/// Tables that the World doesn't have: no step knows the first, no step writes the second, and the last holds a random value.
-const LEFT_OUT: [&str; 3] = ["schema_migrations", "schema_home", "history_marker"];
+/// Tables that the World doesn't have: no step knows the first, no step writes the second, and the third holds a random value.
+/// Summaries are judged by the counts that they give.
+const LEFT_OUT: [&str; 4] =
+    ["schema_migrations", "schema_home", "history_marker", "completion_summaries"];
 
 /// The format of `errors[].at`. Like the World's, a dump masks only times in this format.
 const ERROR_TIME: &str = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z";

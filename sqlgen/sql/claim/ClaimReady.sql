@@ -30,7 +30,9 @@ with {ready_first},
 {claim_bounds},
 spent as materialized (
   select null::int as ready_slot, null::bigint as lane_id, {spent_above} as positions
-    from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as l
+    from (select k.lane_id, {known_low} as low
+            from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as k
+          offset 0) as l
 ),
 {stretches},
 found as materialized (

@@ -31,7 +31,7 @@ lanes as materialized (
 ),
 spent as materialized (
   select null::int as ready_slot, l.lane_id, {spent_above} as positions
-    from lanes l
+    from (select k.lane_id, {known_low} as low from lanes k offset 0) as l
 ),
 {stretches}
 select pg_current_snapshot()::text as seen,

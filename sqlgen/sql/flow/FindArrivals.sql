@@ -17,7 +17,9 @@ bounds as materialized (
 ),
 spent as materialized (
   select null::int as ready_slot, l.lane_id, {spent_above} as positions
-    from (select n.lane_id, b.low from lanes n cross join bounds b where exists (select from keys)) as l
+    from (select k.lane_id, {known_low} as low
+            from (select n.lane_id, b.low from lanes n cross join bounds b where exists (select from keys)) as k
+          offset 0) as l
 ),
 {stretches},
 found as materialized (

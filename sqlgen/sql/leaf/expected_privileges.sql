@@ -61,7 +61,7 @@ rules (access, privileges, is_needed, slots, kinds, names, parts) as (values
   ('worker', 'usage', true, 'omits', null, 'position_seq lease_claim_receipt_id_seq strays_seq', ''),
   ('worker', 'usage', false, 'omits', 'S', null, ''),
   ('maintainer', 'insert update', true, 'omits', null, 'leadership queue_terminal_rollups truncations', ''),
-  ('maintainer', 'insert update delete', true, 'omits', null, 'queue_terminal_live_counts prune_yields', ''),
+  ('maintainer', 'insert update delete', true, 'omits', null, 'queue_terminal_live_counts completion_summaries prune_yields', ''),
   ('maintainer', 'insert', true, 'omits', null, 'lease_claims', ''),
   ('maintainer', 'update', true, 'omits', null,
    'deferred_jobs queue_ring_state lease_ring_state claim_ring_state dead_letter_ring_state queue_ring_slots lease_ring_slots

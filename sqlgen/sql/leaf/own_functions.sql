@@ -5,7 +5,8 @@
 -- grants later need it, whatever the database's default privileges are; otherwise `default`.
 select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
   from (values
-    (array[]::text[], 'never', array['announce_row()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
+    (array[]::text[], 'never', array[
+      'announce_row()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
     (array['select ready_entries'], 'default', array['counts(text)']),
     (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
     (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),

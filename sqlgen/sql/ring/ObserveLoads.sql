@@ -6,8 +6,10 @@
 -- exact up to 64 blocks; in larger slots it is true at the latest when one row in 64 is past the
 -- floor.
 --
--- newest_fact_at: exact for compact successes. For retryable history only the last 16 blocks are
+-- newest_fact_at: exact for the compact successes of a sealed slot. For retryable history only the last 16 blocks are
 -- read: a child table that is emptied only by TRUNCATE has its newest rows there.
+--
+-- The open slot has no summaries, so its compact successes are estimated from their last 64 blocks.
 --
 -- If an index begins with the slot, ORDER BY keeps a probe from gathering all its rows first.
 --
@@ -32,10 +34,10 @@ select s.slot, size.bytes,
                and not {is_carried}
              limit 1) as due
           limit 1), false) as has_droppable,
-       (coalesce(compact.n, 0) + coalesce(facts.other, 0))::bigint as droppable_hint,
+       (coalesce(compact.n, sample.n, 0) + coalesce(facts.other, 0))::bigint as droppable_hint,
        coalesce(facts.failed, 0)::bigint as carried_hint,
        size.dead_bytes,
-       greatest(compact.newest, late.newest) as newest_fact_at
+       greatest(compact.newest, sample.newest, late.newest) as newest_fact_at
   from {schema}.queue_ring_slots s
  cross join lateral (
    select coalesce(
@@ -52,20 +54,31 @@ select s.slot, size.bytes,
    select sum(pg_total_relation_size(c.child))::bigint as bytes,
           coalesce(max(pg_relation_size(c.child)) filter (where c.name = 'done_entries'), 0)
             / current_setting('block_size')::bigint as done_blocks,
+          coalesce(max(pg_relation_size(c.child)) filter (where c.name = 'receipt_completion_batches'), 0)
+            / current_setting('block_size')::bigint as compact_blocks,
           coalesce(sum(trunc(pg_total_relation_size(c.child)::numeric * pg_stat_get_dead_tuples(c.child)
                              / nullif(pg_stat_get_dead_tuples(c.child) + pg_stat_get_live_tuples(c.child), 0)))
                      filter (where c.name in ('ready_entries', 'done_entries')), 0)::bigint as dead_bytes
      from (select t.name, to_regclass(format('%I.%I', {schema_name}, t.name || '_' || s.slot)) as child
              from (values {tables}) as t (name)) as c) as size
  cross join lateral (
+   select sum(b.completed_count) * greatest(size.compact_blocks, 64) / 64 as n, max(b.finalized_at) as newest
+     from {schema}.receipt_completion_batches b
+    where s.state = 'open' and b.ready_slot = s.slot
+      and b.ctid >= format('(%s,0)', greatest(size.compact_blocks - 64, 0))::tid) as sample
+ cross join lateral (
    select max(d.finalized_at) as newest
      from {schema}.done_entries d
     where d.ready_slot = s.slot
       and d.ctid >= format('(%s,0)', greatest(size.done_blocks - 16, 0))::tid) as late
   left join (
-   select b.ready_slot, sum(b.completed_count) as n, max(b.finalized_at) as newest
-     from {schema}.receipt_completion_batches b
-    group by b.ready_slot) as compact on compact.ready_slot = s.slot
+   with {summarized_slots},
+   {claimed_pairs},
+   {completions}
+   select c.slot, sum(c.n) as n, max(c.newest_at) as newest
+     from completions c
+    where c.slot <> all (array(select o.slot from {schema}.queue_ring_slots o where o.{heap_scan} and o.state = 'open'))
+    group by c.slot) as compact on compact.slot = s.slot
   left join (
    select f.ready_slot, sum(f.n) filter (where f.state = 'failed') as failed,
           sum(f.n) filter (where f.state <> 'failed') as other

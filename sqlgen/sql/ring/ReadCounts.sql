@@ -2,7 +2,7 @@
 -- MVCC-safe, and only a statement takes its locks before its snapshot; a function or an older
 -- snapshot would not. Tables come in the registry's order, in which prune locks their children. The
 -- cost of ready rows grows with the backlog and the evidence, not with retained rows; successes
--- cost one row per batch. If the counters are not trusted, retryable history is scanned instead.
+-- cost one row per batch, unless their slot is summarised. If the counters are not trusted, retryable history is scanned instead.
 --
 -- $1 text: the queue.
 -- Columns, all bigint, in one row; no row if the queue was never declared: available, scheduled,
@@ -22,10 +22,11 @@ available as materialized (
         and r.lane_seq >= s.lo and r.lane_seq < s.hi
         and not p.positions @> r.lane_seq) as found
 ),
+{summarized_slots},
+pairs as (select s.slot, s.generation, l.lane_id from summarized_slots s cross join lanes l),
+{completions},
 compact as materialized (
-  select coalesce(sum(b.completed_count), 0) as n
-    from {schema}.receipt_completion_batches b
-   where b.{heap_scan} and b.lane_id in (select lane_id from lanes)
+  select coalesce(sum(c.n), 0) as n from completions c where c.lane_id in (select lane_id from lanes)
 ),
 hidden as materialized (
   select count(*) as n

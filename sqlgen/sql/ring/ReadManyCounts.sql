@@ -25,12 +25,13 @@ available as materialized (
         and r.lane_seq >= s.lo and r.lane_seq < s.hi
         and not s.positions @> r.lane_seq) as found
 ),
+{summarized_slots},
+pairs as (select s.slot, s.generation, o.lane_id from occupied o full join summarized_slots s using (slot)
+           where coalesce(o.slot = s.slot, false)),
+{completions},
 -- Tables are grouped before other lanes are filtered out: the planner would expect few rows of the filter, and sort them.
 compact as materialized (
-  select b.lane_id, sum(b.completed_count) as n
-    from {schema}.receipt_completion_batches b
-   where b.{heap_scan}
-   group by b.lane_id
+  select c.lane_id, sum(c.n) as n from completions c group by c.lane_id
 ),
 hidden as materialized (
   select t.lane_id, count(*) as n

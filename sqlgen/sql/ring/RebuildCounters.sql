@@ -2,6 +2,8 @@
 -- pending deltas are truncated. Counters without rows are deleted, so none of them is 0; this small
 -- table is updated in place and left to vacuum.
 --
+-- The empty DELETE fires the trigger that deletes all summaries, which a role that an older program granted may not do itself.
+--
 -- Columns: rows bigint, of done_entries; sum bigint, of the counters written; and those of leaf/miscounted.sql, of
 -- the counters as they were.
 with counted as materialized (
@@ -19,6 +21,8 @@ with counted as materialized (
    where not exists (select from counted n
                       where n.ready_slot = c.ready_slot and n.lane_id = c.lane_id
                         and n.counter_bucket = c.counter_bucket and n.state = c.state)
+), unsummarized as (
+  delete from {schema}.receipt_completion_batches where false
 ), written as (
   insert into {schema}.queue_terminal_live_counts (ready_slot, counter_bucket, lane_id, state, count)
   select ready_slot, counter_bucket, lane_id, state, count

@@ -1,4 +1,4 @@
--- Deletes up to $1 bigint wake-ups that no other session is serving.
+-- Deletes up to $1 bigint wake-ups that no other session is serving. This fires the trigger redirect_watches.
 --
 -- Columns: job_id bigint, distinct and ascending.
 with taken as (

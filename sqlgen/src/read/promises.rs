@@ -32,6 +32,7 @@ fn now<R: Row>(rows: &[R]) -> Result<Option<Instant>, Misshapen> {
 }
 
 pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    let holder = || required(row, "handle", |id| id.parse().ok().map(JobId));
     Ok(Reply::JobsTracked(match row.get("problem")? {
         None => {
             let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
@@ -41,10 +42,8 @@ pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
             Err(UserError::UnknownHandle { handle: required(row, "handle", handle)? })
         }
         Some("finished") => Err(UserError::BatchFinished),
-        Some("untracked") => {
-            let job = required(row, "handle", |id| id.parse().ok().map(JobId))?;
-            Err(UserError::UntrackedHolder { job })
-        }
+        Some("untracked") => Err(UserError::UntrackedHolder { job: holder()? }),
+        Some("other parents") => Err(UserError::HolderLacksParent { job: holder()? }),
         Some(other) => return Err(Misshapen::new(format!("the problem {other:?} is unknown"))),
     }))
 }

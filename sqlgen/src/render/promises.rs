@@ -23,7 +23,11 @@ fn with_hook<'a>(
 pub(super) fn track(sql: &Texts, tracking: &Tracking) -> Statement {
     let Tracking { parents, key, opens_batch, follow_up, joins, .. } = tracking;
     let batch = joins.map(|batch| batch.to_string()).or_else(|| opens_batch.then(|| "new".into()));
-    let role = if batch.is_some() { "member" } else { "job" };
+    let role = match (&batch, &parents[..]) {
+        (Some(_), _) => "member",
+        (None, []) => "job",
+        (None, [_, ..]) => "dependent job",
+    };
     let all = tracking.jobs.iter().flat_map(|job| with_hook(job, role));
     let all: Vec<_> =
         all.chain(follow_up.iter().flat_map(|job| with_hook(job, "follow_up"))).collect();
@@ -86,6 +90,12 @@ pub(super) fn store_watches(sql: &Texts, watches: &[Watch]) -> Statement {
         .many(watches.iter().map(|w| w.run_lease.map(|lease| lease.0)))
         .many(watches.iter().map(|w| w.on_job.0))
         .many(watches.iter().map(|w| w.on_name.as_str()));
+    let others: Vec<_> =
+        watches.iter().flat_map(|w| w.others.iter().map(move |other| (w.job, other))).collect();
+    let values = values
+        .many(others.iter().map(|(job, _)| job.0))
+        .many(others.iter().map(|(_, (on_job, _))| on_job.0))
+        .many(others.iter().map(|(_, (_, on_name))| on_name.as_str()));
     sql.bind(sql!(workflow, "StoreWatches"), values)
 }
 

@@ -51,6 +51,8 @@ fn prune_steps() -> Vec<Step> {
         Step::MeasureWaiting { slot },
         Step::MeasureBacklog { slot },
         Step::CountEvidence { slot },
+        Step::FindUnsummarized,
+        Step::SummarizeSlot { slot },
         Step::ExcludeWriters { slot, timeout_ms: 50 },
         Step::SurveyTerminal { slot, cutoff: Some(cutoff) },
         Step::CarryForward { from: slot, to: segment(4), cutoff },

@@ -97,7 +97,8 @@ async fn terminal_jobs_is_the_one_view_of_history() {
 }
 
 /// R026-17: a compact success can't be retried or discarded; deleting it hides it by a tombstone, once, and
-/// leaves its receipt closed: its own end is stale, and the claim ring goes on. No array has an index.
+/// leaves its receipt closed: its own end is stale, and the claim ring goes on. No array has an index,
+/// except the other promises of a watch, which only jobs with concurrent waits have.
 #[tokio::test]
 async fn a_hidden_success_stays_closed() {
     let bench = Bench::new().await;
@@ -133,7 +134,7 @@ async fn a_hidden_success_stays_closed() {
            join pg_class c on c.oid = i.indrelid
            join pg_attribute a on a.attrelid = c.oid and a.attnum = any (i.indkey)
            join pg_type t on t.oid = a.atttypid
-          where c.relnamespace = to_regnamespace('{}') and t.typcategory = 'A'",
+          where c.relnamespace = to_regnamespace('{}') and t.typcategory = 'A' and c.relname <> 'watches'",
         bench.schema
     );
     assert_eq!(bench.number(&indexed).await, 0);

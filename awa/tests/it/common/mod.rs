@@ -35,7 +35,7 @@ pub const SCHEMA: &str = "tested_schema";
 const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
-pub const LATEST: u32 = 54;
+pub const LATEST: u32 = 55;
 
 /// The migrations that `awa::migrate` applies to a schema of this version; 0: to none.
 pub fn migrations_after(version: u32) -> Vec<u32> {
@@ -46,13 +46,13 @@ pub fn migrations_after(version: u32) -> Vec<u32> {
 pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 32;
              alter table S.ready_entries drop constraint strays_are_counted;
              drop trigger tell_rotation on S.queue_ring_state;
-             drop function S.tell_rotation, S.announce_job, S.announce_row cascade;
+             drop function S.tell_rotation, S.announce_job, S.announce_row, S.forget_summaries cascade;
              drop sequence S.open_segment_seq, S.strays_seq;
              drop aggregate S.concat(anycompatiblearray);
              drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,
                         S.dead_letter_ring_state, S.dead_letter_ring_slots, S.schedules, S.requests, S.request_outcomes,
                         S.time_reports, S.schema_home, S.retentions, S.history_marker, S.prune_yields, S.truncations, S.activations,
-                        S.promises, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples,
+                        S.promises, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples, S.completion_summaries,
                         S.queue_limits, S.group_limits, S.group_pauses, S.flow_queues, S.flow_groups, S.flow_orders, S.flow_attempts cascade;
              drop sequence S.truncations_seq, S.notify_seq;
              do $$ begin for slot in 100 .. 107 loop

@@ -269,3 +269,25 @@ async fn moving_a_queue_takes_its_suspended_jobs_along() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_unique_key_never_drops_a_parent_that_has_not_succeeded() {
+    on_both(async |client| {
+        let done = client.track(job("done")).await.unwrap();
+        drain(client, by_kind).await;
+        let (first, second) =
+            (client.track(job("a")).await.unwrap(), client.track(job("b")).await.unwrap());
+        let child = || job("child").key("k").after([&first]);
+        let holder = client.track(child()).await.unwrap().id();
+        assert_eq!(client.track(child()).await.unwrap().id(), holder);
+        assert_eq!(
+            client.track(job("child").key("k").after([&done, &first])).await.unwrap().id(),
+            holder
+        );
+
+        let error = client.track(job("child").key("k").after([&first, &second])).await.unwrap_err();
+        assert_eq!(error.as_user_error(), Some(&awa::UserError::HolderLacksParent { job: holder }));
+        assert_eq!(drain(client, by_kind).await.len(), 3);
+    })
+    .await;
+}

@@ -111,9 +111,7 @@ impl World {
             let new = match self.track_one(s, job, &needs, tracking)? {
                 Ok(new) => new,
                 Err(holder) => {
-                    let handle =
-                        self.promise(&self.view(s), holder, "").and_then(|row| row.promise.handle);
-                    let handle = handle.ok_or(UserError::UntrackedHolder { job: holder });
+                    let handle = self.holder(&self.view(s), holder, &needs);
                     return Ok(handle.map(|handle| Tracked::new(handle, None, None)));
                 }
             };
@@ -128,6 +126,55 @@ impl World {
         let follow_up =
             follow_up.as_ref().map(|job| self.track_one(s, job, &[handle.id()], tracking));
         Ok(Ok(Tracked::new(handle, follow_up.transpose()?.and_then(Result::ok), self.own(s))))
+    }
+
+    /// The handle of a key's holder, if that can stand in for a job with these parents.
+    fn holder(&self, view: &View, job: JobId, parents: &[JobId]) -> Result<Handle, UserError> {
+        let own = |job| self.promise(view, job, "").map(|row| row.promise);
+        let handle = own(job).and_then(|p| p.handle).ok_or(UserError::UntrackedHolder { job })?;
+        let awaited = self.parents(view, job);
+        let is_covered = |parent: &JobId| {
+            awaited.iter().any(|p| p.job == *parent)
+                || own(*parent).is_some_and(|p| p.outcome == Some(PromiseOutcome::Completed))
+        };
+        parents.iter().all(is_covered).then_some(handle).ok_or(UserError::HolderLacksParent { job })
+    }
+
+    /// The time at which a step, wait or signal is settled. A real clock advances between two of them.
+    fn settling_time(&self, s: SessionId, job: JobId) -> Instant {
+        let view = self.view(s);
+        let entries = self.tables.promises.seen(&view);
+        let entries = entries.filter(|row| row.promise.job == job && !row.promise.name.is_empty());
+        let after = entries.filter_map(|row| Some(row.settled_at?.after(Span::from_us(1))));
+        after.fold(self.now, Instant::max)
+    }
+
+    pub(in crate::world) fn forget_steps(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        from: &[String],
+    ) -> Done<Reply> {
+        let view = self.view(s);
+        let entries = self.tables.promises.seen(&view);
+        let entries = entries.filter(|row| row.promise.job == job && !row.promise.name.is_empty());
+        let mut entries: Vec<_> = entries.cloned().collect();
+        let named = entries.iter().filter(|row| from.contains(&row.promise.name));
+        let start = named.filter_map(|row| row.settled_at).min();
+        entries
+            .retain(|row| row.settled_at.is_none_or(|at| start.is_some_and(|start| at >= start)));
+        for row in &entries {
+            self.lock(s, Key::Promise(job, row.promise.name.clone()))?;
+        }
+        for mut row in entries {
+            let (by, view) = (self.xid(s), self.view(s));
+            self.tables.promises.take(&view, by, |stored| *stored == row);
+            if row.promise.kind == PromiseKind::Signal {
+                (row.promise.outcome, row.promise.value, row.promise.deadline) = (None, None, None);
+                self.put_promise(s, PromiseRow { settled_at: None, ..row });
+            }
+        }
+        Ok(Reply::Executed)
     }
 
     fn open_batch(&mut self, s: SessionId) -> Handle {
@@ -204,7 +251,8 @@ impl World {
         }
         (row.promise.outcome, row.promise.value) =
             (Some(PromiseOutcome::Completed), Some(stored(value)?));
-        self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
+        let settled_at = Some(self.settling_time(s, token.id()));
+        self.put_promise(s, PromiseRow { settled_at, ..row });
         self.link(s, Link::WakeUp(self.number_wake_up(s), vec![token.id()]));
         Ok(Reply::SignalSent { outcome: SignalOutcome::Accepted, xid: self.own(s) })
     }
@@ -260,7 +308,7 @@ impl World {
                 (promise.outcome, promise.value) =
                     (outcome.or(is_over.then_some(PromiseOutcome::TimedOut)), value);
             }
-            row.settled_at = promise.outcome.map(|_| self.now);
+            row.settled_at = promise.outcome.map(|_| self.settling_time(s, job));
         }
         if before.as_ref() != Some(&row) {
             let locked = self.lock(s, Key::Promise(job, entry.name.clone()));

@@ -74,26 +74,33 @@ impl World {
         Ok(Reply::Executed)
     }
 
-    pub(in crate::world) fn take_wake_ups(&mut self, s: SessionId, limit: i64) -> Reply {
+    pub(in crate::world) fn take_wake_ups(&mut self, s: SessionId, limit: i64) -> Done<Reply> {
         let view = self.view(s);
-        let all: Vec<_> = self
-            .tables
-            .links
-            .seen(&view)
-            .filter(|l| matches!(l, Link::WakeUp(..)))
-            .cloned()
-            .collect();
-        let (mut jobs, mut left) = (BTreeSet::new(), limit);
+        let all = self.tables.links.seen(&view).filter(|link| matches!(link, Link::WakeUp(..)));
+        let all: Vec<_> = all.cloned().collect();
+        let (mut jobs, mut taken) = (BTreeSet::new(), Vec::new());
         for link in &all {
             let Link::WakeUp(address, of) = link else { continue };
-            if left > 0 && self.lock(s, Key::WakeUp(*address)).is_ok() {
-                let by = self.xid(s);
-                self.tables.links.take(&view, by, |other| other == link);
+            if (taken.len() as i64) < limit && self.lock(s, Key::WakeUp(*address)).is_ok() {
+                taken.push(link);
                 jobs.extend(of);
-                left -= 1;
             }
         }
-        Reply::JobsFound(Vec::from_iter(jobs))
+        let is_due = |(job, name): &&(JobId, String)| {
+            jobs.contains(job)
+                && self.promise(&view, *job, name).is_some_and(|row| row.promise.outcome.is_some())
+        };
+        let redirect = |watch: &Watch| {
+            let (job, name) = watch.others.iter().find(is_due)?;
+            Some(Watch::new(watch.job, watch.run_lease, *job, name))
+        };
+        let redirected: Vec<_> = self.watches(&view).filter_map(redirect).collect();
+        self.store_watches(s, &redirected)?;
+        if !taken.is_empty() {
+            let by = self.xid(s);
+            self.tables.links.take(&view, by, |link| taken.contains(&link));
+        }
+        Ok(Reply::JobsFound(Vec::from_iter(jobs)))
     }
 
     pub(in crate::world) fn lock_watches(
@@ -117,7 +124,8 @@ impl World {
                 && (watch.run_lease.is_some()
                     || self.lock(s, Key::Promise(watch.job, String::new())).is_ok());
             if is_free || self.mutation != Mutation::SkippedWatchForgotten {
-                locked.push((watch, is_free));
+                let Watch { job, run_lease, on_job, on_name, .. } = watch;
+                locked.push((Watch::new(job, run_lease, on_job, &on_name), is_free));
             }
         }
         Reply::WatchesLocked(locked)

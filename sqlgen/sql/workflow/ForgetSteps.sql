@@ -1,0 +1,11 @@
+-- Forgets promises of the job $1 bigint: the first that was settled of those named in $2 text[], all that were settled after it,
+-- and all that are unsettled. A signal keeps its row, and so its token.
+with start as materialized (
+  select min(p.settled_at) as at from {schema}.promises p where p.job_id = $1 and p.name = any ($2::text[])
+),
+reopened as (
+  update {schema}.promises p set outcome = null, value = null, settled_at = null, deadline = null
+   where p.job_id = $1 and p.kind = 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+)
+delete from {schema}.promises p
+ where p.job_id = $1 and p.name <> '' and p.kind <> 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
