@@ -152,7 +152,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
         };
         let call = is_alone.then(|| KeyedCall::begin(self.client, &keys));
         if let (Some(call), None, Some(size)) = (&call, token, CallSize::shared(&jobs))
-            && let Some(outcomes) = call.try_with_others(keyed(jobs.clone()), size).await?
+            && let Some(outcomes) = call.try_with_others(|| keyed(jobs.clone()), size).await?
         {
             return Ok(outcomes);
         }
@@ -368,7 +368,7 @@ fn due_time(due: Due) -> Option<DueTime> {
 }
 
 /// Whether no slot is open, or the lanes that this client knows no longer exist.
-fn has_lost_lanes(error: &Error) -> bool {
+pub(crate) fn has_lost_lanes(error: &Error) -> bool {
     error.as_mismatch().is_some_and(Mismatch::has_no_open_slot)
 }
 

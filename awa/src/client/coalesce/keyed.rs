@@ -6,13 +6,14 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use awa_driver::Error;
 use awa_driver::core::ops::{EnqueueKeyed, EnqueueOutcome};
 use awa_driver::core::runtime::enqueue_groups::CallSize;
 use awa_driver::core::{JobKey, KeyedNewJob, Refusal, Until};
-use awa_driver::{Error, Mismatch};
 
 use super::{Calls, Groupable, Groups, Joined};
 use crate::client::Client;
+use crate::enqueue::send::has_lost_lanes;
 
 /// Milliseconds to wait for a key while other calls may be held up. It is long enough for most commits: each timeout leaves
 /// an error in the server's log, and makes the connection expect contention for a while.
@@ -55,18 +56,19 @@ impl<'a> KeyedCall<'a> {
     /// stored, and the call must run by itself.
     pub(crate) async fn try_with_others(
         &self,
-        jobs: Vec<KeyedNewJob>,
+        jobs: impl FnOnce() -> Vec<KeyedNewJob>,
         size: CallSize,
     ) -> Result<Option<Vec<EnqueueOutcome>>, Error> {
-        match self.client.join_others(jobs, self.may_share.then_some(size)).await? {
+        if !self.may_share {
+            return Ok(None);
+        }
+        match self.client.join_others(jobs(), Some(size)).await? {
             Joined::Enqueued(outcomes) => Ok(Some(outcomes)),
             Joined::Alone(jobs, Some(_place)) => {
                 match KeyedNewJob::store(self.client, jobs).await {
                     Ok(Ok(outcomes)) => Ok(Some(outcomes)),
                     Ok(Err(_)) => Ok(None),
-                    Err(error) if error.as_mismatch().is_some_and(Mismatch::has_no_open_slot) => {
-                        Ok(None)
-                    }
+                    Err(error) if has_lost_lanes(&error) => Ok(None),
                     Err(error) => Err(error),
                 }
             }
