@@ -1,5 +1,6 @@
 //! Runs all due jobs in the caller's task, for tests.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -122,10 +123,16 @@ impl Beats {
 
     /// Sends heartbeats until the attempt is over: soon at first, since tests are short, and then each second.
     async fn send_during(&self, attempt: impl Future<Output = ()>) -> Result<(), Error> {
-        tokio::pin!(attempt);
+        let mut attempt = pin!(attempt);
         let mut pause = Duration::from_millis(50);
         while tokio::time::timeout(pause, &mut attempt).await.is_err() {
-            self.send().await?;
+            let mut beat = pin!(self.send());
+            // The attempt is polled meanwhile, because it may hold the connections that the heartbeat waits for.
+            tokio::select! {
+                biased;
+                sent = &mut beat => sent?,
+                () = &mut attempt => return beat.await,
+            }
             pause = (pause * 2).min(Duration::from_secs(1));
         }
         Ok(())

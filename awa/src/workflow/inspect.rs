@@ -12,7 +12,8 @@ use super::JobResult;
 pub struct Workflow {
     /// The job's own outcome, if it is tracked, has used a step, or has set a result.
     pub own: Option<Promise>,
-    /// Its steps, signals, waits and sleeps, by name.
+    /// Its steps, signals, waits and sleeps, by name. Each failure of a step that is replayed has an entry of its own, with
+    /// the error as its value.
     pub steps: Vec<Promise>,
     /// What it is suspended for: one of its signals, another job or a batch.
     pub awaited: Option<Promise>,

@@ -8,7 +8,12 @@ use awa_driver::core::Receipt;
 use awa_driver::core::attempt::Suspension;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
 
+use super::calls::Calls;
+use super::failures::Failures;
 use crate::failure::Failure;
+
+/// A suspension that drops a running step is this short at most, because the wait may depend on the step's effect.
+const RESUME_DROPPED_AFTER: Duration = Duration::from_secs(10);
 
 /// An attempt's promises. Empty, and one pointer wide, for a job that uses none.
 #[derive(Debug, Default)]
@@ -21,6 +26,10 @@ pub(super) struct State {
     /// The names that this run has used.
     pub(super) used: BTreeSet<String>,
     pub(super) result: Option<String>,
+    pub(super) calls: Calls,
+    pub(super) failures: Failures,
+    #[cfg(feature = "testing")]
+    pub(super) trace: Option<super::trace::Trace>,
     waits_in_place: i32,
     suspension: Option<(Duration, Option<Watch>)>,
 }
@@ -34,9 +43,15 @@ impl Journal {
         change(self.lock().get_or_insert_default())
     }
 
-    /// Records a suspension, unless there is one. It decides the attempt's outcome.
-    pub(super) fn suspend(&self, delay: Duration, watch: Option<Watch>) -> Failure {
-        Failure::snooze(self.with(|state| state.suspension.get_or_insert((delay, watch)).0))
+    /// Suspends the job for its parked waits, unless it is suspended. This decides the attempt's outcome.
+    pub(super) fn suspend(&self, receipt: Receipt) -> Failure {
+        Failure::snooze(self.with(|State { calls, suspension, .. }| {
+            let suspend = || match calls.suspension(receipt) {
+                parked if calls.may_suspend() => parked,
+                (delay, watch) => (delay.min(RESUME_DROPPED_AFTER), watch),
+            };
+            suspension.get_or_insert_with(suspend).0
+        }))
     }
 
     /// The error that ends a suspended attempt's further steps.

@@ -11,7 +11,6 @@ use crate::attempt::Attempt;
 use crate::client::Client;
 use crate::enqueue::request::TrackRequest;
 use crate::enqueue::send::{Sender, woken_lanes};
-use crate::failure::Failure;
 use crate::job::Job;
 use crate::payload::FailedJob;
 
@@ -75,7 +74,7 @@ impl Attempt {
                 Some(self.own_batch().await?.ok_or(UserError::Unsupported { why })?);
             let members = Sender::alone(self.client()).place_tracked(request).await?;
             let lanes = woken_lanes(&members);
-            let entry = step_entry(name, Ok::<_, Failure>(members.jobs.len()))?;
+            let entry = step_entry(name, &members.jobs.len())?;
             self.record(self.record_of(entry).adding(members)).await?;
             self.client().wake(lanes);
         }

@@ -2,18 +2,20 @@
 
 use std::fmt;
 use std::ops::{ControlFlow, Deref, DerefMut};
+use std::time::Duration;
 
-use awa_driver::core::Field;
 use awa_driver::core::ops::Recorded;
 use awa_driver::core::promise::{Entry, PromiseKind};
 use awa_driver::{Begin, Begun, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::steps::{Reserved, step_entry};
-use super::{StepError, decode};
+use super::StepError;
+use super::steps::{Reserved, named, step_entry};
 use crate::attempt::Attempt;
-use crate::failure::Failure;
+
+/// A handler may wait with the transaction open, which cannot be told from a wait beside it. Rolling it back is safe.
+const HOLDS_UP_WAITS_FOR: Duration = Duration::from_secs(5);
 
 impl Attempt {
     /// Begins a [step](Attempt::step) whose writes take effect exactly once, because they commit
@@ -44,11 +46,11 @@ impl Attempt {
     ) -> Result<ControlFlow<T, StepTransaction<'a, C::Transaction>>, StepError> {
         let mut reserved = self.reserve(name, PromiseKind::Step).await?;
         if let Some(stored) = reserved.stored.take() {
-            reserved.keep();
-            return Ok(ControlFlow::Break(decode(Field::Value, stored.value.as_deref())?));
+            return reserved.finish(&stored).map(ControlFlow::Break);
         }
         let mut transaction = connection.begin().await?;
         self.client().embedded().admit(&mut transaction.executor())?;
+        reserved.call.yield_after(HOLDS_UP_WAITS_FOR);
         Ok(ControlFlow::Continue(StepTransaction { attempt: self, name, reserved, transaction }))
     }
 }
@@ -74,8 +76,10 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
         mut self,
         value: T,
     ) -> Result<T, StepError> {
-        let recorded = match step_entry(self.name, Ok::<_, Failure>(value)) {
-            Ok(entry) => self.record(entry).await,
+        let entry = step_entry(self.name, &value);
+        drop(value);
+        let recorded = match entry {
+            Ok(entry) => self.record(entry).await.map_err(named(PromiseKind::Step, self.name)),
             Err(error) => Err(error),
         };
         // An earlier commit of this run, whose response was lost, may have stored the step.
@@ -84,9 +88,10 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
         } else if let Err(error) = self.transaction.rollback().await {
             tracing::debug!(%error, "a step's transaction could not be rolled back");
         }
-        let stored = recorded?.promise;
-        self.reserved.keep();
-        Ok(decode(Field::Value, stored.value.as_deref())?)
+        match recorded {
+            Ok(recorded) => self.reserved.finish(&recorded.promise),
+            Err(error) => Err(self.reserved.fail(error)),
+        }
     }
 
     async fn record(&mut self, entry: Entry) -> Result<Recorded, StepError> {

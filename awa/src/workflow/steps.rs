@@ -12,7 +12,9 @@ use awa_driver::core::{Field, Refusal, Until, UserError, check_name, in_range, l
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::journal::{Journal, State};
+use super::calls::Call;
+use super::journal::State;
+use super::values::reads_back;
 use super::{decode, encode};
 use crate::attempt::Attempt;
 use crate::failure::{Failure, FailureError, IntoFailure};
@@ -23,22 +25,47 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A name that this run has taken. Unless it is kept, it is free again, so that a failed step can be retried in a loop.
 pub(super) struct Reserved<'a> {
-    journal: &'a Journal,
-    name: Option<&'a str>,
+    pub(super) call: Call<'a>,
+    name: &'a str,
+    is_kept: bool,
     /// What an earlier attempt stored under the name.
     pub(super) stored: Option<Promise>,
 }
 
 impl Reserved<'_> {
     pub(super) fn keep(mut self) {
-        self.name = None;
+        self.is_kept = true;
+        #[cfg(feature = "testing")]
+        self.call.journal.with(|state| {
+            if let Some(trace) = state.trace.as_mut().filter(|_| self.call.enclosing.is_empty()) {
+                trace.finished.insert(self.name.to_owned());
+            }
+        });
+    }
+
+    /// Ends a step with its stored value.
+    pub(super) fn finish<T: DeserializeOwned>(self, stored: &Promise) -> Result<T, StepError> {
+        let name = self.name;
+        self.keep();
+        decode(Field::Value, stored.value.as_deref()).map_err(named(PromiseKind::Step, name))
+    }
+
+    /// Ends a step with its error, which is replayed if it is permanent and the handler goes on.
+    pub(super) fn fail(self, error: StepError) -> StepError {
+        if !error.failure().is_permanent() {
+            return error;
+        }
+        let add = |state: &mut State| {
+            state.failures.add(self.name, &self.call, error.failure().message())
+        };
+        self.call.journal.with(add).map_or_else(named(PromiseKind::Step, self.name), |()| error)
     }
 }
 
 impl Drop for Reserved<'_> {
     fn drop(&mut self) {
-        if let Some(name) = self.name {
-            self.journal.with(|state| state.used.remove(name));
+        if !self.is_kept {
+            self.call.journal.with(|state| state.used.remove(self.name));
         }
     }
 }
@@ -73,7 +100,8 @@ impl Attempt {
     }
 
     /// Runs `step` and stores its value, unless an earlier attempt has: then it returns that value
-    /// without running the step. This also holds after a manual retry.
+    /// without running the step. This also holds after a manual retry, unless that
+    /// [forgets the step](crate::Client::retry_from_step).
     ///
     /// ```no_run
     /// # async fn charge(_: i64) -> std::io::Result<String> { unimplemented!() }
@@ -91,8 +119,12 @@ impl Attempt {
     /// with [`Until::Started`] or [`Until::InTurn`] cannot use them, because a replay would miss
     /// the changes of deduplicated enqueues.
     ///
+    /// A step that fails runs again when it is next called. But if the failure is [permanent](Failure::permanent) and the
+    /// handler goes on to another step or wait, the failure is stored, and later attempts get it instead of running the
+    /// step. A handler that has compensated therefore never takes the other branch.
+    ///
     /// # Errors
-    /// The step's own error, or see [`StepError`]. A step that fails stores nothing.
+    /// The step's own error, or see [`StepError`].
     pub async fn step<T, E, Form, Fut>(
         &self,
         name: &str,
@@ -104,50 +136,87 @@ impl Attempt {
         Fut: Future<Output = Result<T, E>>,
     {
         let mut reserved = self.reserve(name, PromiseKind::Step).await?;
-        let stored = match reserved.stored.take() {
-            Some(stored) => stored,
-            None => {
-                let entry = step_entry(name, step().await)?;
-                self.record(self.record_of(entry)).await?.promise
-            }
+        if let Some(stored) = reserved.stored.take() {
+            return reserved.finish(&stored);
+        }
+        let run = async {
+            let value = step().await.map_err(|error| error.into_failure().into_step())?;
+            step_entry(name, &value)
         };
-        reserved.keep();
-        Ok(decode(Field::Value, stored.value.as_deref())?)
+        let ran = reserved.call.enclose(run).await;
+        self.journal().with(|state| state.failures.forget_inside(reserved.call.id));
+        let entry = match ran {
+            Ok(entry) => entry,
+            Err(error) => return Err(reserved.fail(error)),
+        };
+        #[cfg(feature = "testing")]
+        self.journal().trace_effect().await;
+        let stored = self.record(self.record_of(entry)).await?.promise;
+        reserved.finish(&stored)
     }
 
-    /// Takes a name for this run. The first call registers the job, which activates the installation before any step runs.
+    /// Begins a call, and takes its name for this run. The error may be a step's replayed failure.
     pub(super) async fn reserve<'a>(
         &'a self,
         name: &'a str,
         kind: PromiseKind,
     ) -> Result<Reserved<'a>, StepError> {
-        check_name(name, Field::Step, limits::NAME_BYTES_MAX)?;
-        let journal = self.journal();
-        if journal.with(|state| state.stored.is_none()) {
-            if self.claimed().payload().turn().is_some_and(|turn| turn.until != Until::Replaced) {
-                let why =
-                    "a job with Until::Started or Until::InTurn cannot use steps, signals or waits";
-                return Err(UserError::Unsupported { why }.into());
+        check_name(name, Field::Step, limits::NAME_BYTES_MAX).map_err(named(kind, name))?;
+        let call = Call::begin(self.journal());
+        self.register().await.map_err(named(kind, name))?;
+        self.proceed().await?;
+        let stored = self.journal().with(|state| {
+            #[cfg(feature = "testing")]
+            if let Some(trace) = &mut state.trace {
+                trace.visited.insert(name.to_owned());
             }
-            let others =
-                self.record(self.record_of(Entry::new("", PromiseKind::Job))).await?.others;
-            let by_name = others.into_iter().map(|promise| (promise.name.clone(), promise));
-            journal.with(|state| _ = state.stored.get_or_insert_with(|| by_name.collect()));
-        }
-        self.check_running()?;
-        let stored = journal.with(|State { stored, used, .. }| {
+            let State { stored, used, failures, .. } = state;
             let stored = stored.get_or_insert_default();
             let earlier = stored.get(name).cloned();
             if used.contains(name) || earlier.as_ref().is_some_and(|promise| promise.kind != kind) {
-                return Err(UserError::Twice { field: Field::Step, name: Some(name.to_owned()) });
+                let name = Some(name.to_owned());
+                return Err(UserError::Twice { field: Field::Step, name }.into());
+            }
+            if let Some(failure) = failures.replay(name, stored).map_err(named(kind, name))? {
+                return Err(failure.into_step());
             }
             let new = used.iter().filter(|name| !stored.contains_key(*name)).count();
             let all = stored.len() + new + usize::from(earlier.is_none());
-            in_range(Field::Steps, all as i64, 0, limits::JOURNAL_ENTRIES_MAX as i64)?;
+            in_range(Field::Steps, all as i64, 0, limits::JOURNAL_ENTRIES_MAX as i64)
+                .map_err(named(kind, name))?;
             used.insert(name.to_owned());
             Ok(earlier)
         })?;
-        Ok(Reserved { journal, name: Some(name), stored })
+        Ok(Reserved { call, name, is_kept: false, stored })
+    }
+
+    /// Registers the job and reads its journal, once. This activates the installation before any step runs.
+    async fn register(&self) -> Result<(), StepError> {
+        if self.journal().with(|state| state.stored.is_some()) {
+            return Ok(());
+        }
+        if self.claimed().payload().turn().is_some_and(|turn| turn.until != Until::Replaced) {
+            let why =
+                "a job with Until::Started or Until::InTurn cannot use steps, signals or waits";
+            return Err(UserError::Unsupported { why }.into());
+        }
+        let others = self.record(self.record_of(Entry::new("", PromiseKind::Job))).await?.others;
+        let by_name = others.into_iter().map(|promise| (promise.name.clone(), promise));
+        self.journal().with(|state| _ = state.stored.get_or_insert_with(|| by_name.collect()));
+        Ok(())
+    }
+
+    /// Stores the failures that the handler has caught, before it goes on.
+    pub(super) async fn proceed(&self) -> Result<(), StepError> {
+        self.check_running()?;
+        while let Some(entry) = self.journal().with(|state| state.failures.first_unstored()) {
+            let failure = self.record(self.record_of(entry)).await?.promise;
+            self.journal().with(|state| {
+                state.failures.mark_stored(&failure.name);
+                state.stored.get_or_insert_default().insert(failure.name.clone(), failure);
+            });
+        }
+        Ok(())
     }
 
     /// Nothing more begins once the attempt has suspended.
@@ -178,15 +247,15 @@ impl Attempt {
         &self,
         record: &Record,
     ) -> Result<Result<Recorded, Refusal>, StepError> {
-        let mut pause = PAUSE_FIRST;
+        let (mut pause, Entry { kind, name, .. }) = (PAUSE_FIRST, record.entry());
         loop {
             match self.client().run(record.clone()).await {
-                Ok(Ok(recorded)) => return Ok(Ok(recorded?)),
+                Ok(Ok(recorded)) => return Ok(Ok(recorded.map_err(named(*kind, name))?)),
                 Ok(Err(refusal)) => return Ok(Err(refusal)),
                 Err(error) if error.is_connection() && self.stop_reason().is_none() => {
                     self.client().log_failed("storing a step or a wait", &error);
                 }
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(named(*kind, name)(error)),
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
@@ -194,14 +263,28 @@ impl Attempt {
     }
 }
 
-pub(super) fn step_entry<T: Serialize, E: IntoFailure<Form>, Form>(
+/// The entry of a step that succeeded. A value that doesn't read back, such as NaN, would fail every replay.
+pub(super) fn step_entry<T: Serialize + DeserializeOwned>(
     name: &str,
-    ran: Result<T, E>,
+    value: &T,
 ) -> Result<Entry, StepError> {
-    let value = ran.map_err(|error| error.into_failure().into_step())?;
+    let text = encode(Field::Value, value).map_err(named(PromiseKind::Step, name))?;
+    reads_back::<T>(&text).map_err(named(PromiseKind::Step, name))?;
     let mut entry = Entry::new(name, PromiseKind::Step);
-    entry.value = Some(encode(Field::Value, &value)?);
+    entry.value = Some(text);
     Ok(entry)
+}
+
+/// Says in one of Awa's errors which step or wait it concerns.
+pub(super) fn named<E: Into<StepError>>(kind: PromiseKind, name: &str) -> impl Fn(E) -> StepError {
+    move |error| {
+        let StepError(FailureError(failure)) = error.into();
+        if name.is_empty() || failure.is_snooze() {
+            return failure.into_step();
+        }
+        let error = Failure::retry(format_args!("{kind} {name:?}: {failure}")).error;
+        Failure { error, ..failure }.into_step()
+    }
 }
 
 /// Why a handler cannot continue past a step or a wait. Return it with `?`, also through `anyhow`

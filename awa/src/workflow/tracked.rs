@@ -82,6 +82,11 @@ impl Client {
         }
         let own =
             steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
+        for entry in &mut steps {
+            if let Some(step) = entry.failed_step() {
+                (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
+            }
+        }
         let limit = Workflow::NEIGHBOURS_MAX as i64;
         let reads =
             (ReadAwaited { job }, ReadParents { job, limit }, ReadDependants { job, limit });

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use awa_driver::core::promise::{Entry, Handle, Promise, PromiseKind, PromiseOutcome, Watch};
-use awa_driver::core::{Field, JobId, LeaseState, UserError, limits, span_in_range};
+use awa_driver::core::promise::{Entry, Handle, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::{Field, LeaseState, UserError, limits, span_in_range};
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, sleep_until};
 
+use super::calls::{Awaited, Call};
+use super::steps::named;
 use super::{JobResult, StepError, decode};
 use crate::attempt::Attempt;
 use crate::failure::Failure;
@@ -15,6 +17,13 @@ use crate::failure::Failure;
 const BEHIND_SENDER: Duration = Duration::from_secs(1);
 /// Time for a wait in place to record its timeout, on top of what the handler had left.
 const AFTER_WAIT: Duration = Duration::from_secs(10);
+
+/// How often a wait that is held up by a running step asks whether it is over.
+const POLL_BESIDE_STEPS: Duration = Duration::from_secs(1);
+/// Hundreds of waits ask less often, because a job's writes run one at a time.
+const POLL_PER_CALL: Duration = Duration::from_millis(50);
+/// How long steps hold up a suspension if the attempt has no earlier deadline. A step may depend on the wait, or no longer be polled.
+const BESIDE_STEPS_MAX: Duration = Duration::from_secs(3_600);
 
 enum Wait {
     Settled(Promise),
@@ -90,7 +99,7 @@ impl Attempt {
     ) -> Result<Option<JobResult>, StepError> {
         let (mut entry, handle) = (Entry::new(name, PromiseKind::Wait), job.into());
         entry.awaits = Some(handle);
-        let promise = self.named_wait(entry, timeout, Some((handle.id(), ""))).await?;
+        let promise = self.named_wait(entry, timeout, Some((handle.id(), String::new()))).await?;
         let has_finished = promise.outcome != Some(PromiseOutcome::TimedOut);
         Ok(has_finished.then(|| JobResult::of(promise).about(handle.id())))
     }
@@ -99,40 +108,51 @@ impl Attempt {
         &self,
         entry: Entry,
         timeout: Duration,
-        on: Option<(JobId, &str)>,
+        on: Option<Awaited>,
     ) -> Result<Promise, StepError> {
         let name = entry.name.clone();
         let mut reserved = self.reserve(&name, entry.kind).await?;
         let promise = match reserved.stored.take().filter(|stored| stored.outcome.is_some()) {
             Some(stored) => stored,
-            None => self.suspend_for(entry, timeout, on).await?,
+            None => self.suspend_for(&reserved.call, entry, timeout, on).await?,
         };
         reserved.keep();
         Ok(promise)
     }
 
-    /// Returns the settled promise, or suspends the job until its deadline or until `on` is settled.
+    /// Returns the settled promise, or suspends the job until its deadline or until `on` is settled. The suspension waits
+    /// for the handler's other calls.
     async fn suspend_for(
         &self,
+        call: &Call<'_>,
         entry: Entry,
         timeout: Duration,
-        on: Option<(JobId, &str)>,
+        on: Option<Awaited>,
     ) -> Result<Promise, StepError> {
-        let remaining = match self.poll_wait(entry, timeout).await? {
-            Wait::Settled(settled) => return Ok(settled),
-            Wait::Pending { remaining } => remaining,
-        };
-        let receipt = self.claimed().receipt;
-        let watch =
-            on.map(|(job, name)| Watch::new(receipt.job, Some(receipt.run_lease), job, name));
-        Err(self.journal().suspend(remaining, watch).into_step())
+        let give_up_at = Instant::now() + BESIDE_STEPS_MAX;
+        loop {
+            let remaining = match self.poll_wait(entry.clone(), timeout).await? {
+                Wait::Settled(settled) => return Ok(settled),
+                Wait::Pending { remaining } => remaining,
+            };
+            let calls = self.journal().with(|state| state.calls.count());
+            let pause = POLL_BESIDE_STEPS.max(POLL_PER_CALL * calls as u32);
+            tokio::select! {
+                biased;
+                () = call.park(remaining, on.clone()) => break,
+                _ = self.stopping() => break,
+                () = sleep_until(give_up_at) => break,
+                () = sleep(remaining.min(pause)) => {}
+            }
+        }
+        Err(self.journal().suspend(self.claimed().receipt).into_step())
     }
 
     /// Begins a wait or times it out. Returns the settled promise, or else when to ask again.
     async fn poll_wait(&self, mut entry: Entry, timeout: Duration) -> Result<Wait, StepError> {
         self.check_running()?;
-        entry.timeout =
-            Some(span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX)?.into());
+        let checked = span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX);
+        entry.timeout = Some(checked.map_err(named(entry.kind, &entry.name))?.into());
         let Ok(recorded) = self.try_record(&self.record_of(entry)).await? else {
             return Ok(Wait::Pending { remaining: BEHIND_SENDER });
         };
@@ -160,6 +180,9 @@ impl Signal {
     /// the top, so wrap the effects before this call in [steps](Attempt::step). Either the signal or
     /// the timeout wins, and every later attempt sees the same winner.
     ///
+    /// Under `join!`, `try_join!`, `select!` or [`Attempt::race`], the suspension comes only once the steps beside the
+    /// wait are stored, and any of the job's waits ends it.
+    ///
     /// # Errors
     /// The suspension, or see [`StepError`].
     pub async fn wait<T: DeserializeOwned>(
@@ -169,8 +192,10 @@ impl Signal {
         if self.promise.outcome.is_some() {
             return received(&self.promise);
         }
-        let on = Some((self.promise.job, self.promise.name.as_str()));
-        received(&self.attempt.suspend_for(self.entry(), timeout, on).await?)
+        let call = Call::begin(self.attempt.journal());
+        self.attempt.proceed().await?;
+        let on = Some((self.promise.job, self.promise.name.clone()));
+        received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?)
     }
 
     /// Like [`Signal::wait`], but the handler keeps running, for example to hold a connection or a
@@ -189,6 +214,8 @@ impl Signal {
     ) -> Result<Option<T>, StepError> {
         let (attempt, client) = (&self.attempt, self.attempt.client());
         let token = self.promise.handle.ok_or(UserError::NotAHandle)?;
+        let _call = Call::begin(attempt.journal());
+        attempt.proceed().await?;
         let left = attempt
             .deadline()
             .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
@@ -257,7 +284,5 @@ impl Drop for InPlace {
 fn received<T: DeserializeOwned>(signal: &Promise) -> Result<Option<T>, StepError> {
     let has_arrived = signal.outcome == Some(PromiseOutcome::Completed);
     let value = has_arrived.then(|| decode(Field::Value, signal.value.as_deref())).transpose();
-    value.map_err(|error| {
-        Failure::permanent(format!("signal {:?}: {error}", signal.name)).into_step()
-    })
+    value.map_err(named(PromiseKind::Signal, &signal.name))
 }

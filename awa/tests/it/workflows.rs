@@ -1,8 +1,10 @@
 //! Results, signals, steps, dependencies, hooks and batches.
 
 mod batches;
+mod concurrent;
 mod dependencies;
 pub mod killed;
+mod replays;
 mod running;
 mod signals;
 mod sql;
@@ -65,6 +67,26 @@ async fn token(client: &Client, job: JobId) -> String {
     client.workflow(job).await.unwrap().awaited.unwrap().handle.unwrap().to_string()
 }
 
+/// Sends one of a job's signals.
+async fn send(client: &Client, job: JobId, name: &str, value: serde_json::Value) {
+    let steps = client.workflow(job).await.unwrap().steps;
+    let token = steps.iter().find(|step| step.name == name).unwrap().handle.unwrap().to_string();
+    assert_eq!(client.signal(&token, &value).await.unwrap(), awa::SignalOutcome::Accepted);
+}
+
+/// Drains with a handler that records what it does.
+async fn drain_seen<Fut>(
+    client: &Client,
+    seen: &Seen,
+    handler: fn(Attempt, Seen) -> Fut,
+) -> Vec<JobRow>
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    let seen = seen.clone();
+    drain(client, move |attempt| handler(attempt, seen.clone())).await
+}
+
 /// What handlers have observed, in order.
 #[derive(Clone, Default)]
 struct Seen(Arc<Mutex<Vec<String>>>);
@@ -72,6 +94,16 @@ struct Seen(Arc<Mutex<Vec<String>>>);
 impl Seen {
     fn push(&self, text: impl ToString) {
         self.0.lock().unwrap().push(text.to_string());
+    }
+
+    /// The body of a step that succeeds.
+    async fn effect(&self, text: &str) -> Result<(), Failure> {
+        self.push(text);
+        Ok(())
+    }
+
+    fn count(&self, text: &str) -> usize {
+        self.all().iter().filter(|seen| *seen == text).count()
     }
 
     fn all(&self) -> Vec<String> {

@@ -1,5 +1,7 @@
 //! Retries and discards failed jobs: named ones, or all that match.
 
+mod steps;
+
 use std::process::ExitCode;
 
 use awa::{
@@ -21,9 +23,17 @@ use crate::wording::{RetryFailed, counted};
 const UNREADABLE: u8 = 1;
 
 pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
-    let Retry { which, flag, state, args } = options;
+    let Retry { which, flag, state, args, from_step, fresh } = options;
     let client = place.client().await?;
     let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
+    let args = args.clone().map(RawValue::from_string).transpose();
+    let args = args.map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
+    if from_step.is_some() || *fresh {
+        let [job] = jobs[..] else {
+            return Err(Failed::input("--from-step and --fresh require exactly one job id"));
+        };
+        return steps::rewind(place, &client, job, from_step.as_deref(), args.as_deref()).await;
+    }
     match (&jobs[..], args) {
         // The parser lets --args pass where there are filters.
         ([], Some(_)) | ([_, _, ..], Some(_)) => {
@@ -43,11 +53,19 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             place.say(&said.of_state(*state).sentences(), &said.to_json())?;
             Ok(ExitCode::SUCCESS)
         }
-        ([job], None) => retried(place, &client, *job, client.retry(*job).await?).await,
-        ([job], Some(args)) => {
-            let args = RawValue::from_string(args.clone())
-                .map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
-            retried(place, &client, *job, client.retry_with(*job, &args).await?).await
+        ([job], args) => {
+            // Read first, because the job may store more once it is retried.
+            let stored = client.workflow(*job).await?.steps;
+            let done = match &args {
+                Some(args) => client.retry_with(*job, args).await?,
+                None => client.retry(*job).await?,
+            };
+            if !done.retried.is_empty() {
+                steps::warn_of_replay(*job, &stored, args.is_some());
+            }
+            let (text, json, code) = retried(&client, *job, &done).await?;
+            place.say(&text, &json)?;
+            Ok(code)
         }
         (jobs, None) => {
             let done = client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?;
@@ -198,10 +216,14 @@ return error.into();
     })
 }
 
-/// The answer to a retry of one job.
-async fn retried(place: &Place, client: &Client, job: JobId, done: RetryFailedOutcome) -> Done {
+/// The answer to a retry of one job: its text, its JSON and the exit code.
+async fn retried(
+    client: &Client,
+    job: JobId,
+    done: &RetryFailedOutcome,
+) -> Result<(String, serde_json::Value, ExitCode), Failed> {
     client.flush_notifications().await;
-    let said = RetryFailed::of(&done).map_err(|fault| Failed::other("retry", fault))?;
+    let said = RetryFailed::of(done).map_err(|fault| Failed::other("retry", fault))?;
     let (text, code) = if !done.retried.is_empty() {
         (format!("Retried job {job}."), 0)
     } else if !done.conflicts.is_empty() {
@@ -209,8 +231,7 @@ async fn retried(place: &Place, client: &Client, job: JobId, done: RetryFailedOu
     } else {
         left_alone(client, job, "retried").await?
     };
-    place.say(&text, &said.to_json())?;
-    Ok(ExitCode::from(code))
+    Ok((text, said.to_json(), ExitCode::from(code)))
 }
 
 /// The answer for named jobs: a sentence for each, and the numbers of all, which add up.

@@ -142,7 +142,7 @@ fn awaited_text(awaited: &Promise, style: Style) -> Vec<String> {
 }
 
 fn step_text(step: &Promise, style: Style) -> String {
-    let detail = match (step.outcome, value_of(step), step.handle) {
+    let detail = match (step.outcome, stored_value(step), step.handle) {
         (None, _, Some(token)) => format!("{}, token {token}", until(step)),
         (None, _, None) => until(step),
         (Some(_), Some(json), _) => {
@@ -214,6 +214,11 @@ fn value_of(promise: &Promise) -> Option<&str> {
     promise.value.as_deref().filter(|_| promise.outcome == Some(PromiseOutcome::Completed))
 }
 
+/// Like [`value_of`], or the error of a step whose failure is replayed.
+fn stored_value(step: &Promise) -> Option<&str> {
+    if step.kind == PromiseKind::Step { step.value.as_deref() } else { value_of(step) }
+}
+
 /// Stored JSON as it is, so that no number is rounded.
 pub(super) fn raw(json: Option<&str>) -> Result<Option<&RawValue>, Failed> {
     json.map(serde_json::from_str).transpose().map_err(|e| Failed::other("read a stored value", e))
@@ -269,7 +274,7 @@ impl<'a> PromiseView<'a> {
         Ok(if promise.name.is_empty() {
             Self::Node { kind, id: promise.job.0, state, handle }
         } else {
-            let (value, deadline) = (raw(value_of(promise))?, promise.deadline.map(instant));
+            let (value, deadline) = (raw(stored_value(promise))?, promise.deadline.map(instant));
             Self::Step { kind, name: &promise.name, state, value, token: handle, deadline }
         })
     }

@@ -130,6 +130,13 @@ pub(crate) struct Retry {
     /// Replace the job's args with this JSON. Requires exactly one job id.
     #[arg(long, value_name = "JSON", requires = "jobs")]
     pub(crate) args: Option<String>,
+    /// Forget this step, wait or signal and all that the job stored after it, so that they run
+    /// again. Requires exactly one job id.
+    #[arg(long, value_name = "NAME", conflicts_with = "fresh")]
+    pub(crate) from_step: Option<String>,
+    /// Forget all the job's steps, waits and signals. Requires exactly one job id.
+    #[arg(long)]
+    pub(crate) fresh: bool,
 }
 
 #[derive(Debug, Args)]

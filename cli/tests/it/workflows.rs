@@ -217,3 +217,40 @@ async fn each_outcome_of_a_signal_has_its_exit_code() {
     assert_eq!(bench.run(&["result", &jobs[0], "--wait", "3m"]).done().out, "-250\n");
     working.shutdown(WAIT_MAX).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        let shipped =
+            attempt.step("ship", async || Err::<(), _>(Failure::permanent("no stock"))).await;
+        attempt.step("refund", async || Ok::<_, Failure>(())).await?;
+        Ok(shipped?)
+    }
+    let bench = Bench::new();
+    let handle = track(&bench, "order", &[]);
+    let job = id(&handle);
+    let client = Client::connect(bench.url.as_str(), &bench.schema).await.unwrap();
+    let fail = async || {
+        let worker =
+            Worker::new(client.clone()).queue("q", 1).fallback(order).start().await.unwrap();
+        let has_failed = |stats: &awa::WorkerStats| stats.failed == 1;
+        tokio::time::timeout(WAIT_MAX, worker.watch().wait_for(has_failed)).await.unwrap().unwrap();
+        worker.shutdown(WAIT_MAX).await.unwrap();
+    };
+    fail().await;
+    assert!(bench.run(&["show", job]).done().out.contains("no stock\""));
+    let warnings = bench.run(&["retry", job, "--args", "5"]).done().err;
+    assert!(
+        warnings.contains(r#"failure of "ship""#) && warnings.contains(r#"values of "refund""#)
+    );
+
+    assert_eq!(bench.run(&["retry", job, "--fresh"]).code, Some(3));
+    fail().await;
+    bench.run(&["retry", job, "--from-step", "shp"]).fails(65, &[r#"no step "shp""#]);
+    bench.run(&["retry", "--queue", "q", "--fresh"]).fails(65, &["exactly one job id"]);
+    let rewound = bench.run(&["retry", job, "--from-step", "refund", "--json"]).done().json();
+    assert_eq!((&rewound["retried"], &rewound["forgotten"]), (&json!(1), &json!(["refund"])));
+    fail().await;
+    let said = bench.run(&["retry", job, "--fresh"]).done().out;
+    assert_eq!(said, format!("Retried job {job}. Forgot \"refund\", \"ship\".\n"));
+}

@@ -106,7 +106,8 @@ fn steps(steps: &[Promise], is_hidden: bool, now: Instant) -> Markup {
                         small { @if step.kind == PromiseKind::Sleep { "ends " } @else { "times out " } (time(at, now)) }
                     }
                 }
-                td.wide { @match value_of(step) {
+                // A step whose failure is replayed has the error as its value.
+                td.wide { @match value_of(step).or(step.value.as_deref().filter(|_| step.kind == PromiseKind::Step)) {
                     Some(_) if is_hidden => span.soft { "Hidden for jobs of this kind." },
                     Some(value) => code { (shown(start_of(value, VALUE_LEN_MAX))) @if value.len() > VALUE_LEN_MAX { "…" } },
                     None => {}

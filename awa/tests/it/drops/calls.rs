@@ -116,6 +116,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::run_scheduled_now Client::run_retryable_now", Scheduled, Stepwise => s.client.run_scheduled_now(of_queue());
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
     "Client::retry", Failed, Atomic => s.client.retry(s.job);
+    "Client::retry_fresh Client::retry_from_step", Failed, Atomic => s.client.retry_fresh(s.job);
     "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
     "Client::retry_failed Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic
         => s.client.retry_failed_by_queue("q");

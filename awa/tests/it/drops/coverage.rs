@@ -19,6 +19,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::add_members", INTERRUPTED),
     ("Attempt::batch", INTERRUPTED),
     ("Attempt::parents", INTERRUPTED),
+    ("Attempt::race", INTERRUPTED),
     ("Attempt::signal", INTERRUPTED),
     ("Attempt::sleep", INTERRUPTED),
     ("Attempt::step", INTERRUPTED),

@@ -147,7 +147,9 @@ async fn everything(attempt: Attempt, client: Client, parent: awa::Handle) -> Re
         .await?;
     assert_eq!(signal.wait(DAY).await?, Some(number));
     assert_eq!(signal.wait_in_place(DAY).await?, Some(number));
-    attempt.sleep("sleep", Duration::ZERO).await?;
+    attempt
+        .race("race", attempt.sleep("long", DAY), attempt.sleep("sleep", Duration::ZERO))
+        .await?;
     assert!(attempt.wait_for("wait", parent, DAY).await?.is_some());
     assert!(attempt.parents().await?.is_empty() && attempt.batch().await?.is_some());
     Ok(attempt.add_members("add", [job("added"), job("added")]).await?)

@@ -10,3 +10,4 @@ mod ship;
 mod to_sql;
 mod tokens;
 mod traces;
+mod workflows;

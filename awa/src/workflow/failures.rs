@@ -1,0 +1,75 @@
+//! The permanent failures of steps that a handler has caught.
+//!
+//! Once a handler goes on after such a failure, for example to compensate, every replay must fail the same way. The
+//! failure is stored before the next step or wait begins, so one that ends the job is not stored, and a retry runs its step.
+
+use std::collections::BTreeMap;
+
+use awa_driver::core::promise::{Entry, Promise};
+use awa_driver::core::{Field, UserError};
+
+use super::calls::{Call, CallId};
+use super::{decode, encode};
+use crate::failure::Failure;
+
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    /// How often each step has failed in this run, replays included. A handler may call a step in a loop.
+    counts: BTreeMap<String, u32>,
+    unstored: Vec<Unstored>,
+}
+
+#[derive(Debug)]
+struct Unstored {
+    step: String,
+    enclosing: Vec<CallId>,
+    entry: Entry,
+}
+
+impl Failures {
+    /// The failure with which this call of the step ended in an earlier run, if it did.
+    pub(super) fn replay(
+        &mut self,
+        step: &str,
+        stored: &BTreeMap<String, Promise>,
+    ) -> Result<Option<Failure>, UserError> {
+        let nth = self.counts.get(step).map_or(1, |count| count + 1);
+        let Some(failure) = stored.get(&Entry::failure(step, nth).name) else { return Ok(None) };
+        self.counts.insert(step.to_owned(), nth);
+        Ok(Some(Failure::permanent(decode::<String>(Field::Value, failure.value.as_deref())?)))
+    }
+
+    pub(super) fn add(
+        &mut self,
+        step: &str,
+        call: &Call<'_>,
+        error: &str,
+    ) -> Result<(), UserError> {
+        let value = Some(encode(Field::Value, error)?);
+        let count = self.counts.entry(step.to_owned()).or_default();
+        *count += 1;
+        let mut entry = Entry::failure(step, *count);
+        entry.value = value;
+        self.unstored.push(Unstored {
+            step: step.to_owned(),
+            enclosing: call.enclosing.clone(),
+            entry,
+        });
+        Ok(())
+    }
+
+    /// Forgets the failures inside a step that has ended. A replay sees only the outcome of that step.
+    pub(super) fn forget_inside(&mut self, step: CallId) {
+        for inner in self.unstored.extract_if(.., |failure| failure.enclosing.contains(&step)) {
+            self.counts.entry(inner.step).and_modify(|count| *count -= 1);
+        }
+    }
+
+    pub(super) fn first_unstored(&self) -> Option<Entry> {
+        self.unstored.first().map(|failure| failure.entry.clone())
+    }
+
+    pub(super) fn mark_stored(&mut self, name: &str) {
+        self.unstored.retain(|failure| failure.entry.name != name);
+    }
+}

@@ -1,0 +1,68 @@
+//! A durable race, whose winner every replay repeats.
+
+use awa_driver::core::promise::PromiseKind;
+use serde::{Deserialize, Serialize};
+
+use super::StepError;
+use super::steps::step_entry;
+use crate::attempt::Attempt;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Winner {
+    First,
+    Second,
+}
+
+impl Attempt {
+    /// Awaits both futures, and returns the output of the one that finishes first. The other is dropped.
+    ///
+    /// Unlike `select!`, this stores the winner as a [step](Attempt::step) called `name`. A replay awaits only that
+    /// future, so it takes the same path even if the other could finish by then.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # const DAY: Duration = Duration::from_secs(86_400);
+    /// async fn order(attempt: awa::Attempt) -> Result<(), awa::Failure> {
+    ///     let (paid, withdrawn) = (attempt.signal("paid").await?, attempt.signal("withdrawn").await?);
+    ///     let withdrawn = async { withdrawn.wait::<()>(3 * DAY).await.map(|_| None) };
+    ///     match attempt.race("decision", paid.wait::<u64>(3 * DAY), withdrawn).await? {
+    ///         Some(cents) => Ok(attempt.set_result(&cents)?),
+    ///         None => Err(awa::Failure::permanent("withdrawn, or not paid in time")),
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// Build the futures from waits and steps, and nest races for more than two. If both can finish by the time the
+    /// job runs, either may win. A permanent failure wins too.
+    ///
+    /// # Errors
+    /// The error of either future, or see [`Attempt::step`].
+    pub async fn race<T>(
+        &self,
+        name: &str,
+        first: impl Future<Output = Result<T, StepError>>,
+        second: impl Future<Output = Result<T, StepError>>,
+    ) -> Result<T, StepError> {
+        let mut reserved = self.reserve(name, PromiseKind::Step).await?;
+        if let Some(stored) = reserved.stored.take() {
+            return match reserved.finish(&stored)? {
+                Winner::First => first.await,
+                Winner::Second => second.await,
+            };
+        }
+        let both = async {
+            tokio::select! {
+                biased;
+                output = first => (Winner::First, output),
+                output = second => (Winner::Second, output),
+            }
+        };
+        let (winner, output) = reserved.call.enclose(both).await;
+        if output.as_ref().err().is_none_or(|error| error.failure().is_permanent()) {
+            self.record(self.record_of(step_entry(name, &winner)?)).await?;
+            reserved.keep();
+        }
+        output
+    }
+}
