@@ -12,6 +12,7 @@ import psycopg
 
 from . import (
     activation,
+    backlog,
     build,
     catalog,
     dump,
@@ -47,6 +48,7 @@ CHECKS: dict[str, Check] = {
     "sql": catalog.check,
     "data": upgrades.check_data,
     "workflows": workflows.check,
+    "backlog": backlog.check,
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
     "roles": upgrades.check_roles,
     "activation": activation.check,
@@ -59,7 +61,7 @@ def applies(check: str, release: Tree) -> bool:
         return release.name == RELEASES[0]
     if check == "rust-api":
         return release.name == RELEASES[-1]
-    return check != "workflows" or release.is_since(workflows.SINCE)
+    return check not in ("workflows", "backlog") or release.is_since(workflows.SINCE)
 
 
 def passes(name: str, old: Tree, new: Tree, server: Database) -> bool:

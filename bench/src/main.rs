@@ -121,7 +121,7 @@ enum Scenario {
     Page,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
-    /// A few single jobs a second, and an idle worker, against their targets.
+    /// A few single jobs a second, their history, an idle worker and a paused queue, against their targets.
     Everyday,
     /// Batches, tracked jobs, steps and signals, beside plain jobs.
     Workflows,

@@ -46,8 +46,8 @@ const FLOW_EVERY: Duration = Duration::from_millis(100);
 /// Segments of history, and the least rows of one.
 const SEGMENTS: u64 = 12;
 const SEGMENT_MIN: u64 = 100_000;
-const HISTORY: &str = include_str!("../../sql/plain/history.sql");
-const COUNT: &str = include_str!("../../sql/plain/count.sql");
+pub(super) const HISTORY: &str = include_str!("../../sql/plain/history.sql");
+pub(super) const COUNT: &str = include_str!("../../sql/plain/count.sql");
 /// Application name of the session that counts.
 const COUNTING: &str = "counting";
 

@@ -1,5 +1,8 @@
 //! An ordinary day: a few jobs a second arrive one by one, or none at all.
 
+mod day;
+mod paused;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -17,7 +20,7 @@ use crate::target::{Metric, Target};
 pub(crate) const SCENARIO: &str = "everyday";
 pub(crate) const NOTE: &str = "single jobs arrive at random, and a call runs from a job's enqueue time to the start of its \
     handler. Transactions include the start of the producer and the worker. With unique keys, a call is one enqueue. The idle \
-    worker's units are seconds.";
+    worker's units are seconds, and a history's units are reads.";
 
 const TRANSACTIONS: &str = "transactions per job";
 const TRAFFIC: &str = "kB a minute";
@@ -43,7 +46,8 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
             bench.take(sample);
         }
     }
-    Ok(())
+    day::run(bench).await?;
+    paused::run(bench).await
 }
 
 async fn single_jobs(bench: &Bench, name: &str, system: System<'_>) -> Result<Sample> {

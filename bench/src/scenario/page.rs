@@ -142,7 +142,7 @@ async fn write_history(ours: &Ours, jobs: u64, retryable: u64) -> Result<()> {
 }
 
 /// Serves a new router until `tasks` is dropped.
-async fn serve(
+pub(super) async fn serve(
     client: &Client,
     may_write: bool,
     tasks: &mut JoinSet<std::io::Result<()>>,
@@ -155,7 +155,11 @@ async fn serve(
 }
 
 /// Asks for a page. Gives the times until its answer began and ended.
-async fn get(site: SocketAddr, path: &str, accept: &str) -> Result<(Duration, Duration)> {
+pub(super) async fn get(
+    site: SocketAddr,
+    path: &str,
+    accept: &str,
+) -> Result<(Duration, Duration)> {
     let begun = Instant::now();
     let mut stream = TcpStream::connect(site).await?;
     let head = format!("host: {site}\r\naccept: {accept}\r\nconnection: close");
