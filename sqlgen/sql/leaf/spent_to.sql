@@ -1,4 +1,4 @@
--- The position up to which the lane l.lane_id is spent for good, by the newest evidence of each slot: see leaf/unclaimed.sql.
+-- The position up to which the lane l.lane_id is permanently spent, by the newest evidence of each slot: see leaf/unclaimed.sql.
 (select coalesce(max(e.spent_to), 0)
    from {schema}.queue_ring_slots s
   cross join lateral (select e.spent_to
