@@ -241,7 +241,9 @@ total as materialized (
 ),
 parts as materialized (
   select p.*, b.low, b.settled, b.instant, b.ends_at,
-         case when t.bounded then least(t.last_seq, b.settled) else b.settled end as spent_to,
+         greatest(case when t.bounded then least(t.last_seq, b.settled) else b.settled end,
+                  case when b.low = 0 and $9::int is null
+                       then (select lower(int8multirange(int8range(1, null)) - positions) - 1 from spent) end) as spent_to,
          (select current_slot from %2$s.claim_ring_state) as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
     from (
       select ready_slot, ready_generation, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,

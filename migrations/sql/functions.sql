@@ -628,6 +628,44 @@ begin
 end
 {quote};
 
+-- Stores a job that is due now if job_keys has no row for its key, and returns its id. Otherwise it returns NULL, and lock_keys must
+-- decide. The id is allocated first, so that the key is written once; that takes the owner's privileges. It inherits the planner
+-- settings of enqueue_unique.
+create or replace function {schema}.store_with_new_key(
+  lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, key bytea, until text, period bigint, wait_ms bigint
+) returns bigint
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  -- Only the wait for the key is limited to wait_ms.
+  caller_timeout constant text := current_setting('lock_timeout');
+  unused         text := set_config('lock_timeout', wait_ms::text, true);
+  states         constant int := array_position(array['started', 'turn', 'done'], until);
+  job            bigint;
+begin
+  insert /* waits for another transaction that enqueues the same unique key or token */
+    into {schema}.job_keys as k (key, job_id, lane_id, until, free_at)
+  -- As in the default of lane_seq, the transaction gets its id before the position.
+  select key, case when pg_current_xact_id() is not null then nextval({position_seq}) end, lane, until,
+         case until when 'time' then {schema}.end_of_period(period) end
+   where not exists (select from {schema}.job_keys o where o.key = key)
+      on conflict do nothing
+  returning k.job_id into job;
+  unused := set_config('lock_timeout', caller_timeout, true);
+  if found then
+    -- As in store_jobs, a deleted lane fails the insert.
+    insert into {schema}.ready_entries
+           (ready_slot, ready_generation, lane_id, lane_seq, kind, args, max_attempts, payload, unique_key, unique_states)
+    select s.current_slot, s.generation, lane, job, kind, args, max_attempts, payload, case when states is not null then key end, states
+      from (select) as one
+      left join {schema}.queue_ring_state s on exists (select from {schema}.queue_lanes l where l.lane_id = lane);
+  end if;
+  return job;
+end
+{quote};
+
 -- The library's enqueue with unique keys or a token: see EnqueueUnique.sql. It is one statement so that its locks cover all of its
 -- work, even outside a transaction block. It joins no arrays, because a cached plan cannot know their sizes.
 create or replace function {schema}.enqueue_unique(
@@ -650,6 +688,17 @@ begin
   end if;
   -- One keyed job is the usual case, and needs none of the work on arrays below.
   if token is null and cardinality(keys) = 1 and keys[1] is not null then
+    -- A role that an older program granted may lack the privilege.
+    if run_at[1] is null and has_function_privilege(
+         quote_ident({schema_name}) || '.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)', 'execute') then
+      job := {schema}.store_with_new_key(lanes[1], kinds[1], args[1], max_attempts[1], payloads[1], keys[1], until[1], periods[1], wait_ms);
+      if job is not null then
+        jobs := array[job];
+        is_new := '{true}';
+        xid := pg_current_xact_id();
+        return;
+      end if;
+    end if;
     select t.job_id into job from {schema}.lock_keys(keys, wait_ms, shares) as t;
     is_new := array[job is null];
     jobs := array[job];

@@ -16,6 +16,7 @@ grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.a
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean),
+  {schema}.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint),
   {schema}.await_producers(bytea, bigint, bigint), {schema}.history_id(boolean),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),

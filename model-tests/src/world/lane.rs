@@ -1,5 +1,6 @@
 //! Queues, lanes, enqueues, and claims.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -333,6 +334,21 @@ impl World {
         Ok(Reply::Polled(Polled { seen: view.snapshot, holding, paused }))
     }
 
+    /// How far the evidence that a claim without a low bound reads covers the lane without a gap.
+    fn known_floor(&self, view: &View, lane: LaneId) -> LaneSeq {
+        /// The newest rows, whose `spent_to` tells the claim which others to skip.
+        const NEWEST: usize = 8;
+        let last_seq = |e: &Evidence| e.ranges.iter().last().map_or(0, |(_, to)| to - 1);
+        let mut rows: Vec<_> = self.tables.evidence.seen(view).filter(|e| e.lane == lane).collect();
+        rows.sort_by_key(|e| Reverse(last_seq(e)));
+        let start = rows.iter().take(NEWEST).map(|e| e.spent_to.0).fold(0, i64::max);
+        rows.retain(|e| last_seq(e) > start);
+        let floor = rows.iter().map(|e| e.spent_to.0).fold(start, i64::max);
+        let ranges = rows.iter().flat_map(|e| e.ranges.iter());
+        let spent = Ranges::of(ranges.chain([(0, floor.saturating_add(1))]));
+        LaneSeq(spent.iter().next().map_or(floor, |(_, to)| to - 1))
+    }
+
     /// The rows that a claim takes, and whether a bound may have left others.
     fn within(&self, mut rows: Vec<&Ready>, (limit, bytes_max): (u16, i64)) -> (Vec<Ready>, bool) {
         if self.mutation == Mutation::YoungestFirst {
@@ -400,6 +416,9 @@ impl World {
             (Some(last), _) => last.min(settled),
             (None, _) => settled,
         };
+        let is_new_window = low == LaneSeq(0) && only.is_none();
+        let spent_to =
+            if is_new_window { spent_to.max(self.known_floor(&view, lane)) } else { spent_to };
         let (claimed_at, deadline_at) = (self.now, deadline.map(|span| self.now.after(span)));
         let mut receipts = BTreeMap::new();
         for (at, group) in groups {

@@ -61,7 +61,11 @@ total as materialized (
 ),
 parts as materialized (
   select p.*, b.low, b.settled, b.instant, b.ends_at,
-         case when t.bounded then least(t.last_seq, b.settled) else b.settled end as spent_to,
+         greatest(case when t.bounded then least(t.last_seq, b.settled) else b.settled end,
+                  -- A new window has nothing settled, so it repeats how far the evidence covers the lane without a gap. Positions
+                  -- below a low bound don't count: an open producer may still commit them.
+                  case when b.low = 0 and $9::int is null
+                       then (select lower(int8multirange(int8range(1, null)) - positions) - 1 from spent) end) as spent_to,
          (select current_slot from {schema}.claim_ring_state) as claim_slot, nextval({receipt_seq}) as batch_id
     from (
       select ready_slot, ready_generation, {claim_batch}

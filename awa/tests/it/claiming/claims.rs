@@ -14,7 +14,7 @@ use awa::engine::{Gate, Ring, Slot, Span, Window, limits};
 use awa::{CancelOutcome, Job, JobId, Maintenance};
 
 use crate::common::stepwise::Stepwise;
-use crate::common::{Bench, Staged, job};
+use crate::common::{Bench, Staged, connect_to, job};
 
 /// The lock timeout of a prune that is to wait for the test.
 const PATIENT_MS: NonZeroU32 = NonZeroU32::new(600_000).unwrap();
@@ -49,6 +49,35 @@ async fn a_claim_rolled_back_never_was() {
     assert_eq!((counts.available, counts.running), (3, 2));
     let again = bench.client.run(claim_of(&bench, window, 10).await).await.unwrap().unwrap();
     assert_eq!(ids(&again), jobs[2..]);
+}
+
+/// Claimers that each claim once, as short-lived workers do, pass on how far the lane is spent. An open producer stops the bound.
+#[tokio::test]
+async fn first_claims_pass_on_the_spent_bound() {
+    let bench = Bench::new().await;
+    let newest =
+        "select spent_to from S.ready_claim_attempt_batches order by last_seq desc limit 1";
+    // Leaves a gap that only a settled claim can cover.
+    bench.execute("select nextval('S.position_seq')").await;
+    let mut window = Window::default();
+    for _ in 0..3 {
+        bench.enqueue(1).await;
+        window = bench.claim_from(window, 10).await.1;
+    }
+    let bound = bench.number(newest).await;
+    assert!(bound > 1);
+
+    let mut connection = connect_to(&bench).await;
+    let producer = connection.transaction().await.unwrap();
+    let open = bench.client.ring(Ring::Queue).await.unwrap().current;
+    let late = bench.append_late(&producer, open).await;
+    for _ in 0..12 {
+        bench.enqueue(1).await;
+        assert_eq!(bench.claim(10).await.len(), 1);
+        assert!((bound..late.0).contains(&bench.number(newest).await));
+    }
+    producer.commit().await.unwrap();
+    assert_eq!(bench.claim(10).await[0].receipt.job, late);
 }
 
 /// H05: the claimer's backend is killed between the claim and its COMMIT.

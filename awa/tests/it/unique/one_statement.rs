@@ -1,9 +1,9 @@
 //! An enqueue with unique keys or a token is one statement, and uses no subtransaction.
 
-use awa::{EnqueueOutcome, Job, Until};
+use awa::{Access, EnqueueOutcome, Job, Until};
 use futures_util::future::join_all;
 
-use crate::common::{Bench, connect_to, job};
+use crate::common::{Bench, as_role, connect_to, grant, job, make_role};
 
 fn keyed(number: i64) -> Job {
     job(number).key(&number.to_string())
@@ -72,6 +72,42 @@ async fn a_transaction_keeps_its_settings_and_writes_under_its_own_id() {
                 where case key when 'free' then xmax else xmin end = pg_current_xact_id()::xid";
     let own: i64 = transaction.query_one(&bench.spelled(own), &[]).await.unwrap().get(0);
     assert_eq!(own, 7);
+}
+
+/// Both paths store the same rows in each mode, and leave the caller's lock timeout alone.
+#[tokio::test]
+async fn a_new_key_is_written_once_if_the_role_has_the_privilege() {
+    const ROLE: &str = "new_key_producer";
+    let bench = Bench::new().await;
+    make_role(&bench.sql, ROLE).await;
+    grant(&bench.sql, &bench.schema, ROLE, Access::Producer).await;
+    let period = Until::For(std::time::Duration::from_secs(50 * 365 * 86_400));
+    let modes =
+        [Until::Started, Until::InTurn, Until::Replaced, Until::Done, period, Until::Forever];
+    let mut stored = Vec::new();
+    for (updates, first) in [(0, 0), (6, 10)] {
+        let mut connection = awa::connect(as_role(&bench.url, ROLE)).await.unwrap();
+        let transaction = connection.transaction().await.unwrap();
+        transaction.batch_execute("set local lock_timeout = '77s'").await.unwrap();
+        let mut ids = Vec::new();
+        for (until, number) in modes.into_iter().zip(first..) {
+            let enqueue = bench.client.enqueue(keyed(number).unique(until));
+            ids.push(enqueue.tx(&transaction).await.unwrap().0);
+        }
+        let state = "select current_setting('lock_timeout'), pg_stat_get_xact_tuples_updated('S.job_keys'::regclass)";
+        let state = transaction.query_one(&bench.spelled(state), &[]).await.unwrap();
+        assert_eq!((state.get::<_, &str>(0), state.get::<_, i64>(1)), ("77s", updates));
+        transaction.commit().await.unwrap();
+
+        let rows = "select array_agg((k.lane_id, k.until, k.free_at, r.unique_key = k.key, r.unique_states)::text order by job_id)
+                      from S.job_keys k join S.ready_entries r using (job_id) where job_id = any ($1)";
+        let rows = bench.sql.query_one(&bench.spelled(rows), &[&ids]).await.unwrap();
+        stored.push(rows.get::<_, Vec<String>>(0));
+        // The grants of v053 don't name this function.
+        bench.execute(&format!("revoke all on function S.store_with_new_key from {ROLE}")).await;
+    }
+    assert_eq!(stored[0].len(), modes.len());
+    assert_eq!(stored[0], stored[1]);
 }
 
 /// The winner has locked a free key and not yet written it, so both losers reach the lock.
