@@ -4,6 +4,7 @@ pub(crate) mod layer;
 pub(crate) mod observer;
 pub(crate) mod states;
 pub(crate) mod typed;
+pub(crate) mod workflow;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -16,7 +16,7 @@ use self::digest::key_digest;
 use self::time::instant;
 use crate::payload::{DEADLINE, METADATA, TAGS, TRACE_PARENT, Turn, object};
 
-mod args;
+pub(crate) mod args;
 pub(crate) mod digest;
 pub(crate) mod held;
 pub(crate) mod links;

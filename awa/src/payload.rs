@@ -27,7 +27,7 @@ const TRACKED: &str = "tracked";
 const TURN: &str = "turn";
 
 /// The members that a successor inherits. The others describe one job and its attempts.
-const INHERITED: [&str; 6] = [BARRIER, DEADLINE, METADATA, TAGS, TRACE_PARENT, TURN];
+const INHERITED: [&str; 7] = [BARRIER, DEADLINE, METADATA, TAGS, TRACE_PARENT, TRACKED, TURN];
 
 /// A typed view of [`JobRow::payload`](crate::JobRow::payload) or
 /// [`Attempt::payload`](crate::Attempt::payload).
@@ -200,6 +200,15 @@ impl<'a> Payload<'a> {
         let byte = |at: usize| u8::from_str_radix(key.get(at..at + 2)?, 16).ok();
         let digest: Vec<u8> = (0..key.len()).step_by(2).map(byte).collect::<Option<_>>()?;
         Some(Turn { key: JobKey(digest.try_into().ok()?), until })
+    }
+
+    /// Whether enqueues of the job's key are dropped while it waits, so that each run must read their changes.
+    pub(crate) fn coalesces(&self) -> bool {
+        #[derive(Deserialize)]
+        struct Stored {
+            replaced: bool,
+        }
+        self.turn().is_some() && !self.get(TURN).is_some_and(|Stored { replaced }| replaced)
     }
 
     /// The number of jobs before this job in a chain of successors.

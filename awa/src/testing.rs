@@ -57,7 +57,7 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-use awa_driver::core::ask::{ListJobs, LoadJob};
+use awa_driver::core::ask::{ChangeDeferred, ListJobs, LoadJob, PromoteJob};
 use awa_driver::core::{Field, JobFilter, JobRow, JobState, Kind, ListFilter, UserError};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Executor};
@@ -69,7 +69,6 @@ use serde::de::DeserializeOwned;
 
 use crate::attempt::Attempt;
 use crate::client::Client;
-use crate::job::time::system_time;
 use crate::job::{Job, JobArgs};
 use crate::worker::Worker;
 
@@ -266,7 +265,15 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
             // A dependent job has no time of its own.
             for row in page.iter().filter(|row| row.run_at < awa_driver::core::limits::RUN_AT_MAX) {
                 let due = row.run_at.before(by.into());
-                client.reschedule(row.job, (due > now).then(|| system_time(due))).await?;
+                // Unlike `reschedule`, these also move suspended jobs, and leave their sleeps alone.
+                let job = row.job;
+                let moved = if due > now {
+                    client.run_settled(ChangeDeferred { job, run_at: Some(due), to: None }).await?
+                } else {
+                    client.run_settled(PromoteJob { job }).await?
+                };
+                client
+                    .wake(moved.into_iter().filter(|_| due <= now).map(|(_, lane)| lane).collect());
             }
             after = page.last().map(|row| row.job);
             if page.len() < usize::from(PAGE) {

@@ -75,7 +75,7 @@ pub enum UserError {
     NotAHandle,
     /// No tracked job or batch has this handle. It may have expired, or been lost in a failover.
     UnknownHandle { handle: Handle },
-    /// The unique key is held by this job, which is not tracked.
+    /// The unique key is held by this job, which is not tracked or whose outcome has expired.
     UntrackedHolder { job: JobId },
     /// The batch has finished or was cancelled, so it accepts no more members.
     BatchFinished,
@@ -103,6 +103,8 @@ pub enum UserError {
     UnknownStep { job: JobId, name: String },
     /// The job that holds the unique key does not wait for all the given parents, and one of those has not succeeded.
     HolderLacksParent { job: JobId },
+    /// This live job holds the signal's address.
+    AddressHeld { job: JobId },
 }
 
 texts! {
@@ -210,6 +212,8 @@ texts! {
         HeartbeatTimeout = "the heartbeat timeout",
         Installation = "installation",
         Installations = "the list of installations",
+        /// The address of a signal.
+        Address = "address",
     }
 }
 
@@ -306,7 +310,10 @@ impl fmt::Display for UserError {
                 write!(f, "no {} {} has this handle: it may have expired", handle.kind(), handle.id())
             }
             Self::UntrackedHolder { job } => {
-                write!(f, "job {job} holds the unique key and is not tracked: track every job with this key")
+                write!(f, "job {job} holds the unique key, and is not tracked or its outcome has expired: track every job with this key, and read its outcome within seven days")
+            }
+            Self::AddressHeld { job } => {
+                write!(f, "job {job} holds this address and has not finished: use another address, or a unique key")
             }
             Self::HolderLacksParent { job } => write!(
                 f,

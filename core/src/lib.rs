@@ -91,4 +91,4 @@ pub use time::*;
 pub use times::*;
 pub use visibility::*;
 pub use worker::*;
-pub use workflow::promise;
+pub use workflow::{graph, promise};

@@ -126,7 +126,7 @@ pub const EXPRESSION_BYTES_MAX: usize = 1_000;
 /// excluded from an activated installation.
 pub const PROTOCOL: i16 = 1;
 /// The newest schema version that this build knows. It identifies the release.
-pub const SCHEMA_VERSION: u32 = 55;
+pub const SCHEMA_VERSION: u32 = 56;
 
 /// Bytes of JSON in a result, a signal or a step's value.
 pub const PROMISE_BYTES_MAX: usize = 64 << 10;
@@ -134,6 +134,8 @@ pub const PROMISE_BYTES_MAX: usize = 64 << 10;
 pub const JOURNAL_ENTRIES_MAX: usize = 1_000;
 /// Parents of one dependent job.
 pub const PARENTS_MAX: usize = 1_000;
+/// The grace period of a running child whose parent was cancelled.
+pub const CHILD_GRACE: Span = Span::from_secs(10);
 /// How long promises outlast their job.
 pub const PROMISES_KEPT_FOR: Span = Span::from_secs(7 * 86_400);
 /// When the sweep first reviews a registration.

@@ -51,6 +51,7 @@ pub use crate::ring::summarize::*;
 pub use crate::ring::yield_to_backups::*;
 pub use crate::schedule::fire::*;
 pub use crate::schedule::fire_alone::*;
+pub use crate::workflow::downstream::*;
 pub use crate::workflow::operations::*;
 pub use crate::workflow::rewind::*;
 pub use lead::*;

@@ -331,6 +331,8 @@ replies! {
     WorkerSchemasRead(workers: Vec<crate::WorkerSchema>);
     /// The number of a slot's rows of evidence.
     EvidenceCounted { rows: i64 };
+    /// Needs, by owner and target.
+    NeedsRead(needs: Vec<crate::graph::Need>);
 }
 
 /// The result of a poll.

@@ -722,6 +722,35 @@ steps! {
 
     // --- Repairing workflows ---
     /// Forget the job's promises from the first of those named that was settled, and all that are unsettled. A signal keeps
-    /// its token. Only for a job that this transaction has retried.
+    /// its token, and the children of forgotten steps are detached. Only for a job that this transaction has retried.
     ForgetSteps { job: JobId, from: Vec<String> } -> Executed [waits]: "forget steps of job {job}, from one of {}", from.len();
+    /// Find the first parent of each job that failed or was cancelled, unless an older program has retried it.
+    FindFailedNeeds { jobs: Vec<JobId> } -> NeedsFound [reads]: "find the failed parents of {} jobs", jobs.len();
+    /// Cancel each deferred job that still has its run lease, unless the given parent has been retried.
+    CancelDependants { jobs: Vec<(JobId, RunLease, JobId)> } -> Moved [waits]: "cancel {} dependants", jobs.len();
+    /// Write a new cancelled row for each of these jobs that its parents stopped and a prune has dropped.
+    RestoreDependants { jobs: Vec<JobId> } -> Moved [waits]: "restore the pruned dependants among {} jobs", jobs.len();
+    /// Read up to `limit` of the needs that these jobs and batches have, or that others have `on_them`.
+    ReadNeeds { jobs: Vec<JobId>, on_them: bool, limit: i64 } -> NeedsRead [reads]:
+        "read the needs {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
+    /// Make the sleeps that these scheduled jobs are due for end at another time; `None` for now.
+    MoveSleeps { jobs: Vec<JobId>, to: Option<Instant> } -> Executed [waits]: "move the sleeps of {} jobs", jobs.len();
+
+    // --- Children, attempts per step and addresses ---
+    /// Record that a job's stored step has spawned a job or batch. A need that the job already has stays as it is.
+    AdoptChild { parent: JobId, step: String, child: JobId, bond: crate::graph::Bond } -> Executed [waits]:
+        "record that the step {step:?} of job {parent} has spawned job {child}, {bond}";
+    /// Set how many attempts distinct jobs have used. Only for jobs whose attempts this transaction has closed.
+    SetAttempts { jobs: Vec<(JobId, crate::Attempt)> } -> Executed: "set the attempt counts of {} jobs", jobs.len();
+    /// Give an address to an unsettled signal, and settle it with a value that was sent early. Returns the live job that
+    /// holds the address instead. Under the attempt's lock. Waits only a moment for an uncommitted signal.
+    HoldAddress { job: JobId, signal: String, address: String } -> JobsFound [waits]:
+        "give an address to the signal {signal:?} of job {job}";
+    /// Settle the signal that holds an address, or else keep the value for it. Waits for another sender or a timeout.
+    SignalAddress { address: String, value: String } -> SignalSent [any_snapshot, waits]: "signal the address {address:?}";
+    /// Give a handle to a job that this transaction has enqueued with the mark of a tracked job.
+    RegisterJob { job: JobId } -> Executed: "register job {job}";
+    /// Store new steps of open attempts, skipping those whose locks are taken or whose receipts were carried. Returns the steps
+    /// that it stored. Only for jobs that are registered.
+    WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead: "write {} steps", steps.len();
 }

@@ -1,5 +1,7 @@
 //! Results, signals, steps, dependencies and batches (docs/internals/promises.md).
 
+pub(crate) mod downstream;
+pub mod graph;
 pub(crate) mod operations;
 pub mod promise;
 pub(crate) mod rewind;

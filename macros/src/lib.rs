@@ -3,7 +3,7 @@
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{format_ident, quote, quote_spanned};
 use syn::parse::ParseStream;
-use syn::{Data, DeriveInput, Error, Ident, Index, LitStr, Result, Token, parse_macro_input};
+use syn::{Data, DeriveInput, Error, Ident, Index, LitStr, Result, Token, Type, parse_macro_input};
 
 /// Derives `JobArgs`: `#[derive(awa::JobArgs)] #[job(kind = "..", ..)]`. The `JobArgs` trait
 /// documents the attributes.
@@ -21,12 +21,13 @@ struct Settings {
     key: Option<LitStr>,
     deadline: Option<TokenStream>,
     backoff: Option<TokenStream>,
+    output: Option<Type>,
     /// Settings that are passed to the method of `Job` with their name.
     others: Vec<(Ident, TokenStream)>,
 }
 
 fn expand(input: &DeriveInput) -> Result<TokenStream> {
-    let Settings { kind, aliases, key, deadline, backoff, others } = Settings::read(input)?;
+    let Settings { kind, aliases, key, deadline, backoff, output, others } = Settings::read(input)?;
     let name = &input.ident;
     let Some(kind) = kind else {
         let example = format!("give the jobs a kind: #[job(kind = \"{}\")]", snake_case(name));
@@ -49,6 +50,7 @@ fn expand(input: &DeriveInput) -> Result<TokenStream> {
             }
         }
     });
+    let output = output.map_or_else(|| quote!(()), |output| quote!(#output));
     let (generics, of_type, bounds) = input.generics.split_for_impl();
     Ok(quote! {
         #[automatically_derived]
@@ -62,6 +64,11 @@ fn expand(input: &DeriveInput) -> Result<TokenStream> {
 
             #deadline
             #backoff
+        }
+
+        #[automatically_derived]
+        impl #generics ::awa::workflow::JobOutput for #name #of_type #bounds {
+            type Output = #output;
         }
     })
 }
@@ -82,6 +89,7 @@ impl Settings {
                     "key" => once(&mut settings.key, &name, value.parse()?),
                     "deadline" => once(&mut settings.deadline, &name, expression(value)?),
                     "backoff" => once(&mut settings.backoff, &name, expression(value)?),
+                    "output" => once(&mut settings.output, &name, value.parse()?),
                     _ => {
                         settings.others.push((name, expression(value)?));
                         Ok(())

@@ -26,7 +26,8 @@ select m.version
                (52, 'queue_limits', null),
                (53, 'activity_samples', null),
                (54, 'notification_settings', null),
-               (55, 'completion_summaries', null)) as m (version, relation, part)
+               (55, 'completion_summaries', null),
+               (56, 'needs', 'child')) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

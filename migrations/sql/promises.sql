@@ -34,7 +34,8 @@ begin
 end
 {quote};
 
--- Finds the promise that a handle or a token names. All NULL if there is none. `address` is that of probe_promise.
+-- Finds the promise that a handle or a token names. All NULL if there is none. `address` is that of probe_promise. A job that
+-- is being retried has its earlier outcome.
 create or replace function {schema}.find_promise(
   handle text, out job_id bigint, out name text, out kind text, out secret uuid, out outcome text, out value jsonb,
   out deadline timestamptz, out address tid
@@ -53,7 +54,8 @@ begin
     select p.* into promise from {schema}.promises p where p.ctid = probed;
   end if;
   if promise.job_id = part[2]::bigint and promise.kind = part[1] and promise.secret = part[3]::uuid then
-    select promise.job_id, promise.name, promise.kind, promise.secret, promise.outcome, promise.value, promise.deadline, probed
+    select promise.job_id, promise.name, promise.kind, promise.secret, coalesce(promise.outcome, promise.earlier_outcome),
+           promise.value, promise.deadline, probed
       into job_id, name, kind, secret, outcome, value, deadline, address;
   end if;
 end
@@ -86,15 +88,20 @@ end
 {quote};
 
 -- Stores the outcomes of distinct jobs or batches, registering those that are not. A success is final; any other outcome
--- yields to that of a later attempt. A failure also enqueues the job's hook, whose watch gets it promoted at once.
+-- yields to that of a later attempt. A failure also enqueues the job's hook, whose watch gets it promoted at once. A
+-- cancellation also cancels the job's attached children. A strict batch is judged here, so that older workers do it too.
 create or replace function {schema}.settle_jobs(jobs bigint[], leases bigint[], outcomes text[], results jsonb[]) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
 as {quote}
 declare
-  tracked bigint[];
-  failed  bigint[];
-  parent  bigint;
+  tracked   bigint[];
+  failed    bigint[];
+  cancelled bigint[];
+  batches   bigint[];
+  repaired  bigint[];
+  parent    bigint;
+  members   record;
 begin
   with settled as (
     insert into {schema}.promises as p (job_id, name, kind, run_lease, outcome, value, settled_at, check_at)
@@ -103,15 +110,66 @@ begin
       from unnest(jobs, leases, outcomes, results) as s (job, lease, outcome, value)
      order by s.job
         on conflict (job_id, name) do update
-       set run_lease = excluded.run_lease, outcome = excluded.outcome, value = excluded.value, settled_at = excluded.settled_at
+       set run_lease = excluded.run_lease, outcome = excluded.outcome, value = excluded.value, settled_at = excluded.settled_at,
+           earlier_outcome = null
      where p.outcome is null or p.outcome <> 'completed' and p.run_lease < excluded.run_lease
-    returning p.job_id, p.outcome, p.secret
+    returning p.job_id, p.outcome, p.secret, p.is_strict, p.run_lease
   )
-  select array_agg(s.job_id), array_agg(s.job_id) filter (where s.outcome <> 'completed') into tracked, failed
-    from settled s
-   where s.secret is not null;
+  select array_agg(s.job_id) filter (where s.secret is not null),
+         array_agg(s.job_id) filter (where s.secret is not null and s.outcome <> 'completed'),
+         array_agg(s.job_id) filter (where s.outcome = 'cancelled'),
+         array_agg(s.job_id) filter (where s.is_strict and s.outcome = 'completed'),
+         array_agg(s.job_id) filter (where s.secret is not null and s.outcome = 'completed' and s.run_lease > 1)
+    into tracked, failed, cancelled, batches, repaired
+    from settled s;
   if tracked is not null then
     insert into {schema}.wake_ups values (tracked);
+  end if;
+  foreach parent in array coalesce(batches, '{}') loop
+    select count(*) as total, count(*) filter (where p.outcome is distinct from 'completed') as failed into members
+      from {schema}.needs n
+     cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
+     where n.job_id = parent;
+    if members.failed > 0 then
+      update {schema}.promises p
+         set outcome = 'failed', value = to_jsonb(format('%s of its %s members did not succeed', members.failed, members.total))
+       where p.job_id = parent and p.name = '';
+    else
+      -- Its members were retried, so the dependants that its failure cancelled can run.
+      insert into {schema}.requests (verb, job_id)
+      select 'retry', n.job_id from {schema}.needs n
+       where n.on_job = parent and n.gates
+         and (select p.body is not null from {schema}.promises p where p.job_id = n.job_id and p.name = '')
+       order by n.job_id;
+    end if;
+  end loop;
+  -- An older program's retry has not reopened the strict batch of its job.
+  if repaired is not null then
+    batches := array(select n.job_id from {schema}.needs n
+                      where n.on_job = any (repaired) and n.gates
+                        and (select b.is_strict and b.outcome = 'failed' from {schema}.promises b where b.job_id = n.job_id and b.name = ''));
+    if batches <> '{}' then
+      perform {schema}.reopen_jobs(batches);
+    end if;
+  end if;
+  if cancelled is not null then
+    -- Waits for members that are being added. track_jobs rejects later ones.
+    perform from {schema}.promises b
+     where b.job_id = any (array(select n.on_job from {schema}.needs n where n.job_id = any (cancelled) and n.child = 'attached'))
+       and b.name = '' and b.kind = 'batch'
+     order by b.job_id
+       for no key update;
+    insert into {schema}.requests (verb, job_id, grace_us)
+    select 'cancel', c.job_id, {CHILD_GRACE_US}
+      from {schema}.needs n
+     cross join lateral (select n.on_job
+                          union all
+                         select m.on_job from {schema}.needs m
+                          where m.job_id = n.on_job
+                            and (select b.kind = 'batch' from {schema}.promises b where b.job_id = n.on_job and b.name = '')) as c (job_id)
+     where n.job_id = any (cancelled) and n.child = 'attached'
+       and (select p.kind = 'job' and p.outcome is null from {schema}.promises p where p.job_id = c.job_id and p.name = '')
+     order by c.job_id;
   end if;
   foreach parent in array coalesce(failed, '{}') loop
     with ended as materialized (
@@ -135,8 +193,8 @@ begin
 end
 {quote};
 
--- Settles a tracked job that failed or was cancelled, whichever program ended it. A carried row has the run lease that is
--- already stored, so a prune neither waits here nor writes anything.
+-- Settles a tracked job that failed or was cancelled, whichever program ended it, and a cancelled job that has steps. A carried
+-- row has the run lease that is already stored, so a prune neither waits here nor writes anything.
 create or replace function {schema}.settle_ended_job() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
@@ -149,6 +207,29 @@ begin
     perform {schema}.settle_jobs(array[new.job_id], array[new.run_lease], array[new.state::text],
                                  array[to_jsonb(new.payload #>> '{errors,-1,error}')]);
     perform set_config('awa.announcing', '', true);
+    -- Cancelled rows are never carried, so a dependant that its parents stopped keeps its body here. Workers of every release
+    -- give this error, and a parent may have been retried since they read its outcome.
+    if new.state = 'cancelled' and new.payload ->> 'tracked' = 'after' and (
+      new.args is null and new.payload #>> '{errors,-1,error}' like 'it depends on %'
+      or (select bool_and(p.outcome is not null) and bool_or(p.outcome <> 'completed')
+            from {schema}.needs n
+           cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
+           where n.job_id = new.job_id and n.gates)
+    ) then
+      if new.args is null then
+        select r.max_attempts, r.created_at, r.args, r.unique_key, r.unique_states
+          into new.max_attempts, new.created_at, new.args, new.unique_key, new.unique_states
+          from {schema}.ready_entries r
+         where r.ready_slot = new.ready_slot and r.ready_generation = new.ready_generation
+           and r.lane_id = new.lane_id and r.lane_seq = new.lane_seq;
+      end if;
+      update {schema}.promises p
+         set enqueued_at = new.created_at,
+             body = jsonb_build_object('lane_id', new.lane_id, 'max_attempts', new.max_attempts, 'kind', new.kind, 'args', new.args,
+                                       'payload', new.payload, 'unique_key', encode(new.unique_key, 'hex'),
+                                       'unique_states', new.unique_states)
+       where p.job_id = new.job_id and p.name = '' and new.args is not null;
+    end if;
   end if;
   return null;
 end
@@ -160,6 +241,15 @@ begin
                     and t.tgname = 'settle_ended_job') then
     create trigger settle_ended_job after insert on {schema}.done_entries for each row
       when (new.state operator(pg_catalog.<>) 'completed' and new.payload operator(pg_catalog.?) 'tracked')
+      execute function {schema}.settle_ended_job();
+  end if;
+  -- An untracked job can have children, but only if it has run.
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.done_entries', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'settle_cancelled_job') then
+    create trigger settle_cancelled_job after insert on {schema}.done_entries for each row
+      when (new.state operator(pg_catalog.=) 'cancelled' and new.run_lease operator(pg_catalog.>) 0
+            and (new.payload operator(pg_catalog.?) 'tracked') is not true)
       execute function {schema}.settle_ended_job();
   end if;
 end
@@ -218,6 +308,7 @@ declare
   never     constant timestamptz := '{RUN_AT_MAX}';
   check_at  constant timestamptz := statement_timestamp() + interval '{PROMISE_CHECKED_AFTER_US} microseconds';
   depends   constant boolean := cardinality(parents) > 0;
+  opens     constant boolean := batch in ('new', 'strict');
   needed    bigint[] := '{}';
   target    record;
   unique_job record;
@@ -229,7 +320,7 @@ declare
   secret    uuid;
   secrets   uuid[];
 begin
-  foreach handle in array parents || nullif(batch, 'new') loop
+  foreach handle in array parents || case when not opens then batch end loop
     continue when handle is null;
     target := {schema}.find_promise(handle);
     if not {schema}.lock_registration(case when target.name = '' then target.job_id end) then
@@ -239,9 +330,9 @@ begin
     needed := needed || target.job_id;
   end loop;
   perform {schema}.activate();
-  if batch = 'new' then
-    insert into {schema}.promises as p (job_id, name, kind, secret, check_at)
-    values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at)
+  if opens then
+    insert into {schema}.promises as p (job_id, name, kind, secret, check_at, is_strict)
+    values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at, nullif(batch = 'strict', false))
     returning p.job_id, p.secret into owner, secret;
     -- A batch begins by watching itself, which is always due.
     insert into {schema}.watches values (owner, null, owner, '');
@@ -250,7 +341,11 @@ begin
     -- Settling the batch conflicts with this lock.
     select p.job_id, p.secret into owner, secret from {schema}.promises p
      where p.job_id = target.job_id and p.name = '' and p.kind = 'batch' and p.outcome is null for share;
-    if not found then
+    if not found or exists (
+      select from {schema}.needs n
+       where n.on_job = owner and n.child = 'attached'
+         and (select p.outcome = 'cancelled' from {schema}.promises p where p.job_id = n.job_id and p.name = '')
+    ) then
       problem := 'finished';
       return;
     end if;
@@ -349,6 +444,7 @@ as {quote}
 declare
   allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline']
     || case when role in ('job', 'member') then array['run_at'] end
+    || case when role = 'follow-up' then array['on_success'] end
     || case when role = 'hook' then array['on_cancel'] when role <> 'scheduled job' then array['on_failure'] end;
   wrong text;
 begin
@@ -445,11 +541,11 @@ begin
       array(select m.job from jsonb_array_elements(members) with ordinality as m (job, place) order by m.place)
         || case when then_run is not null then array[then_run] end,
       array_fill('member'::text, array[jsonb_array_length(members)]) || case when then_run is not null then array['follow-up'] end,
-      '{}', 'new') as t;
+      '{}', case when (then_run ->> 'on_success')::boolean then 'strict' else 'new' end) as t;
 end
 {quote};
 comment on function {schema}.batch(jsonb, jsonb) is
-  'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished. Returns the handles of both.';
+  'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished or, if it has on_success, succeeded. Returns the handles of both.';
 
 -- Settles a signal: see SendSignal.sql.
 create or replace function {schema}.send_signal(token text, value jsonb) returns text
@@ -530,10 +626,10 @@ begin
   end if;
   perform {schema}.activate();
   select null::bigint as job_id, null::text as outcome, null::jsonb as value into target;
-  if awaited is not null then
-    select p.job_id, p.outcome, p.value into target
+  if write_promise.awaited is not null then
+    select p.job_id, p.outcome, case when p.outcome is not null then p.value end as value into target
       from {schema}.promises p
-     where p.job_id = (select f.job_id from {schema}.promise_of(awaited) as f where f.name = '') and p.name = '' for key share;
+     where p.job_id = (select f.job_id from {schema}.promise_of(write_promise.awaited) as f where f.name = '') and p.name = '' for key share;
     if not found then
       return 'unknown';
     end if;
@@ -549,10 +645,18 @@ begin
             case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
             case when write_promise.kind = 'step' then now end,
             case when write_promise.kind = 'job' then now + interval '{PROMISE_CHECKED_AFTER_US} microseconds' end);
+  elsif write_promise.kind = 'job' then
+    -- A run begins. It waits again for a job that was retried, unless the handler has acted on that job's failure.
+    delete from {schema}.promises w
+     where w.job_id = job and w.kind = 'wait' and w.outcome in ('failed', 'cancelled')
+       and not exists (select from {schema}.promises t
+                        where t.job_id = w.awaited and t.name = '' and (t.outcome, t.value) is not distinct from (w.outcome, w.value)
+                       offset 0)
+       and not exists (select from {schema}.promises s where s.job_id = job and s.kind = 'step' and s.settled_at > w.settled_at offset 0);
   end if;
   if wait_us is not null then
     update {schema}.promises p
-       set deadline = coalesce(p.deadline, until), value = target.value,
+       set deadline = coalesce(p.deadline, until), value = target.value, awaited = target.job_id,
            outcome = coalesce(target.outcome, case when coalesce(p.deadline, until) <= now then 'timed_out' end),
            settled_at = case when target.outcome is not null or coalesce(p.deadline, until) <= now then now end
      where p.job_id = job and p.name = write_promise.name and p.kind = write_promise.kind and p.outcome is null
@@ -578,7 +682,7 @@ begin
 end
 {quote};
 
--- A page of a batch's members, by id.
+-- A page of a batch's members, by id. A member that is being retried is pending, unless the batch has finished.
 create or replace function {schema}.read_members(batch text, after bigint, size bigint)
 returns table (job_id bigint, name text, kind text, secret uuid, outcome text, value jsonb, deadline timestamptz)
 language plpgsql volatile security definer
@@ -586,12 +690,13 @@ set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set
 as {quote}
 declare
   owner constant bigint := (select f.job_id from {schema}.promise_of(batch) as f where f.kind = 'batch');
+  is_over constant boolean := (select b.outcome is not null from {schema}.promises b where b.job_id = owner and b.name = '');
 begin
   return query
   select p.*
     from (select n.on_job from {schema}.needs n where n.job_id = owner and n.on_job > after order by n.on_job limit size) as n
    cross join lateral (select p.job_id, p.name::text collate "default", p.kind::text collate "default", p.secret,
-                              p.outcome::text collate "default", p.value, p.deadline
+                              coalesce(p.outcome, case when is_over then p.earlier_outcome end)::text collate "default", p.value, p.deadline
                          from {schema}.promises p
                         where p.job_id = n.on_job and p.name = ''
                        offset 0) as p
@@ -625,6 +730,7 @@ set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set
 as {quote}
 declare
   owner constant bigint := (select f.job_id from {schema}.promise_of(handle) as f where f.kind = 'batch');
+  is_over constant boolean := (select b.outcome is not null from {schema}.promises b where b.job_id = owner and b.name = '');
 begin
   if owner is null then
     raise exception 'no batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
@@ -633,7 +739,8 @@ begin
          count(*) filter (where p.outcome = 'failed'), count(*) filter (where p.outcome = 'cancelled')
     into pending, completed, failed, cancelled
     from {schema}.needs n
-   cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
+   cross join lateral (select coalesce(p.outcome, case when is_over then p.earlier_outcome end) as outcome
+                         from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
    where n.job_id = owner;
 end
 {quote};
@@ -655,7 +762,8 @@ begin
   elsif current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     raise exception 'cancelling a batch needs a read committed transaction' using errcode = '25001';
   end if;
-  perform {schema}.settle_jobs(array[owner], '{0}', '{cancelled}', array[null::jsonb]);
+  -- The higher run lease replaces a strict batch's failure, which a member's retry would undo.
+  perform {schema}.settle_jobs(array[owner], '{1}', '{cancelled}', array[null::jsonb]);
   if (select p.outcome from {schema}.promises p where p.job_id = owner and p.name = '') = 'completed' then
     return 0;
   end if;
@@ -675,3 +783,7 @@ end
 {quote};
 comment on function {schema}.cancel_batch(text, interval) is
   'Cancels a batch with its follow-up, and requests that its unfinished members are cancelled. Returns their number.';
+
+{retry_functions}
+
+{address_functions}

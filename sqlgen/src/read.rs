@@ -188,6 +188,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::JobsFound => Reply::JobsFound(each(rows, |row| Ok(JobId(row.get("job_id")?)))?),
         Kind::WatchesLocked => Reply::WatchesLocked(each(rows, promises::watch)?),
         Kind::NeedsFound => Reply::NeedsFound(each(rows, promises::need)?),
+        Kind::NeedsRead => Reply::NeedsRead(each(rows, promises::related)?),
         Kind::PromisesRead => promises::promises(rows)?,
         Kind::MembersCounted => Reply::MembersCounted(promises::progress(only(rows)?)?),
         Kind::DuePromisesLocked => promises::due(rows)?,

@@ -431,7 +431,36 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!(workflow, "ReadAwaited"), values![job.0])
         }
         Step::LockDuePromises { limit } => {
-            sql.plan_and_bind(sql!(workflow, "LockDuePromises"), values![*limit])
+            let values = values![*limit, awa_core::limits::PROMISES_KEPT_FOR.us()];
+            sql.plan_and_bind(sql!(workflow, "LockDuePromises"), values)
+        }
+        Step::FindFailedNeeds { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "FindFailedNeeds"), ids(jobs))
+        }
+        Step::CancelDependants { jobs } => promises::cancel_dependants(sql, jobs),
+        Step::RestoreDependants { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "RestoreDependants"), ids(jobs))
+        }
+        Step::ReadNeeds { jobs, on_them, limit } => {
+            sql.plan_and_bind(sql!(workflow, "ReadNeeds"), ids(jobs).one(*limit).one(*on_them))
+        }
+        Step::AdoptChild { parent, step, child, bond } => sql.plan_and_bind(
+            sql!(workflow, "AdoptChild"),
+            values![parent.0, child.0, bond.as_str(), step.as_str()],
+        ),
+        Step::MoveSleeps { jobs, to } => {
+            sql.plan_and_bind(sql!(workflow, "MoveSleeps"), ids(jobs).one(*to))
+        }
+        Step::WriteSteps { steps } => promises::write_steps(sql, steps),
+        Step::SetAttempts { jobs } => promises::set_attempts(sql, jobs),
+        Step::HoldAddress { job, signal, address } => sql
+            .bind(sql!(workflow, "HoldAddress"), values![job.0, signal.as_str(), address.as_str()]),
+        Step::SignalAddress { address, value } => {
+            sql.bind(sql!(workflow, "SignalAddress"), values![address.as_str(), Json(value)])
+        }
+        Step::RegisterJob { job } => {
+            let values = values![job.0, awa_core::limits::PROMISE_CHECKED_AFTER.us()];
+            sql.bind(sql!(workflow, "RegisterJob"), values)
         }
         Step::ExpirePromises { jobs } => {
             sql.plan_and_bind(sql!(workflow, "ExpirePromises"), ids(jobs))

@@ -13,6 +13,7 @@ use crate::handler::states::States;
 use crate::job::held::HeldJob;
 use crate::workflow::journal::Journal;
 use crate::workflow::wake_ups::WakeUps;
+use crate::workflow::writes::StepWrites;
 
 /// The parts of a worker that its attempts use.
 #[derive(Debug)]
@@ -21,13 +22,21 @@ pub(crate) struct WorkerContext {
     pub(crate) cancels: Cancels,
     pub(crate) progress: Arc<ProgressStore>,
     pub(crate) wake_ups: Arc<WakeUps>,
+    pub(crate) step_writes: Arc<StepWrites>,
     states: States,
 }
 
 impl WorkerContext {
     pub(crate) fn new(client: Client, cancels: Cancels, states: States) -> Arc<Self> {
         let progress = Arc::new(ProgressStore::new(client.clone(), cancels.worker()));
-        Arc::new(Self { client, cancels, progress, wake_ups: Arc::default(), states })
+        Arc::new(Self {
+            client,
+            cancels,
+            progress,
+            wake_ups: Arc::default(),
+            step_writes: Arc::default(),
+            states,
+        })
     }
 
     pub(crate) fn id(&self) -> WorkerId {

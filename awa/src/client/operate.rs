@@ -70,7 +70,8 @@ impl Client {
 
     /// Reschedules a `scheduled` or `retryable` job for `run_at` (see
     /// [`Job::run_at`](crate::Job::run_at)), or for now if `None`. Its attempts and errors are
-    /// unchanged.
+    /// unchanged. If the job is in a [durable sleep](crate::Attempt::sleep), that ends at the new time. A job that
+    /// waits for a signal or for other jobs is left alone.
     ///
     /// # Errors
     /// Fails if `run_at` is after the year 9999.

@@ -169,14 +169,11 @@ impl<Tx: Executor> Sender<'_, Tx> {
         Ok(done.jobs)
     }
 
-    pub(crate) async fn track(mut self, mut request: TrackRequest) -> Result<Tracked, Error> {
-        let mut names = None;
-        if let [Member { job, .. }] = request.members.as_slice()
-            && let Some((key, until)) = job.held_key()?
-        {
-            request.tracking.key = Some((key, until, self.key_wait_ms()));
-            names = Some(named(None, std::slice::from_ref(job)));
-        }
+    pub(crate) async fn track(mut self, request: TrackRequest) -> Result<Tracked, Error> {
+        let names = match request.members.as_slice() {
+            [Member { job, .. }] if job.is_keyed() => Some(named(None, std::slice::from_ref(job))),
+            _ => None,
+        };
         let (tracking, mut lanes) = (self.place_tracked(request).await?, Vec::new());
         let operation = |tracking| {
             lanes = woken_lanes(&tracking);
@@ -189,6 +186,9 @@ impl<Tx: Executor> Sender<'_, Tx> {
 
     pub(crate) async fn place_tracked(&mut self, request: TrackRequest) -> Result<Tracking, Error> {
         let TrackRequest { members, has_follow_up, mut tracking } = request;
+        if let [Member { job, .. }] = members.as_slice() {
+            tracking.key = job.held_key()?.map(|(key, until)| (key, until, self.key_wait_ms()));
+        }
         let due: Vec<_> = members.iter().map(|member| member.job.due).collect();
         for (Member { job, hook }, run_at) in members.into_iter().zip(self.run_times(&due).await?) {
             let job = self.place(job).await?;

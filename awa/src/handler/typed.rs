@@ -115,6 +115,6 @@ handler_of!(A B);
 handler_of!(A B C);
 
 /// The answer of a handler whose state is missing. `Worker::start` has checked that none is.
-fn lacks_state() -> Handled {
+pub(super) fn lacks_state() -> Handled {
     Box::pin(async { Err(Failure::unsupported("a state that the handler needs is missing")) })
 }

@@ -34,6 +34,7 @@ use super::Job;
 /// | `alias = "charge"` | a former kind whose jobs may still be queued; repeatable |
 /// | `key = "order-{order}"` | the unique key, with fields interpolated as in `format!` |
 /// | `deadline = Duration::from_secs(30)` | the time limit per attempt, which overrides [`Worker::deadline`](crate::Worker::deadline) even if longer |
+/// | `output = Invoice` | the type of the job's [result](JobOutput); `()` by default |
 /// | `backoff = \|failed\| Duration::from_secs(10) * failed` | the retry delay, given the number of failed attempts |
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not implement `JobArgs`",
@@ -66,6 +67,13 @@ pub trait JobArgs: Serialize + DeserializeOwned + Send + 'static {
     fn backoff(_failed: u32) -> Option<Duration> {
         None
     }
+}
+
+/// A job type with the type of its result, which a [workflow](crate::Worker::workflow) returns and a
+/// [child](crate::Attempt::spawn) delivers. Deriving [`JobArgs`] implements it, from `#[job(output = ..)]`.
+pub trait JobOutput: JobArgs {
+    /// The result.
+    type Output: Serialize + DeserializeOwned + Send + 'static;
 }
 
 impl<A: JobArgs> From<A> for Job {

@@ -31,7 +31,7 @@ impl Shared {
     /// Returns how much was done, and whether work is left. A failure does not stop promotion.
     async fn tend_promises(&self) -> (u64, bool) {
         let tended = async {
-            let (resumed, left) = wake_ups::serve(&self.client).await?;
+            let (resumed, left) = wake_ups::serve(&self.client, &mut Vec::new()).await?;
             let swept = self.client.run(SweepPromises::default()).await?;
             let has_reviews = swept.unwrap_or_else(|refusal| {
                 tracing::debug!(%refusal, "the sweep of promises is postponed");

@@ -13,7 +13,7 @@ use awa_driver::core::ops::{
 };
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    Field, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError, Window, WorkerId,
+    Field, JobId, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError, Window, WorkerId,
     WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
@@ -60,7 +60,15 @@ impl Worker {
         let ends = Ends { general: ends.clone(), others: ends };
         let runner = Arc::new(self.runner(context, ends, Holdings::new(client.heartbeats())));
         let mut jobs = Vec::new();
-        while let Some((queue, job)) = next(&client, (&runner.queues, &lanes), worker).await? {
+        loop {
+            let mut cancelled = Vec::new();
+            let next = next(&client, (&runner.queues, &lanes), worker, &mut cancelled).await?;
+            for dependant in cancelled {
+                let is_served =
+                    |row: &JobRow| runner.queues.iter().any(|q| q.as_str() == row.queue);
+                jobs.extend(client.load(dependant).await?.filter(is_served));
+            }
+            let Some((queue, job)) = next else { break };
             let id = job.receipt.job;
             let (_stop, stopping) = watch::channel(None);
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
@@ -139,19 +147,22 @@ impl Beats {
     }
 }
 
-/// Claims the next due job.
+/// Claims the next due job. Adds the dependants that are cancelled meanwhile to `cancelled`.
 async fn next(
     client: &Client,
     (queues, lanes): (&[QueueName], &[(QueueNo, Lane)]),
     worker: WorkerId,
+    cancelled: &mut Vec<JobId>,
 ) -> Result<Option<(QueueNo, HeldJob)>, Error> {
     loop {
         let promoted = client.run_settled(Promote::new(limits::MOVE_ROWS_MAX)?).await?;
         let run = RunRequests::new(RequestId(0), limits::REQUESTS_AT_ONCE)?;
-        let has_run = promoted.requests && !client.run_settled(run).await?.done.is_empty();
+        let has_run = promoted.requests && !client.run_settled(run.clone()).await?.done.is_empty();
+        // A strict batch that succeeds appends a request to retry its follow-up.
         let has_more = promoted.requests
             && (client.run_settled(SweepPromises::default()).await?
-                | (wake_ups::serve(client).await?.1 == Left::More));
+                | (wake_ups::serve(client, cancelled).await?.1 == Left::More)
+                | !client.run_settled(run).await?.done.is_empty());
         if !has_run && !has_more && (promoted.jobs.len() as i64) < limits::MOVE_ROWS_MAX {
             break;
         }

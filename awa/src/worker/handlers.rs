@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::handler::layer::Next;
 use crate::handler::observer::AttemptOutcome;
 use crate::handler::typed::Handler;
+use crate::handler::workflow::{Returning, WorkflowHandler};
 use crate::job::JobArgs;
 
 /// Handle jobs.
@@ -34,6 +35,33 @@ impl Worker {
         }
         let taken = self.handlers.typed(handler);
         self.noting(taken)
+    }
+
+    /// Like [`Worker::handler`], for a handler that is made of [steps](Attempt::step) and returns its job's
+    /// [result](crate::workflow::JobOutput).
+    ///
+    /// ```
+    /// # async fn charge(_: u64) -> std::io::Result<u64> { unimplemented!() }
+    /// #[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]
+    /// #[job(kind = "order", output = u64)]
+    /// struct Order { id: u64 }
+    ///
+    /// async fn order(attempt: awa::Attempt, order: Order) -> Result<u64, awa::Failure> {
+    ///     Ok(attempt.step("charge", || charge(order.id)).await?)
+    /// }
+    /// # fn register(worker: awa::Worker) -> awa::Worker {
+    /// worker.workflow(order)
+    /// # }
+    /// ```
+    ///
+    /// - A handler that [commits its own success](Attempt::begin) must call [`Attempt::set_result`] before that.
+    /// - **Attempts count per step.** An attempt that stores a new step counts as the first, for `max_attempts` and for the
+    ///   backoff, unless its worker dies.
+    /// - **No step begins once the attempt is [stopping](Attempt::stopping)**, except a
+    ///   [cleanup step](Attempt::cleanup_step). The call returns [`Failure::stopped`] instead.
+    #[must_use]
+    pub fn workflow<Form, H: WorkflowHandler<Form>>(self, handler: H) -> Self {
+        self.handler(Returning(handler))
     }
 
     /// Registers a shared value, such as a connection pool. Handlers access it through a

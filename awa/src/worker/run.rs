@@ -147,6 +147,7 @@ impl Runner {
             own_end: attempt.shared().own_end(),
             settlement: attempt.journal().settlement(receipt, is_tracked),
             is_tracked,
+            has_advanced: attempt.journal().has_advanced(),
             progress: attempt.end_progress(),
             unsupported_before: payload.deferrals(Deferral::Unsupported, receipt.run_lease),
             unsupported_limit: self.unsupported_limit,

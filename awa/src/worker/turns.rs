@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::admission::{Admission, admit_keyed, starts_with_successor};
-use awa_driver::core::ask::LocateJob;
+use awa_driver::core::ask::{LocateJob, ReadJournal};
 use awa_driver::core::attempt::{Deferral, Denial};
 use awa_driver::core::ops::{KeyedStart, StartKeyed};
-use awa_driver::core::{Kind, Location, NewJob, Refusal};
+use awa_driver::core::{Kind, Location, NewJob, Refusal, Until};
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
@@ -74,6 +74,14 @@ async fn start(
     {
         started = client.run(start(WAIT_MS)).await?;
     }
+    // Cancelling a job that has begun its steps would leave their effects half done.
+    if let Ok(KeyedStart::Replaced { .. }) = started
+        && has_steps(client, job).await?
+    {
+        return client
+            .run(StartKeyed::new(key, Until::InTurn, job.receipt, WAIT_MS).in_claim(claim))
+            .await;
+    }
     if started.is_ok() {
         return Ok(started);
     }
@@ -92,7 +100,9 @@ async fn start(
         max_attempts: job.max_attempts,
         payload: Some(payload.successor()),
     };
-    let started = client.run(start(FIRST_WAIT_MS).with_successor(successor)).await?;
+    let started = client
+        .run(start(FIRST_WAIT_MS).with_successor(successor).tracking(payload.is_tracked()))
+        .await?;
     if let Ok(KeyedStart::Run { successor: Some(successor) }) = started {
         tracing::info!(
             job = job.receipt.job.0,
@@ -102,4 +112,13 @@ async fn start(
         client.wake(vec![at.lane]);
     }
     Ok(started)
+}
+
+/// Whether an earlier attempt has used a step, a signal or a wait.
+async fn has_steps(client: &Client, job: &HeldJob) -> Result<bool, Error> {
+    if job.receipt.run_lease.0 <= 1 {
+        return Ok(false);
+    }
+    let (_, journal) = client.run_settled(ReadJournal { job: job.receipt.job, name: None }).await?;
+    Ok(journal.iter().any(|entry| !entry.name.is_empty()))
 }

@@ -17,6 +17,8 @@ pub(super) struct Failures {
     /// How often each step has failed in this run, replays included. A handler may call a step in a loop.
     counts: BTreeMap<String, u32>,
     unstored: Vec<Unstored>,
+    /// The last wait that returned another job's failure, until a step begins.
+    pub(super) failed_wait: Option<String>,
 }
 
 #[derive(Debug)]
@@ -56,6 +58,12 @@ impl Failures {
             entry,
         });
         Ok(())
+    }
+
+    /// Treats a race that a failure won as a failure: its winner is stored only if the handler goes on.
+    pub(super) fn add_winner(&mut self, call: &Call<'_>, entry: Entry) {
+        let (step, enclosing) = (entry.name.clone(), call.enclosing.clone());
+        self.unstored.push(Unstored { step, enclosing, entry });
     }
 
     /// Forgets the failures inside a step that has ended. A replay sees only the outcome of that step.

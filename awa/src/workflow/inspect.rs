@@ -1,8 +1,9 @@
 //! Shows operators what a job has recorded and what it waits for.
 
+use awa_driver::core::JobId;
 use awa_driver::core::promise::{BatchProgress, Handle, Promise};
 
-use super::JobResult;
+use super::{Descendant, JobResult};
 
 /// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`](crate::Client::workflow).
 ///
@@ -23,6 +24,10 @@ pub struct Workflow {
     pub dependants: Vec<Promise>,
     /// The batch that it is, belongs to or waits for.
     pub batch: Option<(Handle, BatchProgress)>,
+    /// The job that [spawned](crate::Attempt::spawn) it.
+    pub spawner: Option<JobId>,
+    /// The first [`Workflow::NEIGHBOURS_MAX`] jobs and batches that it has spawned. [`Client::tree`](crate::Client::tree) lists all.
+    pub children: Vec<Descendant>,
 }
 
 impl Workflow {

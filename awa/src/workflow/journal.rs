@@ -26,6 +26,10 @@ pub(super) struct State {
     /// The names that this run has used.
     pub(super) used: BTreeSet<String>,
     pub(super) result: Option<String>,
+    /// Whether the handler was registered with `Worker::workflow`.
+    pub(super) is_workflow: bool,
+    pub(super) has_new_step: bool,
+    pub(super) has_children: bool,
     pub(super) calls: Calls,
     pub(super) failures: Failures,
     #[cfg(feature = "testing")]
@@ -62,6 +66,16 @@ impl Journal {
     pub(crate) fn suspension(&self) -> Option<Suspension> {
         let (delay, watch) = self.lock().as_ref()?.suspension.clone()?;
         Some(Suspension { snooze: Failure::snooze(delay).into_handler_error(), watch })
+    }
+
+    /// Opts into the rules of `Worker::workflow`.
+    pub(crate) fn begin_workflow(&self) {
+        self.with(|state| state.is_workflow = true);
+    }
+
+    /// Whether the attempts of a workflow start over, because this one has stored a new step.
+    pub(crate) fn has_advanced(&self) -> bool {
+        self.lock().as_ref().is_some_and(|state| state.is_workflow && state.has_new_step)
     }
 
     /// Changes the number of waits in place, and returns it.

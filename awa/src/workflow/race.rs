@@ -1,6 +1,6 @@
 //! A durable race, whose winner every replay repeats.
 
-use awa_driver::core::promise::PromiseKind;
+use awa_driver::core::promise::{Entry, PromiseKind};
 use serde::{Deserialize, Serialize};
 
 use super::StepError;
@@ -34,7 +34,7 @@ impl Attempt {
     /// ```
     ///
     /// Build the futures from waits and steps, and nest races for more than two. If both can finish by the time the
-    /// job runs, either may win. A permanent failure wins too.
+    /// job runs, either may win. A permanent failure wins too, and is replayed if the handler goes on after it.
     ///
     /// # Errors
     /// The error of either future, or see [`Attempt::step`].
@@ -59,9 +59,22 @@ impl Attempt {
             }
         };
         let (winner, output) = reserved.call.enclose(both).await;
-        if output.as_ref().err().is_none_or(|error| error.failure().is_permanent()) {
-            self.record(self.record_of(step_entry(name, &winner)?)).await?;
-            reserved.keep();
+        let entry = step_entry(name, &winner)?;
+        match &output {
+            Ok(_) => {
+                self.store_failures().await?;
+                // A child may have lost, and a downstream retry must not run it again.
+                if self.journal().with(|state| state.has_children) {
+                    self.record(self.record_of(Entry::handled(name))).await?;
+                }
+                self.record(self.record_of(entry)).await?;
+                reserved.keep();
+            }
+            Err(error) if error.failure().is_permanent() => {
+                self.journal().with(|state| state.failures.add_winner(&reserved.call, entry));
+                reserved.keep();
+            }
+            Err(_) => {}
         }
         output
     }

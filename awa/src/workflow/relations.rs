@@ -78,7 +78,7 @@ impl Attempt {
             self.record(self.record_of(entry).adding(members)).await?;
             self.client().wake(lanes);
         }
-        reserved.keep();
+        reserved.complete();
         Ok(())
     }
 }

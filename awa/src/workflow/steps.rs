@@ -8,15 +8,16 @@ use awa_driver::Error;
 use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::ops::{Record, Recorded};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, check_value};
-use awa_driver::core::{Field, Refusal, Until, UserError, check_name, in_range, limits};
+use awa_driver::core::{Field, Refusal, UserError, check_name, in_range, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::calls::Call;
 use super::journal::State;
 use super::values::reads_back;
+use super::writes::Turn;
 use super::{decode, encode};
-use crate::attempt::Attempt;
+use crate::attempt::{Attempt, StopReason};
 use crate::failure::{Failure, FailureError, IntoFailure};
 
 /// The pauses between tries to store a promise grow from the first to the longest.
@@ -28,6 +29,8 @@ pub(super) struct Reserved<'a> {
     pub(super) call: Call<'a>,
     name: &'a str,
     is_kept: bool,
+    /// Whether it is a step that no earlier attempt has stored.
+    is_new_step: bool,
     /// What an earlier attempt stored under the name.
     pub(super) stored: Option<Promise>,
 }
@@ -43,10 +46,16 @@ impl Reserved<'_> {
         });
     }
 
+    /// Ends a step that is stored.
+    pub(super) fn complete(self) {
+        self.call.journal.with(|state| state.has_new_step |= self.is_new_step);
+        self.keep();
+    }
+
     /// Ends a step with its stored value.
     pub(super) fn finish<T: DeserializeOwned>(self, stored: &Promise) -> Result<T, StepError> {
         let name = self.name;
-        self.keep();
+        self.complete();
         decode(Field::Value, stored.value.as_deref()).map_err(named(PromiseKind::Step, name))
     }
 
@@ -99,6 +108,14 @@ impl Attempt {
         Ok(())
     }
 
+    /// Sets a workflow's result, unless the handler's own commit has already stored the same one.
+    pub(crate) fn return_result(&self, value: &impl Serialize) -> Result<(), StepError> {
+        let value = encode(Field::Result, value)?;
+        let is_set =
+            self.journal().with(|state| state.result.as_deref().unwrap_or("null") == value);
+        if is_set { Ok(()) } else { self.set_result_json(&value) }
+    }
+
     /// Runs `step` and stores its value, unless an earlier attempt has: then it returns that value
     /// without running the step. This also holds after a manual retry, unless that
     /// [forgets the step](crate::Client::retry_from_step).
@@ -116,7 +133,7 @@ impl Attempt {
     /// A step runs at least once: a worker can die between its effect and the write. For exactly
     /// once, see [`Attempt::begin_step`]. A job has at most 1,000 steps, signals, waits and sleeps, each
     /// with its own name. Their first use [activates](crate::Client::is_activated) the installation. Jobs
-    /// with [`Until::Started`] or [`Until::InTurn`] cannot use them, because a replay would miss
+    /// with [`Until::Started`](crate::Until::Started) or [`Until::InTurn`](crate::Until::InTurn) cannot use them, because a replay would miss
     /// the changes of deduplicated enqueues.
     ///
     /// A step that fails runs again when it is next called. But if the failure is [permanent](Failure::permanent) and the
@@ -135,7 +152,43 @@ impl Attempt {
         E: IntoFailure<Form>,
         Fut: Future<Output = Result<T, E>>,
     {
-        let mut reserved = self.reserve(name, PromiseKind::Step).await?;
+        self.run_step(self.reserve(name, PromiseKind::Step).await?, step).await
+    }
+
+    /// Like [`Attempt::step`], but also begins after a cancellation, which the other steps of a
+    /// [workflow](crate::Worker::workflow) don't. Use it to undo earlier steps within the grace period. It does not begin
+    /// during a shutdown or after the deadline, because the job then runs again.
+    ///
+    /// # Errors
+    /// See [`Attempt::step`].
+    pub async fn cleanup_step<T, E, Form, Fut>(
+        &self,
+        name: &str,
+        step: impl FnOnce() -> Fut,
+    ) -> Result<T, StepError>
+    where
+        T: Serialize + DeserializeOwned,
+        E: IntoFailure<Form>,
+        Fut: Future<Output = Result<T, E>>,
+    {
+        self.run_step(
+            self.reserve_despite(name, PromiseKind::Step, Some(StopReason::Cancelled)).await?,
+            step,
+        )
+        .await
+    }
+
+    async fn run_step<T, E, Form, Fut>(
+        &self,
+        mut reserved: Reserved<'_>,
+        step: impl FnOnce() -> Fut,
+    ) -> Result<T, StepError>
+    where
+        T: Serialize + DeserializeOwned,
+        E: IntoFailure<Form>,
+        Fut: Future<Output = Result<T, E>>,
+    {
+        let name = reserved.name;
         if let Some(stored) = reserved.stored.take() {
             return reserved.finish(&stored);
         }
@@ -151,8 +204,22 @@ impl Attempt {
         };
         #[cfg(feature = "testing")]
         self.journal().trace_effect().await;
-        let stored = self.record(self.record_of(entry)).await?.promise;
-        reserved.finish(&stored)
+        reserved.finish(&self.store_step(entry).await?)
+    }
+
+    async fn store_step(&self, entry: Entry) -> Result<Promise, StepError> {
+        let _alone = match self.worker().step_writes.join(
+            self.client(),
+            self.claimed().attempt_id(),
+            &entry,
+        ) {
+            Turn::Alone(alone) => Some(alone),
+            Turn::Grouped(stored) => match stored.await {
+                Ok(stored) => return Ok(stored),
+                Err(_) => None,
+            },
+        };
+        Ok(self.record(self.record_of(entry)).await?.promise)
     }
 
     /// Begins a call, and takes its name for this run. The error may be a step's replayed failure.
@@ -160,6 +227,16 @@ impl Attempt {
         &'a self,
         name: &'a str,
         kind: PromiseKind,
+    ) -> Result<Reserved<'a>, StepError> {
+        self.reserve_despite(name, kind, None).await
+    }
+
+    /// A workflow begins no new step if it is stopping, unless for the `tolerated` reason.
+    async fn reserve_despite<'a>(
+        &'a self,
+        name: &'a str,
+        kind: PromiseKind,
+        tolerated: Option<StopReason>,
     ) -> Result<Reserved<'a>, StepError> {
         check_name(name, Field::Step, limits::NAME_BYTES_MAX).map_err(named(kind, name))?;
         let call = Call::begin(self.journal());
@@ -187,7 +264,28 @@ impl Attempt {
             used.insert(name.to_owned());
             Ok(earlier)
         })?;
-        Ok(Reserved { call, name, is_kept: false, stored })
+        let is_new_step = kind == PromiseKind::Step && stored.is_none();
+        let reserved = Reserved { call, name, is_kept: false, is_new_step, stored };
+        let is_stopped = || {
+            self.journal().with(|state| state.is_workflow)
+                && self.stop_reason().is_some_and(|reason| Some(reason) != tolerated)
+        };
+        if is_new_step && !is_stopped() {
+            self.mark_handled().await?;
+        }
+        if is_new_step && is_stopped() {
+            return Err(Failure::stopped().into_step());
+        }
+        Ok(reserved)
+    }
+
+    /// A step may act on another job's failure, so replays must see that failure even if the job is retried.
+    async fn mark_handled(&self) -> Result<(), StepError> {
+        if let Some(wait) = self.journal().with(|state| state.failures.failed_wait.clone()) {
+            self.record(self.record_of(Entry::handled(&wait))).await?;
+            self.journal().with(|state| state.failures.failed_wait.take_if(|last| *last == wait));
+        }
+        Ok(())
     }
 
     /// Registers the job and reads its journal, once. This activates the installation before any step runs.
@@ -195,7 +293,7 @@ impl Attempt {
         if self.journal().with(|state| state.stored.is_some()) {
             return Ok(());
         }
-        if self.claimed().payload().turn().is_some_and(|turn| turn.until != Until::Replaced) {
+        if self.claimed().payload().coalesces() {
             let why =
                 "a job with Until::Started or Until::InTurn cannot use steps, signals or waits";
             return Err(UserError::Unsupported { why }.into());
@@ -209,6 +307,10 @@ impl Attempt {
     /// Stores the failures that the handler has caught, before it goes on.
     pub(super) async fn proceed(&self) -> Result<(), StepError> {
         self.check_running()?;
+        self.store_failures().await
+    }
+
+    pub(super) async fn store_failures(&self) -> Result<(), StepError> {
         while let Some(entry) = self.journal().with(|state| state.failures.first_unstored()) {
             let failure = self.record(self.record_of(entry)).await?.promise;
             self.journal().with(|state| {

@@ -100,6 +100,16 @@ impl<Tx> NewBatch<'_, Tx> {
         let request = request.and_then(|request| request.then(client, follow_up.into()));
         Self(Track { client, request, transaction })
     }
+
+    /// Like [`NewBatch::then`], but the follow-up runs only once all members have succeeded.
+    ///
+    /// Otherwise the batch fails when its last member finishes, which cancels the follow-up. Retrying a member reopens the
+    /// batch, and the follow-up is retried automatically once all have succeeded.
+    pub fn on_success(self, follow_up: impl Into<Job>) -> Self {
+        let mut batch = self.then(follow_up);
+        batch.0.request.iter_mut().for_each(|request| request.tracking.is_strict = true);
+        batch
+    }
 }
 
 impl<'a, Tx: Executor + 'a> IntoFuture for NewBatch<'a, Tx> {

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 
 use super::inspect::Workflow;
 use super::relations::first_batch;
-use super::signal::SendSignal;
+use super::signal::{Recipient, SendSignal};
 use super::{decode, encode};
 use crate::client::Client;
 
@@ -37,6 +37,10 @@ pub struct Tracked {
 pub struct Batch {
     tracked: Tracked,
     follow_up: Option<Handle>,
+}
+
+fn checked(value: &str) -> Result<String, UserError> {
+    check_value(Field::Value, value).map(|()| value.to_owned())
 }
 
 impl Client {
@@ -62,12 +66,29 @@ impl Client {
     /// # Errors
     /// Fails on a database error, or if the value is too large or not valid JSON.
     pub fn signal<T: Serialize + ?Sized>(&self, token: &str, value: &T) -> SendSignal<'_> {
-        SendSignal::new(self, token, encode(Field::Value, value))
+        SendSignal::new(self, Recipient::Token(token.parse().ok()), encode(Field::Value, value))
     }
 
     /// Like [`Client::signal`], with the value as JSON text.
     pub fn signal_json(&self, token: &str, value: &str) -> SendSignal<'_> {
-        SendSignal::new(self, token, check_value(Field::Value, value).map(|()| value.to_owned()))
+        SendSignal::new(self, Recipient::Token(token.parse().ok()), checked(value))
+    }
+
+    /// Like [`Client::signal`], for the signal that a job creates with [`Attempt::signal_at`](crate::Attempt::signal_at).
+    /// If no job holds `address` yet, the value is accepted and kept for seven days.
+    ///
+    /// Addresses can be guessed, so authenticate the sender. A `producer` role also needs `EXECUTE` on the function
+    /// `signal_at(text, jsonb)`.
+    ///
+    /// # Errors
+    /// See [`Client::signal`]. Also fails if the address is empty, longer than 1,000 bytes, or has a control character.
+    pub fn signal_at<T: Serialize + ?Sized>(&self, address: &str, value: &T) -> SendSignal<'_> {
+        SendSignal::new(self, Recipient::Address(address.to_owned()), encode(Field::Value, value))
+    }
+
+    /// Like [`Client::signal_at`], with the value as JSON text.
+    pub fn signal_json_at(&self, address: &str, value: &str) -> SendSignal<'_> {
+        SendSignal::new(self, Recipient::Address(address.to_owned()), checked(value))
     }
 
     /// Reads the promises of a job, or of the batch with this id. All fields are empty for a plain
@@ -82,6 +103,7 @@ impl Client {
         }
         let own =
             steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
+        steps.retain(|entry| !entry.is_marker());
         for entry in &mut steps {
             if let Some(step) = entry.failed_step() {
                 (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
@@ -99,7 +121,9 @@ impl Client {
             Some(batch) => Some((batch, self.run_settled(CountMembers { batch }).await?)),
             None => None,
         };
-        Ok(Workflow { own, steps, awaited: awaited.pop(), parents, dependants, batch })
+        let (spawner, children) = self.family(job).await?;
+        let awaited = awaited.pop();
+        Ok(Workflow { own, steps, awaited, parents, dependants, batch, spawner, children })
     }
 }
 
@@ -206,7 +230,8 @@ impl Batch {
     /// Waits until all members have finished, whatever their outcomes, and counts them.
     ///
     /// # Errors
-    /// See [`Tracked::result`].
+    /// See [`Tracked::result`]. A batch with [`NewBatch::on_success`](crate::NewBatch::on_success), or one that a job has
+    /// spawned, fails unless all members succeed.
     pub async fn wait(&self, timeout: Duration) -> Result<BatchProgress, ResultError> {
         self.tracked.result::<serde::de::IgnoredAny>(timeout).await?;
         Ok(self.progress().await?)

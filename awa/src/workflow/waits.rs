@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use awa_driver::core::promise::{Entry, Handle, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::promise::{
+    Entry, Handle, Promise, PromiseKind, PromiseOutcome, check_address,
+};
 use awa_driver::core::{Field, LeaseState, UserError, limits, span_in_range};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -65,11 +67,29 @@ impl Attempt {
     /// # Errors
     /// See [`Attempt::step`], whose rules for names apply.
     pub async fn signal(&self, name: &str) -> Result<Signal, StepError> {
+        self.create_signal(name, None).await
+    }
+
+    /// Like [`Attempt::signal`], and the signal can also be sent to `address`, such as `order/123`, with
+    /// [`Client::signal_at`](crate::Client::signal_at). It receives a value that was sent there before this call.
+    ///
+    /// # Errors
+    /// See [`Attempt::signal`]. The job fails permanently if another unfinished job holds the address.
+    pub async fn signal_at(&self, name: &str, address: &str) -> Result<Signal, StepError> {
+        check_address(address).map_err(named(PromiseKind::Signal, name))?;
+        self.create_signal(name, Some(address)).await
+    }
+
+    async fn create_signal(&self, name: &str, address: Option<&str>) -> Result<Signal, StepError> {
         let mut reserved = self.reserve(name, PromiseKind::Signal).await?;
-        let promise = match reserved.stored.take() {
+        // While a job is failed or cancelled, another can take its address.
+        let is_final = |stored: &Promise| address.is_none() || stored.outcome.is_some();
+        let promise = match reserved.stored.take().filter(is_final) {
             Some(stored) => stored,
             None => {
-                self.record(self.record_of(Entry::new(name, PromiseKind::Signal))).await?.promise
+                let mut entry = Entry::new(name, PromiseKind::Signal);
+                entry.address = address.map(str::to_owned);
+                self.record(self.record_of(entry)).await?.promise
             }
         };
         reserved.keep();
@@ -89,6 +109,9 @@ impl Attempt {
     /// Suspends the job until a tracked job or a batch has finished, and returns its outcome, or
     /// `None` after `timeout`. A timeout does not affect the other job. See [`Signal::wait`].
     ///
+    /// If the other job fails and is retried manually, this waits for its new outcome, also in a replay, unless the
+    /// handler has begun a step after seeing the failure.
+    ///
     /// # Errors
     /// The suspension, or see [`Attempt::step`].
     pub async fn wait_for(
@@ -100,6 +123,9 @@ impl Attempt {
         let (mut entry, handle) = (Entry::new(name, PromiseKind::Wait), job.into());
         entry.awaits = Some(handle);
         let promise = self.named_wait(entry, timeout, Some((handle.id(), String::new()))).await?;
+        if matches!(promise.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled)) {
+            self.journal().with(|state| state.failures.failed_wait = Some(name.to_owned()));
+        }
         let has_finished = promise.outcome != Some(PromiseOutcome::TimedOut);
         Ok(has_finished.then(|| JobResult::of(promise).about(handle.id())))
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::JobId;
 use awa_driver::core::ops::ServeWakeUps;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -71,7 +72,7 @@ pub(crate) async fn run(client: Client, wake_ups: Arc<WakeUps>) {
         } else if left == Left::Nothing {
             wake_ups.requested.notified().await;
         }
-        left = match operate("serve wake-ups", serve(&client)).await {
+        left = match operate("serve wake-ups", serve(&client, &mut Vec::new())).await {
             Ok((_, left)) => left,
             Err(error) => {
                 client.log_failed("resuming suspended jobs", &error);
@@ -82,8 +83,12 @@ pub(crate) async fn run(client: Client, wake_ups: Arc<WakeUps>) {
     }
 }
 
-/// Serves wake-ups for one round. Returns how many jobs it resumed, and what is left.
-pub(crate) async fn serve(client: &Client) -> Result<(u64, Left), Error> {
+/// Serves wake-ups for one round. Returns how many jobs it resumed, and what is left. Adds the dependants that it cancels
+/// to `cancelled`.
+pub(crate) async fn serve(
+    client: &Client,
+    cancelled: &mut Vec<JobId>,
+) -> Result<(u64, Left), Error> {
     let (until, mut resumed) = (Instant::now() + ROUND, 0);
     while Instant::now() < until {
         let served = match client.run(ServeWakeUps::default()).await? {
@@ -96,6 +101,7 @@ pub(crate) async fn serve(client: &Client) -> Result<(u64, Left), Error> {
             }
         };
         resumed += served.resumed.len() as u64;
+        cancelled.extend(served.cancelled);
         client.wake(served.lanes);
     }
     Ok((resumed, Left::More))

@@ -1,14 +1,19 @@
 //! Results, signals, steps, dependencies, hooks and batches.
 
+mod addresses;
 mod batches;
+mod children;
 mod concurrent;
 mod dependencies;
+mod keys;
 pub mod killed;
+mod repairs;
 mod replays;
 mod running;
 mod signals;
 mod sql;
 mod steps;
+mod typed;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -60,6 +65,21 @@ async fn row(client: &Client, job: JobId) -> JobRow {
 
 fn states(rows: &[JobRow]) -> Vec<(&str, JobState)> {
     rows.iter().map(|row| (row.kind.as_str(), row.state)).collect()
+}
+
+async fn succeed(_: Attempt) -> Result<(), Failure> {
+    Ok(())
+}
+
+/// Runs a suspended job early, as an older program's `reschedule` does.
+async fn promote(client: &Client, job: JobId) {
+    client.run(awa::engine::ask::PromoteJob { job }).await.unwrap().unwrap();
+}
+
+/// Drops all history except retryable failures.
+async fn prune(client: &Client) {
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_oldest(100 * DAY).await.unwrap();
 }
 
 /// The token of the signal that a job is suspended for.

@@ -1,5 +1,6 @@
 //! Runs a deferred job now, or at another time.
 
+use alloc::vec;
 use core::time::Duration;
 
 use crate::fault::UserError;
@@ -8,10 +9,10 @@ use crate::job::{Location, run_at};
 use crate::operation::books::balance;
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{ChangeDeferred, LocateJob, PromoteJob};
+use crate::step::ask::{ChangeDeferred, LocateJob, MoveSleeps, PromoteJob, ReadAwaited};
 use crate::time::Instant;
 
-/// Gives one scheduled or retryable job another time. Its attempts and errors stay.
+/// Gives one scheduled or retryable job another time. Its attempts and errors stay. A durable sleep ends at that time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reschedule {
     job: JobId,
@@ -49,10 +50,15 @@ impl Operation for Reschedule {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<RescheduleOutcome> {
         let Self { job, run_at } = self;
-        let moved = match run_at {
-            Some(_) => tx.ask(ChangeDeferred { job, run_at, to: None }).await?,
-            None => tx.ask(PromoteJob { job }).await?,
+        let before = (ReadAwaited { job }, MoveSleeps { jobs: vec![job], to: run_at });
+        let (((_, awaited), ()), moved) = match run_at {
+            Some(_) => tx.ask((before, ChangeDeferred { job, run_at, to: None })).await?,
+            None => tx.ask((before, PromoteJob { job })).await?,
         };
+        // It would only be suspended again.
+        if !awaited.is_empty() {
+            return Err(End::With(RescheduleOutcome::NotDeferred(JobState::WaitingExternal)));
+        }
         let others = moved.iter().filter(|(moved, _)| *moved != job).count();
         balance("other jobs that were rescheduled", 0, others as i64)?;
         if let Some((_, lane)) = moved.first() {

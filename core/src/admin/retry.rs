@@ -20,7 +20,7 @@ use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
-    DiscardTerminal, MatchTerminal, ReadPrunedFailed, RetakeKeys, RetryTerminal,
+    DiscardTerminal, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys, RetryTerminal,
 };
 
 /// The action on matching rows.
@@ -104,7 +104,10 @@ impl Operation for MovePiece {
         };
         let queue = filter.conditions().and_then(|jobs| jobs.queue.clone());
         let count = queue.clone().map(|queue| ReadPrunedFailed { queue });
-        let (mut rows, counted) = tx.ask((MatchTerminal { filter, after, limit }, count)).await?;
+        let named = filter.names().filter(|_| verb != Verb::Discard && after.is_none());
+        let restore = named.map(|jobs| RestoreDependants { jobs: jobs.to_vec() });
+        let find = (restore, MatchTerminal { filter, after, limit }, count);
+        let (_, mut rows, counted) = tx.ask(find).await?;
         let pruned_failed = counted.flatten();
         if let (Some(queue), None) = (&queue, pruned_failed) {
             let queue = queue.to_string();
@@ -238,8 +241,9 @@ pub(crate) async fn retry_jobs<T: Transaction>(
     if jobs.is_empty() {
         return Ok(KeysTaken::default());
     }
-    let filter = TerminalFilter::Jobs(jobs);
-    let mut rows = tx.ask(MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX }).await?;
+    let (restore, filter) = (RestoreDependants { jobs: jobs.clone() }, TerminalFilter::Jobs(jobs));
+    let find = MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX };
+    let (_, mut rows) = tx.ask((restore, find)).await?;
     rows.dedup_by_key(|row| row.job);
     if rows.is_empty() {
         return Ok(KeysTaken::default());
@@ -340,7 +344,7 @@ impl Scan {
 }
 
 /// The result of retrying jobs.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct RetryFailedOutcome {
     /// The jobs that are `available` again.
@@ -361,6 +365,17 @@ pub struct RetryFailedOutcome {
 }
 
 impl RetryFailedOutcome {
+    pub(crate) fn of(KeysTaken { moved, conflicts, lost }: KeysTaken) -> Self {
+        Self {
+            matched: len(&moved) + len(&conflicts) + lost,
+            retried: moved.into_iter().map(|(job, _)| job).collect(),
+            conflicts,
+            lost,
+            pruned_failed_count: None,
+            pruned_failed_wrong: None,
+        }
+    }
+
     /// The number of matching jobs that another session retried, discarded or pruned first.
     /// `matched` equals retried + conflicts + lost + raced.
     #[must_use]

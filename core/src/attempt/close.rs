@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use crate::attempt::identity::ClaimId;
-use crate::ids::{BatchId, ReceiptId};
+use crate::ids::{Attempt, BatchId, JobId, ReceiptId};
 use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
 use crate::limits::ATTEMPTS_MAX;
@@ -25,6 +25,7 @@ use crate::rules::{
 };
 use crate::step::ask::{
     CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress, PauseGroupsOf,
+    SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::operations::{settle, watch};
@@ -68,6 +69,8 @@ pub struct Effects {
     pub settles_failure: bool,
     /// How long the job's group is paused.
     pub pause: Option<Span>,
+    /// The number of attempts that a deferred job has used, if that starts over.
+    pub attempts: Option<Attempt>,
 }
 
 impl Outcome {
@@ -215,6 +218,7 @@ pub struct Close {
     settlements: Vec<(Receipt, Settlement)>,
     watches: Vec<(Receipt, Watch)>,
     pauses: Vec<(Receipt, Span)>,
+    counts: Vec<(Receipt, (JobId, Attempt))>,
 }
 
 /// The result of closing attempts.
@@ -251,8 +255,8 @@ impl Close {
     }
 
     fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
-        let (progress, claims, settlements, watches, pauses) = Default::default();
-        Self { path, exits, receipts, progress, claims, settlements, watches, pauses }
+        let (progress, claims, settlements, watches, pauses, counts) = Default::default();
+        Self { path, exits, receipts, progress, claims, settlements, watches, pauses, counts }
     }
 
     /// Whether this closes the attempt.
@@ -310,7 +314,8 @@ impl Operation for Close {
     type Outcome = Closed;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
-        let Self { path, exits, receipts, progress, claims, settlements, watches, pauses } = self;
+        let Self { path, exits, receipts, progress, claims, settlements, watches, pauses, counts } =
+            self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
@@ -322,7 +327,8 @@ impl Operation for Close {
             (None, Some(FenceClaims { batches, claims }))
         };
         let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
-        let commits = settlements.is_empty() && watches.is_empty() && pauses.is_empty();
+        let commits =
+            settlements.is_empty() && watches.is_empty() && pauses.is_empty() && counts.is_empty();
         let closed = match path {
             Path::Compact => {
                 let complete = CompleteCompact { receipts: receipts.clone() };
@@ -344,8 +350,11 @@ impl Operation for Close {
             let pauses = pauses.into_iter().map(|(receipt, span)| (receipt.id(), span));
             let attempts: Vec<_> = pauses.filter(|(id, _)| ids.contains(id)).collect();
             let pause = (!attempts.is_empty()).then_some(PauseGroupsOf { attempts });
-            tx.last((settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)), pause))
-                .await?;
+            let jobs = of_closed(&ids, counts);
+            let count = (!jobs.is_empty()).then_some(SetAttempts { jobs });
+            let (settle, watch) =
+                (settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)));
+            tx.last((settle, watch, pause, count)).await?;
         }
         Ok(Closed { path, closed, left })
     }
@@ -437,6 +446,7 @@ impl Finish {
                 close.settlements.extend(effects.settlement.clone().map(|it| (*receipt, it)));
                 close.watches.extend(effects.watch.clone().map(|it| (*receipt, it)));
                 close.pauses.extend(effects.pause.map(|it| (*receipt, it)));
+                close.counts.extend(effects.attempts.map(|it| (*receipt, (receipt.job, it))));
             }
         }
         Some(close)

@@ -5,6 +5,7 @@ use alloc::format;
 
 use super::facts::{Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension};
 use crate::attempt::close::{Effects, Finished, Outcome};
+use crate::ids::Attempt;
 use crate::job::{ClaimedJob, Ending};
 use crate::limits::DELAY_MAX;
 use crate::state::JobState;
@@ -80,10 +81,15 @@ pub enum OutcomeKind {
 /// 2. A suspension replaces the handler's result, even if the handler ignored it.
 /// 3. A success becomes a failure if the handler's transaction may not have committed.
 /// 4. A cancellation replaces every outcome after which an admitted job would run again.
+///
+/// If the attempt has advanced, it counts as the first.
 #[must_use]
 pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
+    let restarts = facts.has_advanced && job.attempt.0 > 1;
+    let first = restarts.then(|| ClaimedJob { attempt: Attempt(1), ..job.clone() });
+    let job = first.as_ref().unwrap_or(job);
     let (run, watch) = match (facts.run, facts.suspension) {
         (_, Some(Suspension { snooze, watch })) => (Run::Failed(snooze), watch),
         (run @ Run::Denied(Denial::ParentPending(parent)), None) => {
@@ -105,6 +111,10 @@ pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
             (Finished::cancelled(job, b"cancelled"), OutcomeKind::Cancelled)
         }
         Run::NotStarted => (released(job), OutcomeKind::Released),
+        // A release would keep the earlier count.
+        Run::Interrupted if restarts => {
+            (Finished::snoozed(job, Span::ZERO), OutcomeKind::Interrupted)
+        }
         Run::Interrupted => (released(job), OutcomeKind::Interrupted),
         Run::Failed(failure) if is_cancelled && failure.how != Again::Never => {
             let kind = if failure.by == By::Panic {
@@ -122,11 +132,13 @@ pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
     let mut effects = Effects { pause, ..Effects::default() };
     match end.ending {
         Ending::Completed => effects.settlement = facts.settlement,
-        Ending::Snooze { .. } => effects.watch = watch,
+        Ending::Snooze { .. } => {
+            (effects.watch, effects.attempts) = (watch, restarts.then_some(Attempt(0)))
+        }
         Ending::Failed { .. } | Ending::Cancelled { .. } => {
             effects.settles_failure = facts.is_tracked
         }
-        Ending::Retry { .. } => {}
+        Ending::Retry { .. } => effects.attempts = restarts.then_some(Attempt(1)),
     }
     let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
     let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };

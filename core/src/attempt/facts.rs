@@ -27,6 +27,8 @@ pub struct Facts {
     pub settlement: Option<Settlement>,
     /// Whether other jobs may be waiting for this job.
     pub is_tracked: bool,
+    /// Whether the job counts attempts per step, and this attempt has stored a new step.
+    pub has_advanced: bool,
     /// The last progress value, as JSON text.
     pub progress: Option<String>,
     /// How many times in a row the job has been deferred as unsupported.

@@ -13,7 +13,7 @@ use crate::ids::JobId;
 use crate::job::{NewJob, Receipt};
 use crate::keys::types::{JobKey, KeyedNewJob, Until};
 use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{AwaitProducers, FindLostClaims, TakeTurn};
+use crate::step::ask::{AwaitProducers, FindLostClaims, RegisterJob, TakeTurn};
 
 /// How many times in a row a job is deferred for its key's producers before it starts with a successor. It doubles along a chain of
 /// successors, so that one forgotten transaction does not start a job every few seconds.
@@ -39,6 +39,7 @@ pub struct StartKeyed {
     wait_ms: u32,
     claim: Option<ClaimId>,
     successor: Option<NewJob>,
+    is_tracked: bool,
 }
 
 /// The result of [`StartKeyed`].
@@ -63,7 +64,7 @@ impl StartKeyed {
     /// Waits up to `wait_ms` for the producers of `key`, which the job holds as `until` says.
     #[must_use]
     pub const fn new(key: JobKey, until: Until, of: Receipt, wait_ms: u32) -> Self {
-        Self { key, until, of, wait_ms, claim: None, successor: None }
+        Self { key, until, of, wait_ms, claim: None, successor: None, is_tracked: false }
     }
 
     /// Gives the attempt a turn or a successor only if this claim exists. After a failover, its receipt may belong to another attempt.
@@ -77,13 +78,19 @@ impl StartKeyed {
     pub fn with_successor(self, successor: NewJob) -> Self {
         Self { successor: Some(successor), ..self }
     }
+
+    /// Gives the successor a handle if it `is_tracked`, for the producers that will track its key.
+    #[must_use]
+    pub fn tracking(self, is_tracked: bool) -> Self {
+        Self { is_tracked, ..self }
+    }
 }
 
 impl Operation for StartKeyed {
     type Outcome = KeyedStart;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<KeyedStart> {
-        let Self { key, until, of, wait_ms, claim, successor } = self;
+        let Self { key, until, of, wait_ms, claim, successor, is_tracked } = self;
         let (coalesces, takes_turns) = match until {
             Until::Started => (true, false),
             Until::InTurn => (true, true),
@@ -129,6 +136,7 @@ impl Operation for StartKeyed {
             EnqueueOutcome::New(job) => Some(*job),
             EnqueueOutcome::Exists(_) | EnqueueOutcome::Repeated(_) => None,
         });
+        tx.ask(successor.filter(|_| is_tracked).map(|job| RegisterJob { job })).await?;
         Ok(KeyedStart::Run { successor })
     }
 }

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -11,13 +12,15 @@ use crate::fault::UserError;
 use crate::ids::{JobId, LaneId, RunLease, WorkerId};
 use crate::limits::{PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
 use crate::operation::books::len;
-use crate::operation::{End, Ended, Operation, Transaction, unexpected};
+use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected};
 use crate::step::ask::{
-    AppendWakeUp, DropWatches, ExpirePromises, FenceClaimedAttempt, FindOpenNeeds, HoldAttempt,
-    LockDuePromises, LockWatches, PostponeReviews, ReadJournal, ResumeJobs, SettleJobs,
-    StoreWatches, TakeWakeUps, TrackJobs, WaitBriefly, WritePromise,
+    AdoptChild, AppendWakeUp, CancelDependants, DropWatches, ExpirePromises, FenceClaimedAttempt,
+    FindFailedNeeds, FindOpenNeeds, HoldAddress, HoldAttempt, LockDuePromises, LockWatches,
+    PostponeReviews, ReadJournal, ResumeJobs, SettleJobs, StoreWatches, TakeWakeUps, TrackJobs,
+    WaitBriefly, WritePromise,
 };
 use crate::time::Instant;
+use crate::workflow::graph::Bond;
 use crate::workflow::promise::{Entry, Promise, Review, Settlement, Tracking, Watch};
 
 /// The lane number under which wake-ups are announced. No lane has it.
@@ -41,6 +44,8 @@ pub struct Record {
     attempt: AttemptId,
     entry: Entry,
     members: Option<Box<Tracking>>,
+    /// Set if `members` is a child.
+    bond: Option<Bond>,
     in_handlers_transaction: Option<WorkerId>,
 }
 
@@ -62,7 +67,7 @@ impl Record {
     /// Writes `entry` in a transaction of its own.
     #[must_use]
     pub const fn new(attempt: AttemptId, entry: Entry) -> Self {
-        Self { attempt, entry, members: None, in_handlers_transaction: None }
+        Self { attempt, entry, members: None, bond: None, in_handlers_transaction: None }
     }
 
     /// The entry that is written.
@@ -75,6 +80,13 @@ impl Record {
     #[must_use]
     pub fn adding(self, members: Tracking) -> Self {
         Self { members: Some(Box::new(members)), ..self }
+    }
+
+    /// Also enqueues a child job or batch, unless the entry exists. The entry's value is the child's handle. A job that already
+    /// holds the child's unique key takes its place, and is detached.
+    #[must_use]
+    pub fn spawning(self, child: Tracking, bond: Bond) -> Self {
+        Self { bond: Some(bond), ..self.adding(child) }
     }
 
     /// Runs as the last part of a handler's transaction, as [`CommitAttempt`](crate::ops::CommitAttempt) does. That transaction
@@ -90,22 +102,42 @@ impl Operation for Record {
     type Outcome = Result<Recorded, UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { attempt, entry, members, in_handlers_transaction: worker } = self;
+        let Self { attempt, mut entry, members, bond, in_handlers_transaction: worker } = self;
         let (receipt, name) = (attempt.receipt, entry.name.clone());
         // The fence comes last, so that others don't wait while members are stored.
         let added = tx.ask(members.map(|tracking| TrackJobs { tracking })).await?;
+        let mut adopt = None;
+        if let (Some(bond), Some(Ok(child))) = (bond, &added) {
+            if child.handle.id() == receipt.job {
+                let why = "a child cannot have the unique key that its parent holds";
+                return Err(End::With(Err(UserError::Unsupported { why })));
+            }
+            entry.value = Some(format!("\"{}\"", child.handle));
+            let bond = if child.xid.is_some() { bond } else { Bond::Detached };
+            adopt = Some(AdoptChild {
+                parent: receipt.job,
+                step: name.clone(),
+                child: child.handle.id(),
+                bond,
+            });
+        }
         let lock = match worker {
             Some(worker) => (None, Some(FenceClaimedAttempt { attempt, worker: Some(worker) })),
             None => (Some(HoldAttempt { receipt }), None),
         };
+        let hold = entry.address.clone();
+        let hold =
+            hold.map(|address| HoldAddress { job: receipt.job, signal: name.clone(), address });
+        let may_roll_back = added.is_some() || hold.is_some();
         let read = ReadJournal { job: receipt.job, name: (!name.is_empty()).then(|| name.clone()) };
-        let all = (lock, WritePromise { attempt, entry }, read);
-        let (_, written, (now, mut others)) =
-            if added.is_some() { tx.ask(all).await? } else { tx.last(all).await? };
-        let is_new = match written {
-            Ok(is_new) => is_new,
-            Err(error) if added.is_some() => return Err(End::With(Err(error))),
-            Err(error) => return Ok(Err(error)),
+        let all = (lock, WritePromise { attempt, entry }, (adopt, hold), read);
+        let (_, written, (_, holders), (now, mut others)) =
+            exchange(tx, all, !may_roll_back).await?;
+        let is_new = match (written, holders.as_deref()) {
+            (Ok(_), Some(&[job])) => return Err(End::With(Err(UserError::AddressHeld { job }))),
+            (Ok(is_new), _) => is_new,
+            (Err(error), _) if may_roll_back => return Err(End::With(Err(error))),
+            (Err(error), _) => return Ok(Err(error)),
         };
         let stored = others.iter().position(|promise| promise.name == name).zip(now);
         let (place, now) = stored.ok_or_else(|| unexpected("ReadJournal", None))?;
@@ -118,8 +150,8 @@ impl Operation for Record {
     }
 }
 
-/// Serves wake-ups: each watch on a settled promise moves to the next unsettled need, or else its job is promoted or its
-/// batch finishes. Deleting the wake-ups commits with that, so none is lost or served twice.
+/// Serves wake-ups: each watch on a settled promise moves to the next unsettled need, or else its job is promoted, its
+/// job is cancelled because a parent did not succeed, or its batch finishes. Deleting the wake-ups commits with that, so none is lost or served twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ServeWakeUps {
     wake_ups: i64,
@@ -138,6 +170,8 @@ pub struct Served {
     pub resumed: Vec<JobId>,
     /// Their lanes.
     pub lanes: Vec<LaneId>,
+    /// The dependants that were cancelled.
+    pub cancelled: Vec<JobId>,
 }
 
 impl Default for ServeWakeUps {
@@ -161,10 +195,16 @@ impl Operation for ServeWakeUps {
         }
         let (free, busy): (Vec<_>, Vec<_>) = locked.into_iter().partition(|(_, is_free)| *is_free);
         let after: Vec<_> = free.iter().map(|(watch, _)| (watch.job, watch.on_job)).collect();
-        let open = tx.ask((!after.is_empty()).then_some(FindOpenNeeds { after })).await?;
+        let may_depend = |watch: &Watch| watch.run_lease.is_some() && watch.on_name.is_empty();
+        let jobs = free.iter().filter(|(watch, _)| may_depend(watch)).map(|(watch, _)| watch.job);
+        let jobs: Vec<_> = jobs.collect();
+        let find_open = (!after.is_empty()).then_some(FindOpenNeeds { after });
+        let find_failed = (!jobs.is_empty()).then_some(FindFailedNeeds { jobs });
+        let (open, failed) = tx.ask((find_open, find_failed)).await?;
         let open: BTreeMap<_, _> = open.into_iter().flatten().collect();
+        let failed: BTreeMap<_, _> = failed.into_iter().flatten().collect();
 
-        let (mut moved, mut ready) = (Vec::new(), Vec::new());
+        let (mut moved, mut ready, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
         let (mut finished, mut done) = (Vec::new(), Vec::new());
         for (watch, _) in free {
             if let Some(need) = open.get(&watch.job) {
@@ -172,16 +212,19 @@ impl Operation for ServeWakeUps {
                 continue;
             }
             done.push(watch.job);
-            match watch.run_lease {
-                Some(lease) => ready.push((watch.job, lease)),
-                None => finished.push(Settlement::completed(watch.job, RunLease(0), None)),
+            match (watch.run_lease, failed.get(&watch.job)) {
+                (Some(lease), None) => ready.push((watch.job, lease)),
+                (Some(lease), Some(parent)) => stopped.push((watch.job, lease, *parent)),
+                (None, _) => finished.push(Settlement::completed(watch.job, RunLease(0), None)),
             }
         }
         let has_advanced = !moved.is_empty() || !finished.is_empty();
         let resume = (!ready.is_empty()).then_some(ResumeJobs { jobs: ready });
         let drop = (!done.is_empty()).then_some(DropWatches { jobs: done });
-        let (_, _, resumed, missed) =
-            tx.ask((watch(moved), settle(finished), resume, drop)).await?;
+        let cancel = (!stopped.is_empty()).then_some(CancelDependants { jobs: stopped });
+        let (_, resumed, cancelled, missed) =
+            tx.ask(((watch(moved), settle(finished)), resume, cancel, drop)).await?;
+        let cancelled: Vec<_> = cancelled.into_iter().flatten().map(|(job, _)| job).collect();
 
         let held_back =
             busy.iter().map(|(watch, _)| watch.on_job).chain(missed.unwrap_or_default());
@@ -191,7 +234,11 @@ impl Operation for ServeWakeUps {
         let resumed = resumed.unwrap_or_default();
         Ok(Served {
             found: true,
-            is_held_back: !held_back.is_empty() && !has_advanced && resumed.is_empty(),
+            is_held_back: !held_back.is_empty()
+                && !has_advanced
+                && resumed.is_empty()
+                && cancelled.is_empty(),
+            cancelled,
             lanes: lanes_of(&resumed),
             resumed: resumed.into_iter().map(|(job, _)| job).collect(),
         })

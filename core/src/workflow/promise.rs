@@ -11,7 +11,8 @@ use crate::ids::{JobId, RunLease, Xid};
 use crate::job::NewJob;
 use crate::json;
 use crate::keys::types::{JobKey, Until};
-use crate::limits::{PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
+use crate::limits::{KEY_BYTES_MAX, PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
+use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::words::words;
@@ -41,7 +42,7 @@ words! {
     pub enum PromiseOutcome {
         /// The job succeeded, the batch finished, the signal arrived or the step ran.
         Completed = "completed",
-        /// The job failed permanently.
+        /// The job failed permanently, or a member of a strict batch did not succeed.
         Failed = "failed",
         /// The job or the batch was cancelled.
         Cancelled = "cancelled",
@@ -63,6 +64,10 @@ words! {
         TimedOut = "timed_out",
         /// No signal has this token, or it has expired.
         UnknownToken = "unknown_token",
+        /// The job that holds the address was cancelled.
+        JobCancelled = "job_cancelled",
+        /// The job that holds the address completed without the signal.
+        JobCompleted = "job_completed",
     }
 }
 
@@ -177,13 +182,20 @@ impl Promise {
         Some(self.name.split_once(FAILURE)?.0)
     }
 
+    /// Whether this is an [`Entry::handled`], which only orders other entries.
+    #[must_use]
+    pub fn is_marker(&self) -> bool {
+        self.name.ends_with(HANDLED)
+    }
+
     pub(crate) fn step_name(&self) -> &str {
-        self.failed_step().unwrap_or(&self.name)
+        self.name.split_once('\t').map_or(&self.name, |(name, _)| name)
     }
 }
 
 /// Separates a step's name from the number of its failure. No handler can use a name with a control character.
 const FAILURE: &str = "\tfailure ";
+const HANDLED: &str = "\thandled";
 
 /// Checks the JSON text of a result, a signal or a step.
 ///
@@ -193,6 +205,14 @@ pub fn check_value(field: Field, text: &str) -> Result<(), UserError> {
     let max = PROMISE_BYTES_MAX;
     let bytes = if text.len() > max { text.len() } else { json::printed_bytes(field, text)? };
     if bytes > max { Err(UserError::TooLong { field, bytes, max }) } else { Ok(()) }
+}
+
+/// Checks the address of a signal.
+///
+/// # Errors
+/// It is empty, longer than [`KEY_BYTES_MAX`], or has a control character.
+pub fn check_address(address: &str) -> Result<(), UserError> {
+    check_name(address, Field::Address, KEY_BYTES_MAX)
 }
 
 /// A job to enqueue with a registration.
@@ -231,6 +251,8 @@ pub struct Tracking {
     pub follow_up: Option<TrackedJob>,
     /// The existing batch that the jobs join.
     pub joins: Option<Handle>,
+    /// Whether the new batch fails unless all its members succeed.
+    pub is_strict: bool,
 }
 
 /// The result of tracking.
@@ -267,13 +289,15 @@ pub struct Entry {
     pub timeout: Option<Span>,
     /// The job or batch whose outcome settles the wait.
     pub awaits: Option<Handle>,
+    /// The address that a signal takes.
+    pub address: Option<String>,
 }
 
 impl Entry {
     /// An entry without a value or a wait. With the empty name and [`PromiseKind::Job`], it registers the job.
     #[must_use]
     pub fn new(name: &str, kind: PromiseKind) -> Self {
-        Self { name: name.into(), kind, value: None, timeout: None, awaits: None }
+        Self { name: name.into(), kind, value: None, timeout: None, awaits: None, address: None }
     }
 
     /// The `nth` permanent failure of a step in one run, whose value is the error. It has a name of its own, because an
@@ -281,6 +305,14 @@ impl Entry {
     #[must_use]
     pub fn failure(step: &str, nth: u32) -> Self {
         Self::new(&format!("{step}{FAILURE}{nth}"), PromiseKind::Step)
+    }
+
+    /// Records that a step begins after this wait returned a failure. A wait's failure is replayed only if a step was stored
+    /// after it, and the step that begins may have its effect without being stored. A race that may have abandoned a child
+    /// stores one too.
+    #[must_use]
+    pub fn handled(wait: &str) -> Self {
+        Self::new(&format!("{wait}{HANDLED}"), PromiseKind::Step)
     }
 }
 
@@ -360,8 +392,8 @@ pub fn blocking_parent(parents: &[Promise]) -> Option<&Promise> {
     unsettled.or_else(|| parents.iter().find(|p| p.outcome != Some(PromiseOutcome::Completed)))
 }
 
-/// Whether a parent that failed or was cancelled, and now has this state, was retried. Its dependants then wait for the new
-/// outcome instead of being cancelled.
+/// Whether a parent that failed or was cancelled, and now has this state, was retried by an older program, which leaves its
+/// outcome as it is. Its dependants then poll for the new outcome instead of being cancelled.
 #[must_use]
 pub fn is_retried(state: Option<JobState>) -> bool {
     state.is_some_and(|state| !matches!(state, JobState::Failed | JobState::Cancelled))
@@ -377,7 +409,7 @@ pub struct DuePromise {
     pub is_batch: bool,
     /// When it was settled.
     pub settled_at: Option<Instant>,
-    /// The job's state; `None` if it is gone, or its success is recorded.
+    /// The job's state; `None` if it is gone and no retry can restore it, or its success is recorded.
     pub state: Option<JobState>,
     /// The job whose promise it is watching.
     pub watches: Option<JobId>,

@@ -3,15 +3,14 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::admin::retry::{KeysTaken, RetryFailedOutcome, retry_jobs};
+use crate::admin::retry::{RetryFailedOutcome, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
-use crate::operation::books::len;
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::step::ask::{ForgetSteps, ReadJournal};
-use crate::workflow::promise::{Promise, PromiseKind};
+use crate::workflow::promise::{Handle, Promise, PromiseKind};
 
 /// Retries a failed or cancelled job and forgets stored steps, in one transaction. No attempt can therefore see the journal
 /// change, and a job that is not retried keeps all its steps.
@@ -30,6 +29,8 @@ pub struct Rewound {
     pub retry: RetryFailedOutcome,
     /// The names of the steps, waits and signals whose outcomes were forgotten, in alphabetical order.
     pub forgotten: Vec<String>,
+    /// The jobs and batches whose handles the forgotten steps held, such as their children. They are not cancelled.
+    pub abandoned: Vec<JobId>,
 }
 
 impl Rewind {
@@ -50,9 +51,12 @@ impl Operation for Rewind {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { job, step, args } = self;
         let taken = retry_jobs(tx, [job].into_iter(), args).await?;
-        let (lanes, retry) = (lanes_of(&taken.moved), outcome(taken));
+        let (lanes, retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
         if retry.retried.is_empty() {
-            return Err(End::With(Ok((Rewound { retry, forgotten: Vec::new() }, lanes))));
+            return Err(End::With(Ok((
+                Rewound { retry, forgotten: Vec::new(), abandoned: Vec::new() },
+                lanes,
+            ))));
         }
         let read = ReadJournal { job, name: None };
         let (_, mut before) = tx.ask(read.clone()).await?;
@@ -65,19 +69,13 @@ impl Operation for Rewind {
         }
         let ((), (_, after)) = tx.last((ForgetSteps { job, from }, read)).await?;
         let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
+        let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
+        let handles =
+            steps.filter_map(|step| step.value.as_ref()?.trim_matches('"').parse::<Handle>().ok());
+        let abandoned =
+            handles.filter(|it| it.kind() != PromiseKind::Signal).map(Handle::id).collect();
         let mut forgotten: Vec<String> = gone.map(|entry| entry.step_name().into()).collect();
         forgotten.dedup();
-        Ok(Ok((Rewound { retry, forgotten }, lanes)))
-    }
-}
-
-fn outcome(KeysTaken { moved, conflicts, lost }: KeysTaken) -> RetryFailedOutcome {
-    RetryFailedOutcome {
-        matched: len(&moved) + len(&conflicts) + lost,
-        retried: moved.into_iter().map(|(job, _)| job).collect(),
-        conflicts,
-        lost,
-        pruned_failed_count: None,
-        pruned_failed_wrong: None,
+        Ok(Ok((Rewound { retry, forgotten, abandoned }, lanes)))
     }
 }

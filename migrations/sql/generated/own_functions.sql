@@ -2,7 +2,7 @@
     select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
       from (values
         (array[]::text[], 'never', array[
-          'announce_row()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
+          'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array['counts(text)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
         (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),
@@ -35,9 +35,10 @@
         (array['insert queues'], 'default', array['declare_queue(text, int)']),
         (array['insert queues'], 'never', array['remove_queue(text)']),
         (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
-        (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)']),
+        (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)']),
         (array['insert lease_claim_batches'], 'always', array[
-          'carried_receipts(bigint, bigint)', 'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)']),
+          'carried_receipts(bigint, bigint)', 'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
+      'hold_address(bigint, text, text)', 'reopen_jobs(bigint[])']),
         (array['insert lease_claim_batches'], 'default', array[
           'activation_blockers()', 'await_producers(bytea, bigint, bigint)', 'claim_error(smallint, bigint, jsonb, jsonb)',
           'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',

@@ -38,6 +38,7 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.promise_of(text),
   {schema}.find_promise(text), {schema}.lock_registration(bigint), {schema}.probe_promise(bigint, uuid),
   {schema}.read_job(jsonb, text), {schema}.track_documents(jsonb[], text[], text[], text),
+  {schema}.signal_at(text, jsonb), {schema}.hold_address(bigint, text, text), {schema}.reopen_jobs(bigint[]),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
 grant insert, update, delete

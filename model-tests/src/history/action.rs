@@ -105,7 +105,7 @@ actions! {
     /// Tracks a job that waits for the newest handles.
     Track "track" { queue: char = QUEUES, parents: usize = [0, 0, 1, 2], keyed: bool = RARELY, key: Until = KEYS }
     /// Opens a batch.
-    Batch "batch" { queue: char = QUEUES, members: u32 = SMALL, follow_up: bool = EITHER }
+    Batch "batch" { queue: char = QUEUES, members: u32 = SMALL, follow_up: bool = EITHER, strict: bool = EITHER }
     /// Adds a member to a batch.
     Join "join" { batch: u16 = RECENT }
     /// Cancels a batch.
@@ -114,10 +114,24 @@ actions! {
     /// same receipt but was claimed at another time, as after a failover.
     Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false],
         lost: bool = RARELY }
+    /// Writes a step of each of the last three attempts together. The oldest may be `lost`.
+    Steps "steps" { name: u32 = SMALL, lost: bool = RARELY }
     /// Sends a signal.
     Signal "signal" { token: u16 = RECENT, value: u32 = SMALL }
     /// Retries the job of a recent attempt from one of its promises, or from the start.
     Rewind "rewind" { attempt: u16 = RECENT, from: PromiseKind = ENTRIES, fresh: bool = RARELY }
+    /// Has a recent attempt spawn a job, or a strict batch if it has `members`.
+    Spawn "spawn" { attempt: u16 = RECENT, members: u32 = [0, 0, 2], detached: bool = RARELY, keyed: bool = RARELY }
+    /// Retries a recent tracked job or batch, alone or with everything downstream.
+    Repair "repair" { handle: u16 = RECENT, downstream: bool = [true, true, false] }
+    /// Has a recent attempt create a signal with an address.
+    Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
+    /// Sends a signal to an address.
+    Post "post" { address: u8 = [0, 0, 1], value: u32 = SMALL }
+    /// Fails the job of a recent attempt as if it counted attempts per step and had stored one.
+    Restart "restart" { attempt: u16 = RECENT }
+    /// Registers a new job, as the successor of a tracked job is.
+    Succeed "succeed" {}
     /// Serves wake-ups once.
     Wake "wake" {}
     /// Reviews the registrations that are due.

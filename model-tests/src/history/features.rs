@@ -6,16 +6,19 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
+use awa_core::attempt::{Effects, Outcome};
 use awa_core::flow::{Limit, Limits, Rate};
+use awa_core::graph::Bond;
 use awa_core::ops::{
-    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FireAlone, LimitedOutcome, Prune, Record,
-    Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
+    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, FireAlone,
+    LimitedOutcome, Prune, Record, RetryTogether, Rewind, ServeWakeUps, Stop, SweepPromises,
+    Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
 use awa_core::{
-    ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob, Operation, Reply, Ring, Span,
-    Step, UniqueEnqueue, Until, Window, WorkerId,
+    Attempt, AttemptId, ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob,
+    Operation, Reply, Ring, Span, Step, UniqueEnqueue, Until, Window, WorkerId,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -101,9 +104,28 @@ impl<S: Storage> Player<S> {
             Verb::Track { queue, parents, keyed, key } => {
                 return self.track_job(queue, parents, keyed.then_some(key), acts);
             }
-            Verb::Batch { queue, members, follow_up } => {
-                return self.open_batch(queue, members, follow_up, acts);
+            Verb::Batch { queue, members, follow_up, strict } => {
+                let batch = self.new_batch(queue, members, follow_up, strict)?;
+                return self.track(batch, acts);
             }
+            Verb::Spawn { attempt, members, detached, keyed } => {
+                let bond = if detached { Bond::Detached } else { Bond::Attached };
+                return self.spawn(attempt, members, bond, keyed, acts);
+            }
+            Verb::Repair { handle, downstream } => return self.repair(handle, downstream, acts),
+            Verb::Listen { attempt, address } => {
+                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+                let mut entry = Entry::new("signal", PromiseKind::Signal);
+                entry.address = Some(format!("order/{address}"));
+                return self.write(&job, |attempt| Record::new(attempt, entry), acts);
+            }
+            Verb::Post { address, value } => Step::SignalAddress {
+                address: format!("order/{address}"),
+                value: value.to_string(),
+            },
+            Verb::Restart { attempt } => return self.restart(attempt, acts),
+            Verb::Steps { name, lost } => return self.write_steps(name, lost, acts),
+            Verb::Succeed {} => return self.succeed(acts),
             Verb::Join { batch } => return self.join_batch(batch, acts),
             Verb::CancelBatch { batch } => return self.cancel_batch(batch, acts),
             Verb::Record { attempt, kind, on, suspends, lost } => {
@@ -283,14 +305,120 @@ impl<S: Storage> Player<S> {
         self.track(tracking, acts)
     }
 
-    fn open_batch(&mut self, queue: char, members: u32, follow_up: bool, acts: &mut Acts) -> Said {
+    fn new_batch(
+        &mut self,
+        queue: char,
+        members: u32,
+        follow_up: bool,
+        strict: bool,
+    ) -> Result<Tracking, Wrong> {
         let mut tracking = Tracking::default();
         for _ in 0..members {
             tracking.jobs.push(self.tracked_job(queue, true)?);
         }
-        tracking.opens_batch = true;
+        (tracking.opens_batch, tracking.is_strict) = (true, strict);
         tracking.follow_up = follow_up.then(|| self.tracked_job(queue, false)).transpose()?;
-        self.track(tracking, acts)
+        Ok(tracking)
+    }
+
+    /// Registers the job of an attempt, and writes one of its promises.
+    fn write(
+        &mut self,
+        job: &ClaimedJob,
+        record: impl FnOnce(AttemptId) -> Record,
+        acts: &mut Acts,
+    ) -> Said {
+        let attempt = self.identity(job);
+        let registered =
+            heard!(self.ask(Record::new(attempt, Entry::new("", PromiseKind::Job)), acts));
+        let recorded = heard!(self.ask(record(attempt), acts));
+        let promise = recorded.as_ref().ok().map(|recorded| &recorded.promise);
+        self.memory.signals.extend(promise.and_then(|promise| promise.handle));
+        Ok(Ok(format!("{registered:?}\n{recorded:?}")))
+    }
+
+    fn write_steps(&mut self, name: u32, is_lost: bool, acts: &mut Acts) -> Said {
+        let mut entry = Entry::new(&format!("step {name}"), PromiseKind::Step);
+        entry.value = Some(format!("[{name},1.50]"));
+        let mut steps = Vec::new();
+        for job in Vec::from_iter(self.ever.iter().rev().take(3).cloned()) {
+            let attempt = self.identity(&job);
+            let _registered =
+                heard!(self.ask(Record::new(attempt, Entry::new("", PromiseKind::Job)), acts));
+            steps.push((attempt, entry.clone()));
+        }
+        if let Some((attempt, _)) = steps.last_mut().filter(|_| is_lost) {
+            attempt.claimed_at = attempt.claimed_at.after(DELAY);
+        }
+        self.send(vec![Step::WriteSteps { steps }], acts)
+    }
+
+    /// A handle is random, so the child is adopted by hand instead of being stored as a step's value.
+    fn spawn(
+        &mut self,
+        attempt: u16,
+        members: u32,
+        bond: Bond,
+        keyed: bool,
+        acts: &mut Acts,
+    ) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut entry = Entry::new("spawn", PromiseKind::Step);
+        entry.value = Some("0".to_owned());
+        let written = heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?);
+        let tracked = heard!(if members > 0 {
+            let batch = self.new_batch('a', members, false, true)?;
+            self.track(batch, acts)?
+        } else {
+            self.track_job('a', 0, keyed.then_some(Until::Done), acts)?
+        });
+        let (parent, child) = (job.receipt.job, recent(&self.memory.handles, 0).map(Handle::id));
+        let adopt = child.filter(|child| *child != parent).map(|child| Step::AdoptChild {
+            parent,
+            step: "spawn".to_owned(),
+            child,
+            bond,
+        });
+        let adopted =
+            heard!(self.send(adopt.into_iter().chain([Step::ReadActivation]).collect(), acts)?);
+        Ok(Ok(format!("{written}\n{tracked}\n{adopted}")))
+    }
+
+    fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {
+        let Some(root) = recent(&self.memory.handles, handle) else { return nothing() };
+        let mut jobs = vec![root.id()];
+        if downstream {
+            jobs = heard!(self.ask(FindDownstream::new(jobs), acts));
+        }
+        let mut said = vec![format!("{jobs:?}")];
+        for page in RetryTogether::pages(&jobs) {
+            said.push(heard!(self.answer(page, acts)?));
+        }
+        Ok(Ok(said.join("\n")))
+    }
+
+    fn restart(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let end = Finished::failed(&job, b"busy", Some(DELAY));
+        let effects = Effects { attempts: Some(Attempt(0)), ..Effects::default() };
+        let claimed_at = self.identity(&job).claimed_at;
+        let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
+        finish.next().map_or_else(nothing, |close| self.answer(close, acts))
+    }
+
+    fn succeed(&mut self, acts: &mut Acts) -> Said {
+        let payload = Some(r#"{"tracked": true}"#.to_owned());
+        let job = NewJob { payload, ..self.new_job('a')? };
+        let said = heard!(self.enqueue_keyed(
+            vec![KeyedNewJob { job, run_at: None, key: None }],
+            0,
+            acts
+        )?);
+        let Some(job) = self.jobs.iter().next_back().map(|job| JobId(*job)) else {
+            return nothing();
+        };
+        heard!(self.send(vec![Step::RegisterJob { job }], acts)?);
+        Ok(Ok(said))
     }
 
     fn join_batch(&mut self, batch: u16, acts: &mut Acts) -> Said {
@@ -429,6 +557,8 @@ impl<S: Storage> Player<S> {
                 Step::ReadAwaited { job },
                 Step::ReadParents { job, limit },
                 Step::ReadDependants { job, limit },
+                Step::ReadNeeds { jobs: vec![job], on_them: true, limit },
+                Step::ReadNeeds { jobs: vec![job], on_them: false, limit },
             ]);
         }
         self.send(steps, acts)

@@ -167,7 +167,7 @@ impl World {
             Step::TombstoneReady { slot, lane, positions } => {
                 self.tombstone(s, *slot, *lane, positions)
             }
-            Step::CancelDeferred { job } => self.cancel_deferred(s, *job),
+            Step::CancelDeferred { job } => self.cancel_deferred(s, *job, None),
             Step::PromoteJob { job } => self.promote_job(s, *job),
             Step::ChangeDeferred { job, run_at, to } => self.change_deferred(s, *job, *run_at, *to),
             Step::MoveReady { from, to, first, last, limit } => {
@@ -220,6 +220,26 @@ impl World {
             Step::AppendWakeUp { jobs } => Ok(self.append_wake_up(s, jobs)),
             Step::TakeWakeUps { limit } => self.take_wake_ups(s, *limit),
             Step::ForgetSteps { job, from } => self.forget_steps(s, *job, from),
+            Step::FindFailedNeeds { jobs } => self.find_failed_needs(s, jobs),
+            Step::CancelDependants { jobs } => self.cancel_dependants(s, jobs),
+            Step::RestoreDependants { jobs } => self.restore_dependants(s, jobs),
+            Step::ReadNeeds { jobs, on_them, limit } => {
+                Ok(self.read_needs(s, jobs, *on_them, *limit))
+            }
+            Step::MoveSleeps { jobs, to } => self.move_sleeps(s, jobs, *to),
+            Step::AdoptChild { parent, step, child, bond } => {
+                self.adopt_child(s, (*parent, step), *child, *bond)
+            }
+            Step::WriteSteps { steps } => self.write_steps(s, steps),
+            Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),
+            Step::HoldAddress { job, signal, address } => {
+                self.hold_address(s, *job, signal, address)
+            }
+            Step::SignalAddress { address, value } => self.signal_address(s, address, value),
+            Step::RegisterJob { job } => {
+                self.register(s, *job, awa_core::promise::PromiseKind::Job);
+                Ok(Reply::Executed)
+            }
             Step::LockWatches { on, limit } => Ok(self.lock_watches(s, on, *limit)),
             Step::FindOpenNeeds { after } => Ok(self.find_open_needs(s, after)),
             Step::ResumeJobs { jobs } => self.resume_jobs(s, jobs),

@@ -316,12 +316,15 @@ impl World {
             let run_lease = (p.name.is_empty() && p.outcome.is_some()).then_some(r.run_lease.0);
             row! { out, "promises"; job_id = p.job.0, name = p.name, kind = p.kind, run_lease = or_null(run_lease),
             secret = set(p.handle), outcome = or_null(p.outcome), value = or_null(p.value.as_ref()),
-            check_at = set(r.check_at), deadline = set(p.deadline), settled_at = set(r.settled_at) }
+            check_at = set(r.check_at), deadline = set(p.deadline), settled_at = set(r.settled_at),
+            earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
+            is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
+            enqueued_at = set(r.body.as_ref()), address = or_null(r.address.as_ref()) }
         }
         for link in t.links.seen(&view) {
             match link {
-                Link::Need { job, on, gates } => {
-                    row! { out, "needs"; job_id = job.0, on_job = on.0, gates = gates }
+                Link::Need { job, on, gates, child } => {
+                    row! { out, "needs"; job_id = job.0, on_job = on.0, gates = gates, child = or_null(*child) }
                 }
                 Link::Watch(w) => {
                     let others = (!w.others.is_empty()).then_some(&w.others);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use awa_core::flow::{Flow, FlowAttempt, Group, Limit, Order, Settings};
-use awa_core::promise::{Promise, Watch};
+use awa_core::graph::Bond;
+use awa_core::promise::{Promise, PromiseOutcome, Watch};
 use awa_core::{
     Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
     LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, Request, RequestId,
@@ -75,7 +76,9 @@ row! {
     Folded { slot: Slot, lane: LaneId, bucket: Bucket, state: JobState, count: i64 }
     Rollup { lane: LaneId, other: i64, failed: i64 }
     /// `check_at` is set for a registration.
-    PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant> }
+    PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
+        earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
+        address: Option<Arc<str>> }
     Trust { trusted: bool }
     Retention { dead_letters: bool, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last
@@ -106,7 +109,7 @@ pub(crate) enum Installation {
 /// A row of `needs`, `watches`, `wake_ups` or `failure_hooks`, which share a table for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Link {
-    Need { job: JobId, on: JobId, gates: bool },
+    Need { job: JobId, on: JobId, gates: bool, child: Option<Bond> },
     Watch(Watch),
     WakeUp((SessionId, u32), Vec<JobId>),
     Hook { job: JobId, on_cancel: bool, lane: LaneId, body: Arc<Body> },

@@ -1,4 +1,7 @@
 //! Promises, and the jobs that wait for them.
 
+mod address;
+mod children;
 mod promise;
+mod repair;
 mod wake_up;

@@ -18,9 +18,6 @@ with taken as (
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true
   returning ready_slot, ready_generation, lane_id, job_id, state
-), appended as (
-  insert into {schema}.queue_terminal_count_deltas
-         (ready_slot, counter_bucket, ready_generation, lane_id, delta, state)
-  select d.ready_slot, {counter_bucket}, d.ready_generation, d.lane_id, 1, d.state from written d
-)
+),
+{append_written}
 select job_id, lane_id from written

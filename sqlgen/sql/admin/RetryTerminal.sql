@@ -1,6 +1,7 @@
 -- Moves rows of retryable history to fresh positions of their lanes in the open segment, ordered by job,
 -- due now and with attempt 0; the run lease counts on (R026-19, H52). Rows that are gone, or whose body
--- is missing, are left out. Negative deltas are appended in the rows' old slots (R026-22).
+-- is missing, are left out. Negative deltas are appended in the rows' old slots (R026-22). The jobs' outcomes are
+-- pending again.
 --
 -- $1 bigint[], $2 bigint[], $3 bigint[]: job, lane and position of each. $4 jsonb: args that replace theirs, or NULL.
 -- $5 bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
@@ -34,9 +35,12 @@ held as materialized (
     from enqueued w
    where {holds_again} is not null
   having count(*) > 0
+),
+reopened as materialized (
+  select {schema}.reopen_jobs(array_agg(e.job_id)) as is_done from enqueued e having count(*) > 0
 )
 select job_id, lane_id
   from enqueued
- -- Reads `held`, or the keys are not held.
- where not exists (select from held h where h.keys is null)
+ -- Reads `held` and `reopened`, or their functions are not called.
+ where not exists (select from held h where h.keys is null) and (select r.is_done from reopened r)
  order by job_id, lane_id

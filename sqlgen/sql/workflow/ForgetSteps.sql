@@ -1,11 +1,16 @@
 -- Forgets promises of the job $1 bigint: the first that was settled of those named in $2 text[], all that were settled after it,
--- and all that are unsettled. A signal keeps its row, and so its token.
+-- and all that are unsettled. A signal keeps its row, and so its token. The children of forgotten steps are detached.
 with start as materialized (
   select min(p.settled_at) as at from {schema}.promises p where p.job_id = $1 and p.name = any ($2::text[])
 ),
 reopened as (
   update {schema}.promises p set outcome = null, value = null, settled_at = null, deadline = null
    where p.job_id = $1 and p.kind = 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+),
+forgotten as (
+  delete from {schema}.promises p
+   where p.job_id = $1 and p.name <> '' and p.kind <> 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+  returning p.kind, p.awaited
 )
-delete from {schema}.promises p
- where p.job_id = $1 and p.name <> '' and p.kind <> 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+update {schema}.needs n set child = 'detached'
+ where n.job_id = $1 and n.child = 'attached' and n.on_job = any (array(select f.awaited from forgotten f where f.kind = 'step'))

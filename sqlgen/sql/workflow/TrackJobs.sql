@@ -2,7 +2,7 @@
 --
 -- $1 to $5: as in EnqueueReady.sql. $6 timestamptz[]: when they are due; NULL for now. $7 text[]: what each is: `job`,
 -- `dependent job`, `member`, `follow_up` (the last one), or the `hook` or `cancel_hook` of the job before it.
--- $8 text[]: the handles of a single job's parents. $9 text: NULL for a single job, `new`, or the handle of a batch.
+-- $8 text[]: the handles of a single job's parents. $9 text: NULL for a single job, `new`, `strict`, or the handle of a batch.
 -- $10 bytea, $11 text, $12 bigint: a single job's key as in EnqueueUnique.sql. $13 bigint: milliseconds to wait for it.
 --
 -- One row. handle text, follow_up text, is_new bool, xid bytea. problem text: NULL, or nothing was stored: `unknown` names

@@ -1,5 +1,6 @@
 //! Reads the replies to the steps for promises.
 
+use awa_core::graph::{Bond, Need, Node, Waited};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
     Tracked, Watch,
@@ -85,6 +86,24 @@ pub(super) fn watch<R: Row>(row: &R) -> Result<(Watch, bool), Misshapen> {
 
 pub(super) fn need<R: Row>(row: &R) -> Result<(JobId, JobId), Misshapen> {
     Ok((JobId(row.get("job_id")?), JobId(row.get("on_job")?)))
+}
+
+fn node<R: Row>(row: &R, prefix: &str) -> Result<Node, Misshapen> {
+    let column = |name: &str| format!("{prefix}{name}");
+    let kind = required(row, &column("kind"), PromiseKind::from_word)?;
+    let mut node = Node::new(JobId(row.get(&column("job_id"))?), kind);
+    node.outcome = word(row, &column("outcome"), PromiseOutcome::from_word)?;
+    node.earlier_outcome = word(row, &column("earlier_outcome"), PromiseOutcome::from_word)?;
+    node.is_strict = row.get(&column("is_strict"))?;
+    node.is_stopped = row.get(&column("is_stopped"))?;
+    Ok(node)
+}
+
+pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
+    let mut need = Need::new(node(row, "")?, node(row, "on_")?, row.get("gates")?);
+    need.child = word(row, "child", Bond::from_word)?;
+    need.wait = word(row, "wait", Waited::from_word)?;
+    Ok(need)
 }
 
 pub(super) fn progress<R: Row>(row: &R) -> Result<BatchProgress, Misshapen> {

@@ -1,8 +1,9 @@
 //! Renders the steps for promises. Statements that name its tables are planned each time, because those can grow from
 //! nothing to millions of rows between two analyses.
 
+use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::promise::{Entry, Handle, Settlement, TrackedJob, Tracking, Watch};
-use awa_core::{AttemptId, Instant, JobId, NewJob, Receipt, RunLease};
+use awa_core::{Attempt, AttemptId, Instant, JobId, NewJob, Receipt, RunLease};
 
 use super::{Text, Texts, fence_key, jobs, keys, sql, values};
 use crate::Statement;
@@ -22,7 +23,8 @@ fn with_hook<'a>(
 
 pub(super) fn track(sql: &Texts, tracking: &Tracking) -> Statement {
     let Tracking { parents, key, opens_batch, follow_up, joins, .. } = tracking;
-    let batch = joins.map(|batch| batch.to_string()).or_else(|| opens_batch.then(|| "new".into()));
+    let new = if tracking.is_strict { "strict" } else { "new" };
+    let batch = joins.map(|batch| batch.to_string()).or_else(|| opens_batch.then(|| new.into()));
     let role = match (&batch, &parents[..]) {
         (Some(_), _) => "member",
         (None, []) => "job",
@@ -75,6 +77,21 @@ pub(super) fn write(sql: &Texts, attempt: &AttemptId, entry: &Entry) -> Statemen
     sql.bind(sql!(workflow, "WritePromise"), values)
 }
 
+pub(super) fn write_steps(sql: &Texts, steps: &[(AttemptId, Entry)]) -> Statement {
+    let receipts = || steps.iter().map(|(attempt, _)| attempt.receipt);
+    let values = values![]
+        .many(receipts().map(|receipt| fence_key(&receipt.batch)))
+        .many(receipts().map(|receipt| receipt.id().0 as i32))
+        .many(receipts().map(|receipt| receipt.claim_slot.0))
+        .many(receipts().map(|receipt| receipt.id().0))
+        .many(receipts().map(|receipt| receipt.batch.0))
+        .many(steps.iter().map(|(attempt, _)| attempt.claimed_at))
+        .many(receipts().map(|receipt| receipt.job.0))
+        .many(steps.iter().map(|(_, step)| step.name.as_str()))
+        .many(steps.iter().map(|(_, step)| step.value.as_deref().map(Json)));
+    sql.plan_and_bind(sql!(workflow, "WriteSteps"), values)
+}
+
 pub(super) fn settle(sql: &Texts, settlements: &[Settlement]) -> Statement {
     let values = values![]
         .many(settlements.iter().map(|s| s.job.0))
@@ -115,6 +132,19 @@ pub(super) fn find_open_needs(sql: &Texts, after: &[(JobId, JobId)]) -> Statemen
 
 pub(super) fn resume(sql: &Texts, jobs: &[(JobId, RunLease)]) -> Statement {
     by_job(sql, sql!(workflow, "ResumeJobs"), jobs.iter().map(|(job, lease)| (*job, lease.0)))
+}
+
+pub(super) fn cancel_dependants(sql: &Texts, jobs: &[(JobId, RunLease, JobId)]) -> Statement {
+    let values = values![]
+        .many(jobs.iter().map(|(job, ..)| job.0))
+        .many(jobs.iter().map(|(_, lease, _)| lease.0))
+        .many(jobs.iter().map(|(.., parent)| parent.0));
+    sql.plan_and_bind(sql!(workflow, "CancelDependants"), values.one(ERRORS_KEPT_MAX as i64))
+}
+
+pub(super) fn set_attempts(sql: &Texts, jobs: &[(JobId, Attempt)]) -> Statement {
+    let rows = jobs.iter().map(|(job, used)| (*job, i64::from(used.0)));
+    by_job(sql, sql!(workflow, "SetAttempts"), rows)
 }
 
 pub(super) fn postpone(sql: &Texts, until: &[(JobId, Instant)]) -> Statement {

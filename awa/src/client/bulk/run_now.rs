@@ -1,7 +1,7 @@
 //! Makes many deferred jobs available, whenever they are due.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{PromoteJob, WaitBriefly};
+use awa_driver::core::ask::{MoveSleeps, PromoteJob, WaitBriefly};
 use awa_driver::core::{JobFilter, JobState, ListFilter};
 
 use super::{Bulk, Extent, Pages, rows};
@@ -58,7 +58,9 @@ impl Client {
             // Ascending ids, the order in which cancellations lock deferred jobs.
             for piece in page.chunks(JOBS_AT_ONCE) {
                 let steps: Vec<_> = piece.iter().map(|&job| PromoteJob { job }).collect();
-                let ((), moved) = self.run_settled((WaitBriefly, steps)).await?;
+                let sleeps = (state == JobState::Scheduled)
+                    .then(|| MoveSleeps { jobs: piece.to_vec(), to: None });
+                let ((), _, moved) = self.run_settled((WaitBriefly, sleeps, steps)).await?;
                 let lanes: Vec<_> = moved.into_iter().flatten().map(|(_, lane)| lane).collect();
                 done.matched += piece.len() as u64;
                 done.promoted += lanes.len() as u64;

@@ -17,7 +17,7 @@ use crate::worker::suspects::{self, Isolation};
 use crate::worker::turns;
 use crate::workflow::relations::parents;
 
-/// For a dependent job whose parents cannot be read, or whose failed parent is being retried.
+/// For a dependent job whose parents cannot be read, or whose failed parent an older program has retried.
 const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
 
 pub(super) fn is_needed(payload: &Payload<'_>) -> bool {
@@ -56,7 +56,7 @@ async fn parents_deny(client: &Client, job: JobId) -> Result<Option<Denial>, Err
         return Ok(None);
     };
     let Some(outcome) = outcome else { return Ok(Some(Denial::ParentPending(parent))) };
-    // A settled promise cannot be watched, so a retried parent is polled.
+    // An older program's retry leaves the promise settled, and a settled promise cannot be watched.
     let state = client.run_settled(LocateJob { job: parent }).await?.map(|at| at.state());
     Ok(Some(if is_retried(state) { ASK_AGAIN } else { Denial::ParentEnded(kind, parent, outcome) }))
 }

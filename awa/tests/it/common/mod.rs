@@ -35,7 +35,7 @@ pub const SCHEMA: &str = "tested_schema";
 const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
-pub const LATEST: u32 = 55;
+pub const LATEST: u32 = 56;
 
 /// The migrations that `awa::migrate` applies to a schema of this version; 0: to none.
 pub fn migrations_after(version: u32) -> Vec<u32> {
@@ -46,7 +46,7 @@ pub fn migrations_after(version: u32) -> Vec<u32> {
 pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 32;
              alter table S.ready_entries drop constraint strays_are_counted;
              drop trigger tell_rotation on S.queue_ring_state;
-             drop function S.tell_rotation, S.announce_job, S.announce_row, S.forget_summaries cascade;
+             drop function S.tell_rotation, S.announce_job, S.announce_row, S.forget_summaries, S.forget_body cascade;
              drop sequence S.open_segment_seq, S.strays_seq;
              drop aggregate S.concat(anycompatiblearray);
              drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,

@@ -66,7 +66,9 @@ async fn a_dependant_waits_for_all_parents_even_if_an_operator_promotes_it() {
             assert_eq!(Vec::from_iter(listed.into_iter().map(|row| row.unwrap().job)), [expected]);
         }
 
-        client.reschedule(child.id(), None).await.unwrap();
+        let outcome = client.reschedule(child.id(), None).await.unwrap();
+        assert_eq!(outcome, awa::RescheduleOutcome::NotDeferred(WaitingExternal));
+        promote(client, child.id()).await;
         assert_eq!(states(&drain(client, by_kind).await), [("child", WaitingExternal)]);
         assert_eq!(client.workflow(child.id()).await.unwrap().awaited.unwrap().job, second.id());
         testing::advance(client, HOUR).await.unwrap();
@@ -236,23 +238,32 @@ async fn promises_expire_after_a_week_unless_a_job_can_still_use_them() {
 }
 
 #[tokio::test]
-async fn a_retried_dependant_waits_for_its_retried_parent() {
-    on_both(async |client| {
-        let parent = client.track(job("bad").priority(4)).await.unwrap();
-        let child = client.track(job("child").after([&parent])).await.unwrap();
-        drain(client, by_kind).await;
-        client
-            .retry_failed(awa::TerminalFilter::Jobs(vec![parent.id(), child.id()]))
-            .await
-            .unwrap();
-        assert_eq!(
-            states(&drain(client, async |_| Ok(())).await),
-            [("child", JobState::Scheduled), ("bad", Completed)]
-        );
-        testing::advance(client, HOUR).await.unwrap();
-        assert_eq!(states(&drain(client, by_kind).await), [("child", Completed)]);
-    })
-    .await;
+async fn after_an_older_programs_retry_dependants_poll_and_a_strict_batch_reopens() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let batch = client.batch([job("bad").priority(4)]).on_success(job("then")).await.unwrap();
+    let parent = drain(client, by_kind).await[0].job;
+    let handle = client.workflow(parent).await.unwrap().own.unwrap().handle.unwrap();
+    let reopens = "S.reopen_jobs(jobs bigint[]) returns boolean language sql as 'select true'";
+    bench
+        .execute(&format!(
+            "alter function S.reopen_jobs rename to set_aside; create function {reopens}"
+        ))
+        .await;
+    client.retry(parent).await.unwrap();
+    bench
+        .execute("drop function S.reopen_jobs; alter function S.set_aside rename to reopen_jobs")
+        .await;
+
+    client.track(job("child").after([handle])).await.unwrap();
+    let ran = drain(client, succeed).await;
+    assert_eq!(
+        states(&ran),
+        [("child", JobState::Scheduled), ("bad", Completed), ("then", Completed)]
+    );
+    assert_eq!(batch.wait(HOUR).await.unwrap().completed, 1);
+    testing::advance(client, HOUR).await.unwrap();
+    assert_eq!(states(&drain(client, by_kind).await), [("child", Completed)]);
 }
 
 #[tokio::test]

@@ -74,7 +74,7 @@ async fn a_timeout_counts_from_the_first_wait_and_beats_a_late_signal() {
         drain(client, wait_for_payment).await;
         let token = token(client, order.id()).await;
         testing::advance(client, 23 * HOUR).await.unwrap();
-        client.reschedule(order.id(), None).await.unwrap();
+        promote(client, order.id()).await;
         assert_eq!(states(&drain(client, wait_for_payment).await), [("order", WaitingExternal)]);
         testing::advance(client, HOUR).await.unwrap();
         assert_eq!(states(&drain(client, wait_for_payment).await), [("order", Completed)]);

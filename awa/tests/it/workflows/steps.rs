@@ -177,3 +177,28 @@ async fn handlers_that_are_interrupted_and_repeated_add_their_members_once() {
     assert_eq!((progress.completed, progress.total()), (60, 60));
     worker.shutdown(HOUR).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn steps_that_are_stored_together_keep_their_own_values() {
+    let handler = async |attempt: Attempt| {
+        let mut sum = 0;
+        for step in 0..10 {
+            let value = || async { Ok::<_, Failure>(attempt.job().0 * step) };
+            sum += attempt.step(&format!("step {step}"), value).await?;
+        }
+        Ok(attempt.set_result(&sum)?)
+    };
+    let bench = Bench::new().await;
+    let batch = bench.client.batch(vec![job("k"); 64]).await.unwrap();
+    let running =
+        Worker::new(bench.client.clone()).queue("q", 64).fallback(handler).start().await.unwrap();
+    assert_eq!(batch.wait(HOUR).await.unwrap().completed, 64);
+    running.shutdown(HOUR).await.unwrap();
+    for member in batch.members(None, 100).await.unwrap() {
+        assert_eq!(member.value::<i64>().unwrap(), member.id().0 * 45);
+    }
+    assert!(
+        bench.number("select count(distinct xmin::text) from S.promises where kind = 'step'").await
+            < 640
+    );
+}

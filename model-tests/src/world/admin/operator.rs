@@ -208,7 +208,13 @@ impl World {
         Ok((job, lane))
     }
 
-    pub(crate) fn cancel_deferred(&mut self, s: SessionId, job: JobId) -> Done<Reply> {
+    /// With an error, the job counts as due now.
+    pub(crate) fn cancel_deferred(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        error: Option<&str>,
+    ) -> Done<Reply> {
         self.lock(s, Key::Deferred(job))?;
         let view = self.view(s);
         let at = self.open(&self.view(s), Ring::Queue);
@@ -220,7 +226,12 @@ impl World {
         let mut moved = Vec::new();
         for d in self.tables.deferred.take(&view, by, |d| d.job == job) {
             let seq = self.draw_position();
-            let body = Body { run_at: d.due_at(), ..(*d.body).clone() };
+            let mut body = Body { run_at: d.due_at(), ..(*d.body).clone() };
+            if let Some(error) = error {
+                let payload =
+                    with_error(body.payload.as_deref(), d.attempt, (None, self.now), error);
+                (body.payload, body.run_at) = (Some(payload), self.now);
+            }
             self.put_done(
                 s,
                 DoneRow {
@@ -311,6 +322,7 @@ impl World {
         let (by, view) = (self.xid(s), self.view(s));
         self.tables.done.take(&view, by, |row| row == d);
         self.delta(by, d, -1);
+        self.forget_body(s, d.job);
         if self.mutation == Mutation::RemovalReopensReceipt {
             self.tables.closures.take(&view, by, |c| c.ready == d.at);
         }
@@ -352,6 +364,7 @@ impl World {
             }
             moved.push((d.job, d.lane));
         }
+        self.reopen_jobs(s, moved.iter().map(|(job, _)| *job))?;
         Ok(Reply::Moved(moved))
     }
 

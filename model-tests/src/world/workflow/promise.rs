@@ -21,6 +21,13 @@ use crate::world::rows::{Done as DoneRow, Link, PromiseRow};
 use crate::world::table::View;
 use crate::world::{Done, Mutation, Stop, World};
 
+/// A job that is being retried is reported with its earlier outcome.
+fn reported(row: &PromiseRow) -> Promise {
+    let mut promise = row.promise.clone();
+    promise.outcome = promise.outcome.or(row.earlier);
+    promise
+}
+
 impl World {
     pub(in crate::world) fn promise(
         &self,
@@ -50,7 +57,7 @@ impl World {
     }
 
     /// An unsettled promise. The World has no randomness: secrets differ by time, and between the promises of a job.
-    fn new_promise(
+    pub(super) fn new_promise(
         &self,
         s: SessionId,
         (job, name): (JobId, &str),
@@ -62,10 +69,27 @@ impl World {
         let secret = has_secret.then(|| ((self.now.unix_us() as u128) << 32) | earlier as u128);
         let check_at = name.is_empty().then(|| self.now.after(PROMISE_CHECKED_AFTER));
         let promise = Promise::new(job, name.to_owned(), kind, secret);
-        PromiseRow { promise, run_lease: RunLease(0), settled_at: None, check_at }
+        let (settled_at, earlier, awaited, body, address) = Default::default();
+        let (run_lease, is_strict) = (RunLease(0), false);
+        PromiseRow {
+            promise,
+            run_lease,
+            settled_at,
+            check_at,
+            earlier,
+            awaited,
+            is_strict,
+            body,
+            address,
+        }
     }
 
-    fn register(&mut self, s: SessionId, job: JobId, kind: PromiseKind) -> Handle {
+    pub(in crate::world) fn register(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        kind: PromiseKind,
+    ) -> Handle {
         let row = self.new_promise(s, (job, ""), kind, true);
         let handle = row.promise.handle.unwrap_or_else(|| unreachable!("it has a secret"));
         self.put_promise(s, row);
@@ -98,11 +122,13 @@ impl World {
                 self.locks.take(s, key, Mode::Share).map_err(Stop::Waits)?;
             }
             let row = self.named_by(&self.view(s), *batch);
-            if row.is_none_or(|row| row.promise.outcome.is_some()) {
+            if row.is_none_or(|row| row.promise.outcome.is_some())
+                || self.is_orphaned(&self.view(s), batch.id())
+            {
                 return Ok(Err(UserError::BatchFinished));
             }
         }
-        let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s)));
+        let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s, tracking.is_strict)));
         let needs: Vec<_> = parents.iter().map(|parent| parent.id()).collect();
         let mut handle = batch;
         // Jobs that are due get their ids first.
@@ -116,9 +142,10 @@ impl World {
                 }
             };
             match batch {
-                Some(batch) => {
-                    self.link(s, Link::Need { job: batch.id(), on: new.id(), gates: true })
-                }
+                Some(batch) => self.link(
+                    s,
+                    Link::Need { job: batch.id(), on: new.id(), gates: true, child: None },
+                ),
                 None => handle = Some(new),
             }
         }
@@ -141,7 +168,7 @@ impl World {
     }
 
     /// The time at which a step, wait or signal is settled. A real clock advances between two of them.
-    fn settling_time(&self, s: SessionId, job: JobId) -> Instant {
+    pub(super) fn settling_time(&self, s: SessionId, job: JobId) -> Instant {
         let view = self.view(s);
         let entries = self.tables.promises.seen(&view);
         let entries = entries.filter(|row| row.promise.job == job && !row.promise.name.is_empty());
@@ -169,6 +196,9 @@ impl World {
         for mut row in entries {
             let (by, view) = (self.xid(s), self.view(s));
             self.tables.promises.take(&view, by, |stored| *stored == row);
+            if let (PromiseKind::Step, Some(child)) = (row.promise.kind, row.awaited) {
+                self.detach(s, job, child);
+            }
             if row.promise.kind == PromiseKind::Signal {
                 (row.promise.outcome, row.promise.value, row.promise.deadline) = (None, None, None);
                 self.put_promise(s, PromiseRow { settled_at: None, ..row });
@@ -177,11 +207,19 @@ impl World {
         Ok(Reply::Executed)
     }
 
-    fn open_batch(&mut self, s: SessionId) -> Handle {
+    fn open_batch(&mut self, s: SessionId, is_strict: bool) -> Handle {
         let id = JobId(self.draw_position().0);
-        self.link(s, Link::Watch(Watch::new(id, None, id, "")));
-        self.link(s, Link::WakeUp(self.number_wake_up(s), vec![id]));
-        self.register(s, id, PromiseKind::Batch)
+        self.watch_itself(s, id);
+        let row = self.new_promise(s, (id, ""), PromiseKind::Batch, true);
+        let handle = row.promise.handle.unwrap_or_else(|| unreachable!("it has a secret"));
+        self.put_promise(s, PromiseRow { is_strict, ..row });
+        handle
+    }
+
+    /// A batch's watch on itself is always due.
+    pub(super) fn watch_itself(&mut self, s: SessionId, batch: JobId) {
+        self.link(s, Link::Watch(Watch::new(batch, None, batch, "")));
+        self.link(s, Link::WakeUp(self.number_wake_up(s), vec![batch]));
     }
 
     /// `Err`: the holder of the job's key.
@@ -220,7 +258,7 @@ impl World {
             self.link(s, Link::Hook { job, on_cancel: *on_cancel, lane: hook.lane, body });
         }
         for on in needs.iter().copied().collect::<std::collections::BTreeSet<_>>() {
-            self.link(s, Link::Need { job, on, gates: true });
+            self.link(s, Link::Need { job, on, gates: true, child: None });
         }
         if let Some(first) = needs.iter().min() {
             self.link(s, Link::Watch(Watch::new(job, Some(RunLease(0)), *first, "")));
@@ -289,6 +327,9 @@ impl World {
             };
             awaited = Some(row.promise);
         }
+        if entry.kind == PromiseKind::Job {
+            self.forget_retried_waits(s, job);
+        }
         let before = self.promise(&self.view(s), job, &entry.name);
         let is_signal = entry.kind == PromiseKind::Signal;
         let mut row = before
@@ -303,12 +344,15 @@ impl World {
                 );
             } else if let Some(timeout) = entry.timeout {
                 let is_over = *promise.deadline.get_or_insert(self.now.after(timeout)) <= self.now;
-                let (outcome, value) =
-                    awaited.clone().map_or((None, None), |p| (p.outcome, p.value));
+                let settled = awaited.clone().filter(|p| p.outcome.is_some());
+                let (outcome, value) = settled.map_or((None, None), |p| (p.outcome, p.value));
                 (promise.outcome, promise.value) =
                     (outcome.or(is_over.then_some(PromiseOutcome::TimedOut)), value);
             }
             row.settled_at = promise.outcome.map(|_| self.settling_time(s, job));
+            if before.as_ref() != Some(&row) {
+                row.awaited = awaited.as_ref().map(|p| p.job);
+            }
         }
         if before.as_ref() != Some(&row) {
             let locked = self.lock(s, Key::Promise(job, entry.name.clone()));
@@ -322,9 +366,37 @@ impl World {
                 .any(|l| matches!(l, Link::Need { job: j, on: o, .. } if (*j, *o) == (job, on)))
         };
         if let Some(on) = awaited.map(|p| p.job).filter(|on| !is_needed(*on)) {
-            self.link(s, Link::Need { job, on, gates: false });
+            self.link(s, Link::Need { job, on, gates: false, child: None });
         }
         Ok(Ok(before.is_none()))
+    }
+
+    pub(in crate::world) fn write_steps(
+        &mut self,
+        s: SessionId,
+        steps: &[(AttemptId, Entry)],
+    ) -> Done<Reply> {
+        self.read(s, CLAIMS)?;
+        let mut stored = Vec::new();
+        for (attempt, entry) in steps {
+            let (view, receipt) = (self.view(s), &attempt.receipt);
+            let is_carried = !self
+                .tables
+                .claims
+                .seen(&view)
+                .any(|c| c.batch == receipt.batch && c.carried.is_none());
+            if !is_carried
+                && self.hold_attempt(s, receipt).is_ok()
+                && self.promise(&view, receipt.job, &entry.name).is_none()
+                && self.write_promise(s, attempt, entry)?.is_ok()
+            {
+                stored.extend(
+                    self.promise(&self.view(s), receipt.job, &entry.name).map(|row| row.promise),
+                );
+            }
+        }
+        stored.sort();
+        Ok(self.promises_read(stored))
     }
 
     fn is_replaced(&self, row: &PromiseRow, by: RunLease) -> bool {
@@ -342,7 +414,7 @@ impl World {
         }
         let mut settlements = Vec::from_iter(settlements);
         settlements.sort_by_key(|settlement| settlement.job);
-        let mut tracked = Vec::new();
+        let (mut tracked, mut cancelled, mut repaired) = (Vec::new(), Vec::new(), Vec::new());
         for Settlement { job, run_lease, outcome, value, .. } in settlements {
             let check_at = Some(self.now.after(PROMISES_KEPT_FOR));
             let new = || PromiseRow {
@@ -355,13 +427,19 @@ impl World {
             }
             (row.promise.outcome, row.promise.value) =
                 (Some(*outcome), value.as_deref().map(stored).transpose()?);
+            if row.is_strict && *outcome == PromiseOutcome::Completed {
+                self.judge_batch(s, &mut row);
+            }
             tracked.extend(row.promise.handle.map(Handle::id));
-            self.put_promise(
-                s,
-                PromiseRow { run_lease: *run_lease, settled_at: Some(self.now), ..row },
-            );
+            cancelled.extend((*outcome == PromiseOutcome::Cancelled).then_some(*job));
+            repaired
+                .extend((*outcome == PromiseOutcome::Completed && run_lease.0 > 1).then_some(*job));
+            let (run_lease, settled_at) = (*run_lease, Some(self.now));
+            self.put_promise(s, PromiseRow { run_lease, settled_at, earlier: None, ..row });
             self.fire_hook(s, *job, *outcome, value.as_deref())?;
         }
+        self.cancel_children(s, &cancelled)?;
+        self.reopen_batches(s, &repaired, false)?;
         if !tracked.is_empty() {
             self.link(s, Link::WakeUp(self.number_wake_up(s), tracked));
         }
@@ -415,8 +493,10 @@ impl World {
             _ => return Ok(()),
         };
         let row = self.promise(&self.view(s), done.job, "");
+        let may_have_children = outcome == PromiseOutcome::Cancelled && done.run_lease.0 > 0;
         if row.is_none_or(|row| {
-            row.promise.handle.is_none() || !self.is_replaced(&row, done.run_lease)
+            row.promise.handle.is_none() && !may_have_children
+                || !self.is_replaced(&row, done.run_lease)
         }) {
             return Ok(());
         }
@@ -424,7 +504,11 @@ impl World {
         let error = payload.as_deref().and_then(json::last_error).map(|error| json::quoted(&error));
         let mut settlement = Settlement::completed(done.job, done.run_lease, error);
         settlement.outcome = outcome;
-        self.settle_jobs(s, &[settlement])
+        self.settle_jobs(s, &[settlement])?;
+        if outcome == PromiseOutcome::Cancelled {
+            self.keep_body(s, done);
+        }
+        Ok(())
     }
 
     pub(in crate::world) fn cancel_batch(
@@ -433,7 +517,7 @@ impl World {
         batch: Handle,
         grace: Span,
     ) -> Done<Reply> {
-        let mut settlement = Settlement::completed(batch.id(), RunLease(0), None);
+        let mut settlement = Settlement::completed(batch.id(), RunLease(1), None);
         settlement.outcome = PromiseOutcome::Cancelled;
         self.settle_jobs(s, &[settlement])?;
         let outcome =
@@ -453,16 +537,29 @@ impl World {
     }
 
     /// The registrations at the other end of the gating needs that `end` selects, by id.
-    fn related(&self, view: &View, end: impl Fn(JobId, JobId) -> Option<JobId>) -> Vec<Promise> {
+    pub(super) fn related(
+        &self,
+        view: &View,
+        end: impl Fn(JobId, JobId) -> Option<JobId>,
+    ) -> Vec<PromiseRow> {
         let ends = self.tables.links.seen(view).filter_map(|link| match link {
-            Link::Need { job, on, gates: true } => end(*job, *on),
+            Link::Need { job, on, gates: true, .. } => end(*job, *on),
             _ => None,
         });
-        ends.filter_map(|job| Some(self.promise(view, job, "")?.promise)).collect()
+        ends.filter_map(|job| self.promise(view, job, "")).collect()
     }
 
     pub(in crate::world) fn parents(&self, view: &View, of: JobId) -> Vec<Promise> {
-        self.related(view, |job, on| (job == of).then_some(on))
+        let parents = self.related(view, |job, on| (job == of).then_some(on));
+        parents.into_iter().map(|row| row.promise).collect()
+    }
+
+    /// A member that is being retried is pending, unless the batch has finished.
+    fn members(&self, view: &View, batch: JobId) -> Vec<Promise> {
+        let is_over =
+            self.promise(view, batch, "").is_some_and(|row| row.promise.outcome.is_some());
+        let members = self.related(view, |job, on| (job == batch).then_some(on));
+        members.into_iter().map(|row| if is_over { reported(&row) } else { row.promise }).collect()
     }
 
     fn promises_read(&self, promises: impl IntoIterator<Item = Promise>) -> Reply {
@@ -473,8 +570,8 @@ impl World {
 
     pub(in crate::world) fn read_handles(&self, s: SessionId, handles: &[Handle]) -> Reply {
         let view = self.view(s);
-        let all = self.tables.promises.seen(&view).map(|row| &row.promise);
-        self.promises_read(all.filter(|p| p.handle.is_some_and(|h| handles.contains(&h))).cloned())
+        let is_named = |row: &&PromiseRow| row.promise.handle.is_some_and(|h| handles.contains(&h));
+        self.promises_read(self.tables.promises.seen(&view).filter(is_named).map(reported))
     }
 
     pub(in crate::world) fn read_members(
@@ -485,14 +582,14 @@ impl World {
         limit: i64,
     ) -> Reply {
         let view = self.view(s);
-        let members = self.named_by(&view, batch).map(|_| self.parents(&view, batch.id()));
+        let members = self.named_by(&view, batch).map(|_| self.members(&view, batch.id()));
         self.promises_read(
             members.into_iter().flatten().filter(|p| p.job > after).take(limit as usize),
         )
     }
 
     pub(in crate::world) fn count_members(&self, s: SessionId, batch: Handle) -> Reply {
-        let members = self.parents(&self.view(s), batch.id());
+        let members = self.members(&self.view(s), batch.id());
         let count = |outcome| members.iter().filter(|p| p.outcome == outcome).count() as i64;
         let mut progress = BatchProgress::default();
         (progress.pending, progress.completed) =
@@ -509,10 +606,13 @@ impl World {
         name: Option<&str>,
     ) -> Reply {
         let view = self.view(s);
-        let all = self.tables.promises.seen(&view).map(|row| &row.promise);
-        self.promises_read(
-            all.filter(|p| p.job == job && name.is_none_or(|name| p.name == name)).cloned(),
-        )
+        let all = self.tables.promises.seen(&view).filter(|row| row.promise.job == job);
+        match name {
+            Some(name) => {
+                self.promises_read(all.map(|row| &row.promise).filter(|p| p.name == name).cloned())
+            }
+            None => self.promises_read(all.map(reported)),
+        }
     }
 
     pub(in crate::world) fn read_related(
@@ -526,7 +626,8 @@ impl World {
         let mut all = if parents {
             self.parents(&view, of)
         } else {
-            self.related(&view, |job, on| (on == of).then_some(job))
+            let dependants = self.related(&view, |job, on| (on == of).then_some(job));
+            dependants.into_iter().map(|row| row.promise).collect()
         };
         all.truncate(limit as usize);
         all.iter_mut().for_each(|promise| promise.value = None);

@@ -17,7 +17,7 @@ fn is_watch_of(link: &Link, job: JobId) -> bool {
 }
 
 impl World {
-    fn watches<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Watch> {
+    pub(super) fn watches<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Watch> {
         self.tables.links.seen(view).filter_map(|link| match link {
             Link::Watch(watch) => Some(watch),
             _ => None,
@@ -144,7 +144,12 @@ impl World {
         Reply::NeedsFound(after.iter().filter_map(next).collect())
     }
 
-    fn is_deferred_with(&self, view: &View, job: JobId, lease: Option<RunLease>) -> bool {
+    pub(super) fn is_deferred_with(
+        &self,
+        view: &View,
+        job: JobId,
+        lease: Option<RunLease>,
+    ) -> bool {
         let is_any = self.mutation == Mutation::ResumesAnyLease && lease.is_some();
         self.tables
             .deferred
@@ -190,7 +195,8 @@ impl World {
         let is_due = |row: &&PromiseRow| row.check_at.is_some_and(|at| at <= self.now);
         let rows: Vec<_> = self.tables.promises.seen(&view).filter(is_due).cloned().collect();
         let mut due = Vec::new();
-        for PromiseRow { promise, settled_at, .. } in rows {
+        for row in rows {
+            let PromiseRow { promise, settled_at, .. } = &row;
             let keys = [Key::Registration(promise.job), Key::Promise(promise.job, String::new())];
             let is_held =
                 keys.iter().any(|key| !self.locks.in_way(s, key, Mode::Exclusive).is_empty());
@@ -202,8 +208,9 @@ impl World {
                 || self.mutation == Mutation::SweepIgnoresRetries && promise.outcome.is_some();
             let place = self.places_of(&view, &|job| job == promise.job && !is_ignored).pop();
             let is_batch = promise.kind == PromiseKind::Batch;
-            let mut review =
-                DuePromise::new(promise.job, is_batch, settled_at, place.map(|place| place.state));
+            let state =
+                place.map(|place| place.state).or_else(|| self.state_while_repairable(&view, &row));
+            let mut review = DuePromise::new(promise.job, is_batch, *settled_at, state);
             review.watches = self.watches(&view).find(|w| w.job == promise.job).map(|w| w.on_job);
             due.push(review);
         }

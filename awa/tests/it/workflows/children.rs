@@ -1,0 +1,294 @@
+//! Children, and the trees that they form.
+
+use JobState::{Cancelled, Completed, Failed, Scheduled, WaitingExternal};
+use awa::PromiseOutcome;
+
+use super::*;
+
+/// A root with a child, a batch and a detached child. The child has a child of its own. Leaves sleep for an hour, and then
+/// fail while `seen` has `outage` more often than `fixed`.
+async fn family(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    match attempt.kind() {
+        "root" => {
+            let child = attempt.spawn_job::<u8>("child", job("child")).await?;
+            let batch = attempt.spawn_batch("batch", [job("member"), job("member")]).await?;
+            attempt.spawn_job::<()>("audit", job("detached")).detached().await?;
+            let (value, ()) = tokio::try_join!(child.result(), batch.result())?;
+            attempt.set_result(&value)?;
+        }
+        "child" => {
+            let leaf = attempt.spawn_job::<u8>("leaf", job("leaf")).await?;
+            attempt.set_result(&(leaf.result().await? + 1))?;
+        }
+        _ => {
+            attempt.sleep("work", HOUR).await?;
+            if seen.count("outage") > seen.count("fixed") {
+                return Err(Failure::permanent("outage"));
+            }
+            attempt.set_result(&41)?;
+        }
+    }
+    Ok(())
+}
+
+async fn tree(client: &Client, root: JobId) -> Vec<(usize, Option<PromiseOutcome>)> {
+    client.tree(root).await.unwrap().iter().map(|child| (child.depth, child.outcome)).collect()
+}
+
+async fn run_for_an_hour(client: &Client, seen: &Seen) {
+    drain_seen(client, seen, family).await;
+    testing::advance(client, HOUR).await.unwrap();
+    drain_seen(client, seen, family).await;
+}
+
+#[tokio::test]
+async fn a_tree_is_started_once_and_can_be_listed() {
+    on_both(async |client| {
+        let root = client.track(job("root")).await.unwrap();
+        run_for_an_hour(client, &Seen::default()).await;
+        assert_eq!(root.result::<u8>(HOUR).await.unwrap(), 42);
+        assert_eq!(client.counts("q").await.unwrap().completed, 6);
+        let done = Some(PromiseOutcome::Completed);
+        assert_eq!(tree(client, root.id()).await, [1, 2, 1, 2, 2, 1].map(|depth| (depth, done)));
+
+        let children = client.workflow(root.id()).await.unwrap().children;
+        let flags =
+            Vec::from_iter(children.iter().map(|child| (child.is_batch, child.is_detached)));
+        assert_eq!(flags, [(false, false), (true, false), (false, true)]);
+        assert_eq!(client.workflow(children[0].id).await.unwrap().spawner, Some(root.id()));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_retry_revives_them() {
+    on_both(async |client| {
+        // The root need not be tracked.
+        let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
+        drain_seen(client, &seen, family).await;
+        client.cancel(&[root], HOUR).await.unwrap();
+        drain_seen(client, &seen, family).await;
+        let (cancelled, failed) = (Some(PromiseOutcome::Cancelled), Some(PromiseOutcome::Failed));
+        let expected = [
+            (1, cancelled),
+            (2, cancelled),
+            (1, failed),
+            (2, cancelled),
+            (2, cancelled),
+            (1, None),
+        ];
+        assert_eq!(tree(client, root).await, expected);
+
+        let retried = client.retry_downstream(&[root]).await.unwrap().retried;
+        assert_eq!(retried.len(), 5);
+        run_for_an_hour(client, &seen).await;
+        assert_eq!(row(client, root).await.state, Completed);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() {
+    on_both(async |client| {
+        let seen = Seen::default();
+        for from_root in [true, false] {
+            seen.push("outage");
+            let root = client.track(job("root")).await.unwrap();
+            run_for_an_hour(client, &seen).await;
+            let all = client.tree(root.id()).await.unwrap();
+            let (child, leaf) = (all[0].id, all[1].id);
+            let error = root.status().await.unwrap().error().unwrap();
+            assert!(error.contains("failed: "), "{error}");
+            let why = format!(r#"wait "leaf result": job {leaf} failed: outage"#);
+            assert_eq!(client.workflow(child).await.unwrap().result().unwrap().error(), Some(why));
+            prune(client).await;
+
+            seen.push("fixed");
+            let start = if from_root { root.id() } else { leaf };
+            assert_eq!(client.retry_downstream(&[start]).await.unwrap().retried.len(), 5);
+            drain_seen(client, &seen, family).await;
+            assert_eq!(root.result::<u8>(HOUR).await.unwrap(), 42);
+            assert_eq!(
+                row(client, all[5].id).await.state,
+                Failed,
+                "nothing waits for the detached child"
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        if attempt.kind() == "ship" {
+            seen.push("ship");
+            return Err(Failure::permanent("no stock"));
+        }
+        match attempt.spawn_job::<()>("ship", job("ship")).await?.result().await {
+            Err(error) if error.failure().is_permanent() => {
+                attempt.step("refund", || seen.effect("refund")).await?;
+                Err(error.into())
+            }
+            shipped => Ok(shipped?),
+        }
+    }
+    on_both(async |client| {
+        let (root, seen) = (client.enqueue(job("order")).await.unwrap(), Seen::default());
+        drain_seen(client, &seen, order).await;
+        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, [root]);
+        assert_eq!(states(&drain_seen(client, &seen, order).await), [("order", Failed)]);
+        assert_eq!(seen.all(), ["ship", "refund"]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_result_outlasts_its_retention_under_a_sleeping_parent() {
+    let handler = async |attempt: Attempt| {
+        if attempt.kind() == "parent" {
+            let child = attempt.spawn_job::<String>("child", job("child")).await?;
+            attempt.sleep("trial", 30 * DAY).await?;
+            return Ok(attempt.set_result(&child.result().await?)?);
+        }
+        by_kind(attempt).await
+    };
+    on_both(async |client| {
+        let parent = client.track(job("parent")).await.unwrap();
+        for _ in 0..5 {
+            drain(client, handler).await;
+            testing::advance(client, 8 * DAY).await.unwrap();
+        }
+        assert_eq!(parent.status().await.unwrap().value::<String>().unwrap(), "child");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_child_with_a_held_key_is_the_holder_and_is_detached() {
+    let handler = async |attempt: Attempt| match attempt.kind() {
+        "parent" => Ok(attempt.spawn_job("child", job("child").key("a")).await?.result().await?),
+        "selfish" => {
+            Ok(attempt.spawn_job("child", job("selfish").key("b")).await?.result().await?)
+        }
+        _ => Ok(attempt.sleep("work", HOUR).await?),
+    };
+    on_both(async |client| {
+        let holder = client.track(job("child").key("a")).await.unwrap();
+        let parent = client.track(job("parent")).await.unwrap();
+        client.track(job("selfish").key("b")).await.unwrap();
+        let ran = drain(client, handler).await;
+        assert_eq!(
+            states(&ran),
+            [("child", Scheduled), ("parent", WaitingExternal), ("selfish", Failed)]
+        );
+        assert!(
+            ran[2].last_error.as_ref().unwrap().contains("the unique key that its parent holds")
+        );
+        assert_eq!(client.workflow(parent.id()).await.unwrap().awaited.unwrap().job, holder.id());
+        client.cancel(&[parent.id()], HOUR).await.unwrap();
+        drain(client, handler).await;
+        assert_eq!(
+            [row(client, parent.id()).await.state, row(client, holder.id()).await.state],
+            [Cancelled, Scheduled]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_attempt_that_has_ended_spawns_nothing() {
+    on_both(async |client| {
+        client.enqueue(job("parent")).await.unwrap();
+        let kept = Arc::new(Mutex::new(None));
+        let keep = Arc::clone(&kept);
+        drain(client, move |attempt| {
+            *keep.lock().unwrap() = Some(attempt.clone());
+            async move { Ok(attempt.step("first", || succeed(attempt.clone())).await?) }
+        })
+        .await;
+        let attempt: Attempt = kept.lock().unwrap().take().unwrap();
+        assert!(attempt.spawn_job::<()>("late", job("child")).await.is_err());
+        assert_eq!(client.counts("q").await.unwrap().available, 0);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_downstream_retry_leaves_children_that_their_parent_has_given_up() {
+    /// `ship` depends on `label`, which fails after an hour.
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        let patience = match attempt.kind() {
+            "races" => HOUR / 2,
+            "waits" => DAY,
+            _ => {
+                attempt.sleep("work", HOUR).await?;
+                return Err(Failure::permanent("outage"));
+            }
+        };
+        let label = attempt.spawn_job::<()>("label", job("label")).await?;
+        let ship = attempt.spawn_job::<()>("ship", job("ship").after([&label])).await?;
+        match attempt.race("decision", ship.result(), attempt.sleep("patience", patience)).await {
+            Err(error) if !error.failure().is_permanent() => return Err(error.into()),
+            _ => attempt.step("refund", || succeed(attempt.clone())).await?,
+        }
+        Err(Failure::permanent("refunded"))
+    }
+    on_both(async |client| {
+        for kind in ["races", "waits"] {
+            let root = client.track(job(kind)).await.unwrap().id();
+            for _ in 0..4 {
+                drain(client, order).await;
+                testing::advance(client, HOUR / 2).await.unwrap();
+            }
+            let (label, ship) = client.tree(root).await.map(|all| (all[0].id, all[1].id)).unwrap();
+            assert_eq!(row(client, ship).await.state, Cancelled);
+            assert_eq!(client.downstream(&[root]).await.unwrap(), [root], "{kind}");
+            assert_eq!(client.downstream(&[label]).await.unwrap(), [label], "{kind}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_forgotten_child_is_reported_and_detached() {
+    let handler = async |attempt: Attempt| match attempt.kind() {
+        "parent" => Ok(attempt.spawn_job("child", job("bad")).await?.result().await?),
+        _ => by_kind(attempt).await,
+    };
+    on_both(async |client| {
+        let parent = client.enqueue(job("parent")).await.unwrap();
+        drain(client, handler).await;
+        let abandoned = client.retry_from_step(parent, "child").await.unwrap().abandoned;
+        drain(client, handler).await;
+        let children = client.tree(parent).await.unwrap();
+        assert_eq!(abandoned, [children[0].id]);
+        assert_eq!(client.downstream(&[parent]).await.unwrap(), [children[1].id, parent]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_batch_of_a_cancelled_parent_accepts_no_more_members() {
+    let handler = async |attempt: Attempt| {
+        if attempt.kind() == "parent" {
+            return Ok(attempt
+                .spawn_batch("batch", [job("member").priority(4)])
+                .await?
+                .result()
+                .await?);
+        }
+        let batch = attempt.batch().await?.unwrap().handle().id();
+        let parent = attempt.client().workflow(batch).await?.spawner.unwrap();
+        attempt.client().cancel_waiting(parent).await?;
+        Ok(attempt.add_members("more", [job("late")]).await?)
+    };
+    on_both(async |client| {
+        client.enqueue(job("parent")).await.unwrap();
+        assert_eq!(
+            states(&drain(client, handler).await),
+            [("parent", WaitingExternal), ("member", Failed)]
+        );
+    })
+    .await;
+}

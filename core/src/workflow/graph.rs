@@ -1,0 +1,79 @@
+//! How jobs and batches are related: by dependency, membership, waiting and spawning.
+
+use crate::ids::JobId;
+use crate::words::words;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+
+words! {
+    /// How a child is tied to the job that spawned it.
+    #[non_exhaustive]
+    pub enum Bond {
+        /// It is cancelled with its parent.
+        Attached = "attached",
+        /// It outlives its parent's cancellation.
+        Detached = "detached",
+    }
+}
+
+words! {
+    /// What a handler has made of another job's outcome.
+    #[non_exhaustive]
+    pub enum Waited {
+        /// It is waiting, or has seen a success.
+        Begun = "begun",
+        /// It has seen a failure and begun no step since, so a replay waits for a retry's outcome.
+        Failed = "failed",
+        /// It has gone on after that failure or a timeout. Or, since it spawned the job, it has caught another failure or decided a race.
+        Handled = "handled",
+    }
+}
+
+/// A job or batch at one end of a [`Need`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct Node {
+    /// Its id.
+    pub id: JobId,
+    /// Whether it is a job or a batch.
+    pub kind: PromiseKind,
+    /// `None` while it is pending, and for an untracked job that failed.
+    pub outcome: Option<PromiseOutcome>,
+    /// How it ended before the manual retry that is under way.
+    pub earlier_outcome: Option<PromiseOutcome>,
+    /// Whether it is a batch that fails unless all its members succeed.
+    pub is_strict: bool,
+    /// Whether it was cancelled because a parent did not succeed.
+    pub is_stopped: bool,
+}
+
+impl Node {
+    /// A pending job or batch.
+    #[must_use]
+    pub const fn new(id: JobId, kind: PromiseKind) -> Self {
+        Self { id, kind, outcome: None, earlier_outcome: None, is_strict: false, is_stopped: false }
+    }
+}
+
+/// One job's or batch's need for another's outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct Need {
+    /// The dependant, the batch, or the job that waits or has spawned.
+    pub owner: Node,
+    /// The parent, the member, or the awaited or spawned job or batch.
+    pub target: Node,
+    /// Whether the owner cannot start or finish without the target.
+    pub gates: bool,
+    /// Set if the owner has spawned the target.
+    pub child: Option<Bond>,
+    /// `None` if the owner's handler has not waited for the target.
+    pub wait: Option<Waited>,
+}
+
+impl Need {
+    /// See the fields.
+    #[must_use]
+    pub const fn new(owner: Node, target: Node, gates: bool) -> Self {
+        Self { owner, target, gates, child: None, wait: None }
+    }
+}

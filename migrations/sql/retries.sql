@@ -1,0 +1,61 @@
+-- Manual retries of jobs that have promises (docs/internals/promises.md). Part of functions.sql, whose rules apply.
+
+-- Makes the outcomes of retried jobs pending again, and those of the strict batches that they failed: see RetryTerminal.sql.
+create or replace function {schema}.reopen_jobs(jobs bigint[]) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+declare
+  reopened bigint[];
+  batches  bigint[];
+begin
+  -- An untracked job's failure is not settled at once, so an earlier outcome could outlast its retry.
+  with updated as (
+    update {schema}.promises p set earlier_outcome = case when p.secret is not null then p.outcome end, outcome = null, settled_at = null
+     where p.job_id = any (jobs) and p.name = '' and p.outcome in ('failed', 'cancelled')
+    returning p.job_id, p.kind
+  )
+  select array_agg(u.job_id) filter (where u.kind = 'job'), array_agg(u.job_id) filter (where u.kind = 'batch')
+    into reopened, batches
+    from updated u;
+  if batches is not null then
+    insert into {schema}.watches select b.id, null, b.id, '' from unnest(batches) as b (id) on conflict do nothing;
+    insert into {schema}.wake_ups select array[b.id] from unnest(batches) as b (id);
+  end if;
+  if reopened is null then
+    return true;
+  end if;
+  -- An open batch is locked too: whoever is settling it has not seen this retry.
+  with locked as materialized (
+    select b.job_id, b.outcome from {schema}.promises b
+     where b.job_id = any (array(select n.job_id from {schema}.needs n where n.on_job = any (reopened) and n.gates))
+       and b.name = '' and b.is_strict
+     order by b.job_id
+       for no key update
+  )
+  select array_agg(l.job_id) into batches from locked l where l.outcome = 'failed';
+  return batches is null or {schema}.reopen_jobs(batches);
+end
+{quote};
+
+-- Drops the kept body of a dependant that any program retries or discards. A prune truncates, so it does not fire this.
+create or replace function {schema}.forget_body() returns trigger
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+begin
+  update {schema}.promises p set body = null, enqueued_at = null where p.job_id = old.job_id and p.name = '' and p.body is not null;
+  return null;
+end
+{quote};
+do {quote}
+begin
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.done_entries', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'forget_body') then
+    create trigger forget_body after delete on {schema}.done_entries for each row
+      when (old.state operator(pg_catalog.=) 'cancelled' and old.payload operator(pg_catalog.?) 'tracked')
+      execute function {schema}.forget_body();
+  end if;
+end
+{quote};

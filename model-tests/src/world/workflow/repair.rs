@@ -1,0 +1,283 @@
+//! What failures stop and manual retries reopen: dependants, waits and strict batches.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use awa_core::limits::PROMISES_KEPT_FOR;
+use awa_core::promise::{PromiseKind, PromiseOutcome, is_retried};
+use awa_core::{Asked, Attempt, Instant, JobId, JobState, Reply, Ring, RunLease};
+
+use crate::world::job::{PLACES, hydrate};
+use crate::world::json;
+use crate::world::lock::{Key, Mode, Rel, SessionId};
+use crate::world::rows::{Body, Deferred, Done as DoneRow, PromiseRow};
+use crate::world::table::View;
+use crate::world::{Done, Stop, World};
+
+pub(super) fn is_failure(outcome: Option<PromiseOutcome>) -> bool {
+    matches!(outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
+}
+
+fn is_stopped(row: &PromiseRow) -> bool {
+    row.body.is_some() || row.is_strict && row.promise.outcome == Some(PromiseOutcome::Failed)
+}
+
+impl World {
+    pub(in crate::world) fn find_failed_needs(
+        &mut self,
+        s: SessionId,
+        jobs: &[JobId],
+    ) -> Done<Reply> {
+        self.read(s, PLACES)?;
+        let view = self.view(s);
+        let first = |job: &JobId| {
+            let failed = self.parents(&view, *job).into_iter().filter(|p| is_failure(p.outcome));
+            let parent = failed.map(|p| p.job).min()?;
+            let state = self.places_of(&view, &|job| job == parent).pop().map(|place| place.state);
+            (!is_retried(state)).then_some((*job, parent))
+        };
+        Ok(Reply::NeedsFound(Vec::from_iter(
+            jobs.iter().filter_map(first).collect::<BTreeSet<_>>(),
+        )))
+    }
+
+    /// Skips a row that another session holds, as [`World::resume_jobs`] does.
+    pub(in crate::world) fn cancel_dependants(
+        &mut self,
+        s: SessionId,
+        jobs: &[(JobId, RunLease, JobId)],
+    ) -> Done<Reply> {
+        let mut moved = Vec::new();
+        for &(job, lease, parent) in jobs {
+            if self.locks.held_by_other(s, &Key::Deferred(job))
+                || !self.is_deferred_with(&self.view(s), job, Some(lease))
+            {
+                continue;
+            }
+            let key = Key::Promise(parent, String::new());
+            self.locks.take(s, key, Mode::Share).map_err(Stop::Waits)?;
+            let Some(row) = self.promise(&self.view(s), parent, "") else { continue };
+            let Some(outcome) = row.promise.outcome.filter(|it| is_failure(Some(*it))) else {
+                continue;
+            };
+            let error = format!("it depends on {} {parent}, which is {outcome}", row.promise.kind);
+            if let Reply::Moved(cancelled) = self.cancel_deferred(s, job, Some(&error))? {
+                moved.extend(cancelled);
+            }
+        }
+        Ok(Reply::Moved(moved))
+    }
+
+    /// Keeps the body of a cancelled job if its parents stopped it.
+    pub(super) fn keep_body(&mut self, s: SessionId, done: &DoneRow) {
+        let view = self.view(s);
+        let parents = self.parents(&view, done.job);
+        let error = done.payload.as_deref().and_then(json::last_error);
+        let was_denied =
+            done.body.is_none() && error.is_some_and(|it| it.starts_with("it depends on "));
+        let is_blocked = parents.iter().all(|p| p.outcome.is_some())
+            && parents.iter().any(|p| is_failure(p.outcome));
+        if (is_blocked || was_denied && !parents.is_empty())
+            && let Some(body) = hydrate(&self.bodies(&view), done)
+            && let Some(row) = self.promise(&view, done.job, "")
+        {
+            self.put_promise(s, PromiseRow { body: Some((done.lane, body)), ..row });
+        }
+    }
+
+    /// The trigger on deletions from `done_entries`.
+    pub(in crate::world) fn forget_body(&mut self, s: SessionId, job: JobId) {
+        if let Some(row) = self.promise(&self.view(s), job, "").filter(|row| row.body.is_some()) {
+            self.put_promise(s, PromiseRow { body: None, ..row });
+        }
+    }
+
+    fn is_retryable(&self, view: &View, job: JobId) -> bool {
+        self.tables.done.seen(view).any(|d| d.job == job && d.state != JobState::Completed)
+    }
+
+    pub(in crate::world) fn restore_dependants(
+        &mut self,
+        s: SessionId,
+        jobs: &[JobId],
+    ) -> Done<Reply> {
+        let at = self.open(&self.view(s), Ring::Queue);
+        self.read(s, &[Rel::Done])?;
+        let mut moved = Vec::new();
+        for job in BTreeSet::from_iter(jobs.iter().copied()) {
+            let view = self.view(s);
+            let Some(row) = self.promise(&view, job, "") else { continue };
+            let Some((lane, body)) = row.body.clone() else { continue };
+            if self.is_retryable(&view, job) || self.parents(&view, job).is_empty() {
+                continue;
+            }
+            self.lock(s, Key::Promise(job, String::new()))?;
+            self.write(s, &[Rel::Done, Rel::Deltas], at.slot)?;
+            let (run_lease, seq) = (row.run_lease, self.draw_position());
+            self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
+            let done = DoneRow::new((at, lane, seq), (JobState::Cancelled, self.now), job);
+            let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });
+            self.put_done(s, DoneRow { run_lease, kind, body: Some(Arc::new(body)), ..done })?;
+            moved.push((job, lane));
+        }
+        Ok(Reply::Moved(moved))
+    }
+
+    fn reopen(&mut self, s: SessionId, mut row: PromiseRow) {
+        let earlier = row.promise.outcome.take().filter(|_| row.promise.handle.is_some());
+        self.put_promise(s, PromiseRow { earlier, settled_at: None, ..row });
+    }
+
+    pub(in crate::world) fn reopen_jobs(
+        &mut self,
+        s: SessionId,
+        jobs: impl Iterator<Item = JobId>,
+    ) -> Done<()> {
+        let mut reopened = Vec::new();
+        for job in jobs {
+            let row = self.promise(&self.view(s), job, "");
+            let Some(row) = row.filter(|row| is_failure(row.promise.outcome)) else { continue };
+            self.lock(s, Key::Promise(job, String::new()))?;
+            self.reopen(s, row);
+            reopened.push(job);
+        }
+        self.reopen_batches(s, &reopened, true)
+    }
+
+    /// Reopens the failed strict batches of these members.
+    pub(super) fn reopen_batches(
+        &mut self,
+        s: SessionId,
+        members: &[JobId],
+        locks_open: bool,
+    ) -> Done<()> {
+        let owners =
+            self.related(&self.view(s), |owner, on| members.contains(&on).then_some(owner));
+        let batches = owners.iter().filter(|row| row.is_strict && (locks_open || is_stopped(row)));
+        for batch in BTreeSet::from_iter(batches.map(|row| row.promise.job)) {
+            self.lock(s, Key::Promise(batch, String::new()))?;
+            if let Some(row) = self.promise(&self.view(s), batch, "").filter(is_stopped) {
+                self.reopen(s, row);
+                self.watch_itself(s, batch);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails a strict batch that has finished, or else has its stopped dependants retried.
+    pub(super) fn judge_batch(&mut self, s: SessionId, batch: &mut PromiseRow) {
+        let (view, id) = (self.view(s), batch.promise.job);
+        let members = self.parents(&view, id);
+        let failed =
+            members.iter().filter(|p| p.outcome != Some(PromiseOutcome::Completed)).count();
+        if failed > 0 {
+            let error = format!("{failed} of its {} members did not succeed", members.len());
+            (batch.promise.outcome, batch.promise.value) =
+                (Some(PromiseOutcome::Failed), Some(json::quoted(&error)));
+            return;
+        }
+        let dependants = self.related(&view, |job, on| (on == id).then_some(job));
+        let stopped = dependants.iter().filter(|row| row.body.is_some());
+        self.append_requests(
+            s,
+            &Vec::from_iter(stopped.map(|row| (row.promise.job, Asked::Retry))),
+        );
+    }
+
+    pub(super) fn entries(&self, view: &View, job: JobId) -> Vec<PromiseRow> {
+        self.tables.promises.seen(view).filter(|row| row.promise.job == job).cloned().collect()
+    }
+
+    /// Forgets the failures that a job's waits have copied from jobs that were retried since, unless a step followed.
+    pub(super) fn forget_retried_waits(&mut self, s: SessionId, job: JobId) {
+        let view = self.view(s);
+        let mut entries = self.entries(&view, job);
+        let last_step = last_step(&entries);
+        entries.retain(|PromiseRow { promise: wait, awaited, settled_at, .. }| {
+            let target = awaited.and_then(|target| self.promise(&view, target, ""));
+            let is_current = target.is_some_and(|PromiseRow { promise: p, .. }| {
+                (p.outcome, &p.value) == (wait.outcome, &wait.value)
+            });
+            wait.kind == PromiseKind::Wait
+                && is_failure(wait.outcome)
+                && !is_current
+                && last_step <= *settled_at
+        });
+        if !entries.is_empty() {
+            let by = self.xid(s);
+            self.tables.promises.take(&view, by, |row| entries.contains(row));
+        }
+    }
+
+    /// The state that keeps a stopped job or batch from expiring, while a retry can still reach it.
+    pub(super) fn state_while_repairable(&self, view: &View, row: &PromiseRow) -> Option<JobState> {
+        let (mut stopped, mut seen) =
+            (Vec::from_iter(is_stopped(row).then_some(row.promise.job)), BTreeSet::new());
+        while let Some(job) = stopped.pop() {
+            for above in self.related(view, |owner, on| (owner == job).then_some(on)) {
+                let id = above.promise.job;
+                if above.settled_at.is_none_or(|at| at.after(PROMISES_KEPT_FOR) > self.now)
+                    || is_failure(above.promise.outcome)
+                        && !is_stopped(&above)
+                        && self.is_retryable(view, id)
+                {
+                    return Some(if row.is_strict {
+                        JobState::Failed
+                    } else {
+                        JobState::Cancelled
+                    });
+                }
+                stopped.extend((is_stopped(&above) && seen.insert(id)).then_some(id));
+            }
+        }
+        None
+    }
+
+    pub(in crate::world) fn move_sleeps(
+        &mut self,
+        s: SessionId,
+        jobs: &[JobId],
+        to: Option<Instant>,
+    ) -> Done<Reply> {
+        let view = self.view(s);
+        for job in jobs {
+            let deferred = self
+                .tables
+                .deferred
+                .one(&view, |d| d.job == *job && d.state == JobState::Scheduled);
+            let Some(Deferred { run_at, .. }) = deferred else { continue };
+            for mut row in self.entries(&view, *job) {
+                let sleep = &mut row.promise;
+                if sleep.kind == PromiseKind::Sleep
+                    && sleep.outcome.is_none()
+                    && sleep.deadline.is_some_and(|at| at <= run_at)
+                {
+                    self.lock(s, Key::Promise(*job, sleep.name.clone()))?;
+                    sleep.deadline = Some(to.unwrap_or(self.now));
+                    self.put_promise(s, row);
+                }
+            }
+        }
+        Ok(Reply::Executed)
+    }
+
+    pub(in crate::world) fn set_attempts(
+        &mut self,
+        s: SessionId,
+        jobs: &[(JobId, Attempt)],
+    ) -> Reply {
+        for &(job, attempt) in jobs {
+            let (by, view) = (self.xid(s), self.view(s));
+            for row in self.tables.deferred.take(&view, by, |d| d.job == job) {
+                self.tables.deferred.insert(by, Deferred { attempt, ..row });
+            }
+        }
+        Reply::Executed
+    }
+}
+
+/// When the last of a job's steps was stored.
+pub(super) fn last_step(entries: &[PromiseRow]) -> Option<Instant> {
+    let steps = entries.iter().filter(|row| row.promise.kind == PromiseKind::Step);
+    steps.filter_map(|row| row.settled_at).max()
+}
