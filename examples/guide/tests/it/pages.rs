@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 16] = [
+const PROGRAMS: [(&str, &str); 17] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
@@ -25,6 +25,7 @@ const PROGRAMS: [(&str, &str); 16] = [
     ("result", env!("CARGO_BIN_EXE_result")),
     ("steps", env!("CARGO_BIN_EXE_steps")),
     ("signal", env!("CARGO_BIN_EXE_signal")),
+    ("children", env!("CARGO_BIN_EXE_children")),
     ("depend", env!("CARGO_BIN_EXE_depend")),
     ("limit", env!("CARGO_BIN_EXE_limit")),
     ("order", env!("CARGO_BIN_EXE_order")),
