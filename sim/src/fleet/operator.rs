@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::FindRequests;
+use awa::engine::ask::{FindRequests, PromoteJob};
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{RequestId, Ring, Slot};
@@ -49,14 +49,7 @@ async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
         }
         // The leader rotates too rarely for a short run.
         _ => {
-            for ring in [Ring::Queue, Ring::Claim] {
-                client.rotate(ring).await?;
-                for slot in client.ring(ring).await?.slots {
-                    if slot.state == awa::engine::SlotState::Sealed {
-                        prune(stage, client, ring, slot.slot).await?;
-                    }
-                }
-            }
+            rotate_and_prune(stage, client, FAILED_RETENTION).await?;
             client.counts(queue).await?;
             let checked = stage.memory.with_world(|world| world.check_invariants());
             checked.unwrap_or_else(|broken| stage.oracle.lock().violate(&[], broken.to_string()));
@@ -65,9 +58,31 @@ async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
+/// Rotates the rings, and prunes their sealed slots with this failed retention.
+pub(super) async fn rotate_and_prune(
+    stage: &Stage,
+    client: &Client,
+    retention: Duration,
+) -> Result<(), Error> {
+    for ring in [Ring::Queue, Ring::Claim] {
+        client.rotate(ring).await?;
+        for slot in client.ring(ring).await?.slots {
+            if slot.state == awa::engine::SlotState::Sealed {
+                prune(stage, client, (ring, slot.slot), retention).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Prunes a slot. Carries the open receipts of a claim slot, as the leader would if the ring needed it.
-async fn prune(stage: &Stage, client: &Client, ring: Ring, slot: Slot) -> Result<(), Error> {
-    let outcome = client.prune(ring, Some(slot), FAILED_RETENTION).await?;
+async fn prune(
+    stage: &Stage,
+    client: &Client,
+    (ring, slot): (Ring, Slot),
+    retention: Duration,
+) -> Result<(), Error> {
+    let outcome = client.prune(ring, Some(slot), retention).await?;
     let is_pinned = ring == Ring::Claim && matches!(outcome, PruneOutcome::SkippedActive { .. });
     if is_pinned && client.is_activated().await? {
         let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();
@@ -117,6 +132,7 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
         _ if state == JobState::Failed => {
             let Some(task) = announce(stage, client, id, "retries").await? else { return Ok(()) };
             stage.oracle.lock().limited.displaced.insert(task.number);
+            stage.oracle.lock().workflows.retried.insert(id);
             // The failure has effects that outlast it, such as a hook.
             stage.audit();
             client.retry(id).await?;
@@ -134,9 +150,16 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
 
 async fn run_now(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error> {
     if announce(stage, client, id, "reschedules").await?.is_some() {
+        stage.oracle.lock().workflows.rescheduled.insert(id);
         client.reschedule(id, None).await?;
     }
     Ok(())
+}
+
+/// Runs a deferred job now, as an older program does: even if it is suspended, and without moving its sleep.
+pub(super) async fn promote(client: &Client, job: JobId) -> Result<(), Error> {
+    // A refused promotion changes nothing.
+    client.run(PromoteJob { job }).await.map(drop)
 }
 
 /// Like [`announce`], for a cancellation.
@@ -202,7 +225,9 @@ async fn cancel_in_transactions(stage: &Stage, client: &Client) -> Result<(), Er
 async fn wake_sleepers(stage: &Stage, client: &Client) -> Result<(), Error> {
     let sleeps = stage.oracle.lock().timing.sleeps.clone();
     for ((id, _), _) in sleeps.into_iter().filter(|(_, end)| *end > Instant::now()) {
-        run_now(stage, client, id).await?;
+        if announce(stage, client, id, "promotes").await?.is_some() {
+            promote(client, id).await?;
+        }
     }
     Ok(())
 }

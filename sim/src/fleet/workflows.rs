@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa::testing::World;
-use awa::{Client, Error, Handle, JobRow, JobState, PromiseOutcome};
+use awa::{Client, Error, Handle, JobId, JobRow, JobState, PromiseOutcome};
 
 use super::audit::task_of;
 use super::handler::Task;
@@ -64,6 +64,10 @@ pub(super) struct Workflows {
     unsuccessful: BTreeSet<u64>,
     /// The run lease with which each job was last found completed.
     leases: BTreeMap<u64, i64>,
+    /// The jobs that an operator has tried to retry, which can change what a wait for them returns.
+    pub(super) retried: BTreeSet<JobId>,
+    /// The jobs that an operator has tried to reschedule, which ends a sleep.
+    pub(super) rescheduled: BTreeSet<JobId>,
     /// The number of failovers. A response says nothing about later eras.
     era: u64,
     /// How often each guarantee was put to the test.

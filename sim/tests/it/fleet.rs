@@ -123,7 +123,10 @@ mod slow {
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.
     fn finds(mutation: Mutation, expected: &str) {
         let run = |seed| Fleet::new(seed).duration(MINUTE).mutation(mutation).run().err();
-        let violation = (2_000_000..2_000_020).find_map(run).expect("the bug is found");
+        let mut violations = (2_000_000..2_000_020).filter_map(run);
+        // A claim that ignores limits also ignores ordering keys, which a seed may notice first.
+        let is_side_effect = |what: &str| !what.contains(expected) && what.contains("out of order");
+        let violation = violations.find(|it| !is_side_effect(it.summary())).expect("it is found");
         assert!(violation.summary().contains(expected), "{violation}");
     }
 

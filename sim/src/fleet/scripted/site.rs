@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::Client;
 use awa::engine::Step;
 use awa::worker::{Health, MaintenanceService};
+use awa::{Client, JobId};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
@@ -17,6 +17,7 @@ use super::settings::{QUEUE, SIDE_QUEUE, Settings};
 use super::window::{POLL, PROMPT, SECOND, Window};
 use crate::fleet::locked;
 use crate::fleet::network::{Effect, Loss, Network, Trap};
+use crate::fleet::operator::promote;
 use crate::fleet::random::Random;
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::Stage;
@@ -160,6 +161,12 @@ impl Site {
     pub(super) fn led(&self, due: Window) -> Window {
         let known_at = (Instant::now() + POLL).max(*locked(&self.led_at));
         self.promptly(Window { latest: due.latest.max(known_at), ..due })
+    }
+
+    /// Promotes a job as an older program does, and notifies the worker.
+    pub(super) async fn promote(&self, id: JobId) -> Checked {
+        promote(&self.client, id).await?;
+        Ok(self.client.notify_workers(QUEUE).await?)
     }
 
     /// Lets the worker's polls slow down, so that they do not hide a missing notification.

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, Handle, JobState, Signal, StepError};
+use awa::{Attempt, Client, Failure, Handle, JobState, PromiseOutcome, Signal, StepError};
 use tokio::time::{Instant, sleep};
 
 use super::{Action, NEVER};
@@ -40,6 +40,7 @@ pub(in crate::fleet) async fn follow_plan(
     // The run lease tells the attempts of a job apart.
     attempt.set_result(&(number, lease))?;
     let run = Run { stage, client, attempt, task: running.task, number, era, started_at };
+    let mut waits = Vec::new();
     for (place, action) in plan.actions.iter().enumerate() {
         let name = &format!("action {place}");
         match action {
@@ -48,9 +49,14 @@ pub(in crate::fleet) async fn follow_plan(
             Action::Sleep(duration) => run.sleep(name, *duration).await?,
             Action::Signal(timeout) => run.signal(name, *timeout).await?,
             Action::WaitFor(other, handle, timeout) => {
-                run.wait_for(name, *other, *handle, *timeout).await?;
+                let seen = run.wait_for(name, *other, *handle, *timeout).await?;
+                waits.extend(seen.map(|seen| (format!("{name} before a step"), seen)));
             }
             Action::AddMembers(members) => run.add_members(name, plan.member_of, members).await?,
+        }
+        if matches!(action, Action::Step | Action::Transaction(_) | Action::Sleep(_)) {
+            // A step makes even a failure final.
+            waits.drain(..).for_each(|(name, seen)| run.learn("waits before steps", &name, seen));
         }
     }
     Ok(())
@@ -129,7 +135,9 @@ impl Run<'_> {
             .inspect_err(|error| self.suspended(name, error))?;
         self.learn("sleeps", name, begun);
         let slept = now().unix_us() - begun;
+        let is_moved = self.stage.oracle.lock().workflows.rescheduled.contains(&self.attempt.job());
         if slept < duration.as_micros() as i64
+            && !is_moved
             && !self.stage.fleet.faults.contains(&Fault::ClockStep)
         {
             let what = format!("slept for {slept} µs of {duration:?}");
@@ -194,25 +202,33 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Describes the wait's result. Only a failure may change, and only after a retry of the other job.
     async fn wait_for(
         &self,
         name: &str,
         other: u64,
         handle: Handle,
         timeout: Duration,
-    ) -> Result<(), StepError> {
+    ) -> Result<Option<String>, StepError> {
         let result = match self.attempt.wait_for(name, handle, timeout).await {
             // A failover has lost the other job.
             Err(e) if e.failure().is_permanent() && !self.stage.oracle.lock().is_stored(other) => {
-                return Ok(());
+                return Ok(None);
             }
             result => result?,
         };
-        self.learn("waits for jobs", name, format!("{result:?}"));
+        let seen = format!("{result:?}");
+        if !self.stage.oracle.lock().workflows.retried.contains(&handle.id()) {
+            self.learn("waits for jobs", name, &seen);
+        }
+        if result.as_ref().is_none_or(|result| result.outcome() == Some(PromiseOutcome::Completed))
+        {
+            self.learn("final waits", &format!("the end of {name}"), &seen);
+        }
         if let Some(json) = result.as_ref().and_then(|result| result.json()) {
             self.stage.oracle.lock().learn(self.era, other, "the result", json.to_owned());
         }
-        Ok(())
+        Ok(Some(seen))
     }
 
     async fn add_members(
@@ -232,7 +248,7 @@ impl Run<'_> {
                 self.stage.audit();
                 let mut oracle = self.stage.oracle.lock();
                 let workflows = &oracle.workflows;
-                // The batch does not wait for a member's manual retry, or for a rescued attempt.
+                // A batch can finish before a member's manual retry, or under a rescued attempt.
                 let may_have_finished = workflows.era != self.era
                     || batch.is_some_and(|batch| workflows.cancelled_batches.contains(&batch))
                     || workflows.unsuccessful.contains(&self.number)

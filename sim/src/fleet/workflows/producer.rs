@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::{Action, NEVER, Plan};
 use crate::fleet::faults::Fault;
 use crate::fleet::handler::Task;
+use crate::fleet::operator::promote;
 use crate::fleet::producer::plan;
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
@@ -221,11 +222,11 @@ impl User {
         sent
     }
 
-    /// Cancels a batch, or promotes, moves or cancels a job that may be suspended.
+    /// Cancels a batch, or promotes, reschedules, moves or cancels a job that may be suspended.
     async fn interfere(&self) -> Result<(), Error> {
         let (random, grace) = (&self.stage.random, Duration::from_secs(2));
         let what =
-            random.pick(&["promotes", "promotes", "moves", "cancels", "cancels the batch of"]);
+            random.pick(&["promotes", "reschedules", "moves", "cancels", "cancels the batch of"]);
         let Some((number, handle)) = self.recent(what == "cancels the batch of") else {
             return Ok(());
         };
@@ -234,7 +235,11 @@ impl User {
         self.stage.oracle.lock().timing.changed.insert(number);
         let id = handle.id();
         match what {
-            "promotes" => drop(self.client.reschedule(id, None).await?),
+            "promotes" => promote(&self.client, id).await?,
+            "reschedules" => {
+                self.stage.oracle.lock().workflows.rescheduled.insert(id);
+                self.client.reschedule(id, None).await?;
+            }
             "moves" => {
                 self.stage.oracle.lock().limited.displaced.insert(number);
                 self.client.move_job(id, Some(random.pick(&QUEUES)), Some(1)).await?;

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use awa::admin::CancelOutcome;
 use awa::workflow::Tracked;
-use awa::{Job, JobState};
+use awa::{Job, JobState, RescheduleOutcome};
 use tokio::time::{Instant, sleep};
 
+use super::journal::Awaited;
 use super::{Due, Hook, LAST_CLAIM, Life, Next};
 use crate::fleet::scripted::mismatch::Checked;
 use crate::fleet::scripted::reference::{Conduct, OwnEnd};
@@ -130,18 +131,44 @@ impl Life {
         let is_open = |name: &&str| self.journal.waits[name].is_open_for(Duration::ZERO);
         let is_suspended = self.state() == JobState::WaitingExternal;
         let awaited = self.journal.suspended_by.filter(is_open).filter(|_| is_suspended);
-        let asked_at = Instant::now();
         let (what, cause) = match (self.random().within(1..=10), awaited) {
             (1..=6, Some(name)) => ("start after a value", self.fulfil(name).await?),
-            (7..=8, _) => {
-                self.probe.note("an operator promotes it");
-                site.client.reschedule(self.id, None).await?;
-                ("start after a promotion", Window::since(asked_at))
-            }
+            (7, _) => ("start after a promotion", self.promote().await?),
+            (8, _) => ("start after a promotion", self.reschedule(run_at).await?),
             (9, _) => return self.cancel_waiting().await,
             _ => return Ok(Next::Start(on_time)),
         };
         Ok(Next::Start(Due { what, window: site.promptly(cause) }))
+    }
+
+    async fn promote(&self) -> Checked<Window> {
+        let asked_at = Instant::now();
+        self.probe.note("an older program promotes it");
+        self.probe.site.promote(self.id).await?;
+        Ok(Window::since(asked_at))
+    }
+
+    /// Runs the job now, which ends the sleeps that are over by `run_at`. A suspended job needs a promotion instead.
+    async fn reschedule(&mut self, run_at: Instant) -> Checked<Window> {
+        let (state, asked_at) = (self.state(), Instant::now());
+        self.probe.note("an operator reschedules it");
+        let outcome = self.probe.site.client.reschedule(self.id, None).await?;
+        if state == JobState::WaitingExternal {
+            let unchanged = RescheduleOutcome::NotDeferred(state);
+            self.probe.same("rescheduling of a suspended job", outcome, unchanged)?;
+            return self.promote().await;
+        }
+        let is_moved = matches!(outcome, RescheduleOutcome::Rescheduled(_));
+        self.probe.holds("rescheduling", is_moved, &outcome)?;
+        let now = Window::since(asked_at);
+        for (name, wait) in &mut self.journal.waits {
+            let is_over = self.journal.suspended_by == Some(name)
+                || wait.timeout.is_some_and(|end| end.latest <= run_at);
+            if state == JobState::Scheduled && wait.awaited == Awaited::Time && is_over {
+                wait.timeout = Some(now);
+            }
+        }
+        Ok(now)
     }
 
     async fn cancel_waiting(&mut self) -> Checked<Next> {

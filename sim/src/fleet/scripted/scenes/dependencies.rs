@@ -5,7 +5,7 @@ use std::sync::Arc;
 use awa::engine::Step;
 use awa::worker::OutcomeKind::{Cancelled, Snoozed};
 use awa::{JobId, JobState};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::fleet::scripted::life::{Company, Life};
 use crate::fleet::scripted::mismatch::Checked;
@@ -29,16 +29,23 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
 async fn after_a_life(site: &Arc<Site>) -> Checked {
     let (mut parent, child) = (Life::served(site, Company::Shared), site.probe());
     let (tracked, due) = parent.track().await?;
-    site.client.track(child.job().after([tracked.handle()])).await?;
+    let id = site.client.track(child.job().after([tracked.handle()])).await?.id();
     let effects = parent.live(due).await?;
     if parent.state() != JobState::Completed {
-        let cancelled = (Cancelled, JobState::Cancelled);
-        return child.denial("child of an unsuccessful parent", effects, cancelled).await.map(drop);
+        return stopped(&child, id, effects).await;
     }
     let handler = child.start("start after a parent", effects).await?;
     let parents = Vec::from_iter(handler.attempt.parents().await?.iter().map(awa::Tracked::id));
     child.same("parents", parents, vec![parent.id()])?;
     child.complete(handler).await.map(drop)
+}
+
+/// The child is cancelled without being claimed, so no observer sees it.
+async fn stopped(child: &Probe, id: JobId, window: Window) -> Checked {
+    let what = "child of an unsuccessful parent";
+    let row = child.reaches(id, JobState::Cancelled, window).await?;
+    child.same(what, row.run_lease.0, 0)?;
+    child.timely(what, child.local(child.found(what, row.finalized_at)?), window)
 }
 
 /// The second parent commits its success itself.
@@ -64,24 +71,31 @@ async fn after_a_retried_parent(site: &Arc<Site>) -> Checked {
 
     site.idle().await;
     let asked_at = Instant::now();
-    client.reschedule(id, None).await?;
+    site.promote(id).await?;
     let waiting = (Snoozed, JobState::WaitingExternal);
     child.denial("promoted child", site.promptly_since(asked_at), waiting).await?;
 
     site.idle().await;
     let failed = Window::at(parent.conclude(handler, Verdict::Permanent).await?.at);
-    let cancelled = (Cancelled, JobState::Cancelled);
-    child.denial("child of an unsuccessful parent", site.promptly(failed), cancelled).await?;
+    child.reaches(id, JobState::Cancelled, site.promptly(failed)).await?;
+
+    site.idle().await;
+    let (cancelled, asked_at) = ((Cancelled, JobState::Cancelled), Instant::now());
+    client.retry(id).await?;
+    child
+        .denial("retried child of a failed parent", site.promptly_since(asked_at), cancelled)
+        .await?;
 
     site.idle().await;
     let asked_at = Instant::now();
     client.retry(tracked.id()).await?;
     let handler = parent.start("start after a retry", site.promptly_since(asked_at)).await?;
     client.retry(id).await?;
-    let due =
-        postponed(&child, "child of a retried parent", id, site.promptly_since(asked_at)).await?;
-    parent.complete(handler).await?;
+    child.denial("child of a retried parent", site.promptly_since(asked_at), waiting).await?;
+    // A poll meanwhile would be the next outcome, and too early.
+    sleep(8 * SECOND).await;
     site.trap(|step| matches!(step, Step::ReadParents { .. }))?;
+    let due = site.promptly(parent.complete(handler).await?);
     let due = postponed(&child, "child of unreadable parents", id, due).await?;
     let handler = child.start("start after a retried parent", due).await?;
     child.same("attempt number", handler.attempt.number(), 1)?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa::engine::Step;
 use awa::worker::OutcomeKind;
 use awa::workflow::{PromiseOutcome, SignalOutcome};
 use awa::{Attempt, Failure, JobState, StepError, Until};
@@ -27,6 +28,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     };
     let site = Site::open(stage, settings).await?;
     keyed_steps(&site.probe()).await?;
+    grouped_steps(&site.probe()).await?;
     abandoned_transaction(&site.probe()).await?;
     overlapping_waits(&site.probe()).await?;
     cancelled_wait(&site.probe()).await?;
@@ -55,6 +57,28 @@ async fn keyed_steps(probe: &Probe) -> Checked {
         )?;
     }
     Ok(())
+}
+
+/// Concurrent steps share a write. If that is lost, each is still stored with its own value.
+async fn grouped_steps(probe: &Probe) -> Checked {
+    let (site, handler) = (&probe.site, probe.launch(probe.job()).await?);
+    let attempt = &handler.attempt;
+    step(attempt).await?;
+    site.trap(|step| matches!(step, Step::WriteSteps { .. }))?;
+    let run =
+        |name, value: u64| attempt.step(name, move || std::future::ready(Ok::<_, Failure>(value)));
+    let found = tokio::try_join!(run("a", 2), run("b", 3), run("c", 4))?;
+    probe.same("grouped steps", (found, site.has_trap()?), ((2, 3, 4), false))?;
+    let steps = site.client.workflow(attempt.job()).await?.steps;
+    let mut stored = Vec::from_iter(steps.iter().map(|step| (&*step.name, step.value.as_deref())));
+    stored.sort_unstable();
+    let expected = [("a", "2"), ("b", "3"), ("c", "4"), ("step", "1")];
+    probe.same(
+        "grouped steps",
+        stored,
+        expected.map(|(name, json)| (name, Some(json))).to_vec(),
+    )?;
+    probe.complete(handler).await.map(drop)
 }
 
 /// A dropped transaction does not fail an attempt whose last transaction is rolled back.

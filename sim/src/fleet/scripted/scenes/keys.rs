@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use awa::engine::Step;
 use awa::worker::OutcomeKind::{Cancelled, OutOfTurn};
-use awa::{Error, JobState, Until, UserError};
+use awa::{Error, Failure, JobState, Until, UserError};
 use tokio::time::Instant;
 
 use crate::fleet::scripted::connection::Connection;
@@ -12,6 +12,7 @@ use crate::fleet::scripted::mismatch::Checked;
 use crate::fleet::scripted::probe::Probe;
 use crate::fleet::scripted::settings::Settings;
 use crate::fleet::scripted::site::Site;
+use crate::fleet::scripted::verdict::Verdict;
 use crate::fleet::scripted::window::{PROMPT, SECOND, Window};
 use crate::fleet::stage::Stage;
 
@@ -19,6 +20,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     let site = Site::open(stage, Settings::patient(&stage.random)).await?;
     turns(&site, stage.random.pick(&[Until::InTurn, Until::Replaced])).await?;
     replacement(&site).await?;
+    begun_steps(&site).await?;
     own_key(&site).await?;
     open_producer(&site, stage.random.pick(&[Until::InTurn, Until::Started])).await?;
     Ok(site)
@@ -61,6 +63,22 @@ async fn replacement(site: &Arc<Site>) -> Checked {
     let handler = new.launch(keyed(&new)).await?;
     old.denial("replaced job", due, (Cancelled, JobState::Cancelled)).await?;
     new.complete(handler).await.map(drop)
+}
+
+/// A job that has begun its steps is not replaced. It takes turns with the newer job.
+async fn begun_steps(site: &Arc<Site>) -> Checked {
+    let (old, new) = (site.probe(), site.probe());
+    let keyed = |probe: &Probe| probe.job().key("begun").unique(Until::Replaced);
+    let handler = old.launch(keyed(&old)).await?;
+    let id = handler.attempt.job();
+    handler.attempt.step("step", || std::future::ready(Ok::<_, Failure>(()))).await?;
+    let snoozed_at = old.conclude(handler, Verdict::Snooze(3 * SECOND)).await?.at;
+    old.reaches(id, JobState::Scheduled, site.promptly_since(snoozed_at)).await?;
+    let due = site.led(Window::since(snoozed_at).after(3 * SECOND));
+    let handler = new.launch(keyed(&new)).await?;
+    let due = deferred(&old, "job with steps behind a newer job", due, 1).await?;
+    new.complete(handler).await?;
+    old.complete(old.start("start of a job with steps", due).await?).await.map(drop)
 }
 
 /// A follow-up with the key that its own job holds would be dropped, so each way to enqueue one fails.
