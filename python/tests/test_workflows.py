@@ -79,6 +79,46 @@ def test_every_call_runs_in_the_callers_transaction(name, connection):
     assert awa.result(connection, batch.handle).state == "cancelled"
 
 
+@pytest.mark.parametrize("name", drivers.NAMES)
+def test_a_signal_is_sent_to_an_address(name, connection, queue):
+    early, held = f"{queue}/early", f"{queue}/held"
+    handle = awa.track(connection, awa.Job(queue, "k"))
+    job = int(handle.split("_")[1])
+    signal_token(connection, handle)
+    connection.execute("select awa.hold_address(%s, 'paid', %s)", [job, held])
+    awa_command("cancel", str(job))
+    with closing(drivers.Driver(name)) as driver:
+        with driver.transaction(commit=False):
+            assert driver.call(awa.signal_at, early) == "accepted"
+        with driver.transaction():
+            outcomes = [driver.call(awa.signal_at, address, {"é": 1}) for address in (early, early, held)]
+        assert outcomes == ["accepted", "duplicate", "job_cancelled"]
+        for address in ("", "\0"):
+            with pytest.raises(awa.Refused, match="address"), driver.transaction():
+                driver.call(awa.signal_at, address)
+    assert connection.execute("select value from awa.promises where address = %s", [early]).fetchall() == [({"é": 1},)]
+
+
+def test_a_missing_grant_for_addresses_is_named(connection):
+    with connection.transaction(force_rollback=True):
+        connection.execute("create role webhook; grant usage on schema awa to webhook; set local role webhook")
+        with pytest.raises(awa.NotReady, match="grant execute"):
+            awa.signal_at(connection, "order/1")
+
+
+@pytest.mark.parametrize("name", ["psycopg", "asyncpg"])
+def test_a_follow_up_can_require_success(name, connection, queue):
+    good, bad = awa.Job(queue, "doubles", 1), awa.Job(queue, "fails")
+    with closing(drivers.Driver(name)) as driver, driver.transaction():
+        passed, failed = (driver.call(awa.batch, [good, last], on_success=good) for last in (good, bad))
+    awa_command(*work(queue))
+    assert awa.result(connection, passed.follow_up).value == {"é": 2}
+    assert awa.result(connection, failed.handle) == awa.Result("failed", None, "1 of its 2 members did not succeed")
+    assert awa.result(connection, failed.follow_up).state == "cancelled"
+    with pytest.raises(ValueError, match="not both"):
+        awa.batch(connection, [good], then=good, on_success=good)
+
+
 def test_handlers_set_results_and_hooks_read_the_error(connection, queue):
     def job(kind, args=None, **options):
         return awa.Job(queue, kind, args, max_attempts=1, **options)

@@ -52,6 +52,7 @@ __all__ = [
     "retry",
     "schedules",
     "set_schedule",
+    "signal_at",
     "track",
     "work",
 ]
@@ -72,6 +73,7 @@ cancel_batch = _awa.cancel_batch
 result = _awa.result
 # Not in __all__, where it would shadow the standard module after `from awa import *`.
 signal = _awa.signal
+signal_at = _awa.signal_at
 track = _awa.track
 set_schedule = _awa.set_schedule
 remove_schedule = _awa.remove_schedule

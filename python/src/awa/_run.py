@@ -89,6 +89,8 @@ def _translated() -> Iterator[None]:
         said = said or str(cause)
         if "run `awa " in said:
             advice = ""
+        elif advice == _GRANT and "signal_at" in said:
+            advice = "no access level includes it: run `grant execute on function SCHEMA.signal_at(text, jsonb) to ROLE`"
         raise meaning(": ".join(filter(None, [said, detail, advice]))) from error
 
 

@@ -314,15 +314,20 @@ class Schema:
         return Query(self._statement(query, job=Json(_document(job)), after=list(after)), lambda rows: str(rows[0][0]))
 
     @call
-    def batch(self, members: Iterable[Job], *, then: Job | None = None) -> Query[Batch]:
+    def batch(self, members: Iterable[Job], *, then: Job | None = None, on_success: Job | None = None) -> Query[Batch]:
         """Enqueue up to 100,000 jobs without unique keys as a batch, in the connection's transaction.
 
         The follow-up ``then`` runs once all members have finished, whatever their outcomes.
+        The follow-up ``on_success`` runs only once all have succeeded, manual retries included.
+        Otherwise the batch fails, which cancels the follow-up.
         """
+        if then and on_success:
+            raise ValueError("a batch has one follow-up: pass then or on_success, not both")
+        follow_up = {**_document(on_success), "on_success": True} if on_success else then and _document(then)
         statement = self._statement(
             "select handle, follow_up from {schema}.batch({members}::text::jsonb, {then}::text::jsonb)",
             members=Json([_document(member) for member in members]),
-            then=then and Json(_document(then)),
+            then=None if follow_up is None else Json(follow_up),
         )
         return Query(statement, lambda rows: Batch(*rows[0]))
 
@@ -359,6 +364,18 @@ class Schema:
         # PostgreSQL cannot receive NUL, which no token contains.
         token = "" if "\0" in token else token
         statement = self._statement("select {schema}.signal({token}::text, {value}::text::jsonb)", token=token, value=Json(value))
+        return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
+
+    @call
+    def signal_at(self, address: str, value: Any = None) -> Query[SignalOutcome]:
+        """Like :func:`awa.signal`, for the signal that holds ``address``, such as ``"order/123"``.
+
+        If no job holds the address yet, the value is ``accepted`` and kept for seven days. The other
+        outcomes are ``duplicate``, ``timed_out``, ``job_cancelled`` and ``job_completed``. Addresses can
+        be guessed, so authenticate the sender. Requires ``EXECUTE`` on ``signal_at(text, jsonb)``.
+        """
+        query = "select {schema}.signal_at({address}::text, {value}::text::jsonb)"
+        statement = self._statement(query, address=_text(address), value=Json(value))
         return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
 
     @call

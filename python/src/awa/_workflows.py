@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any, Literal
 
-SignalOutcome = Literal["accepted", "duplicate", "timed_out", "unknown_token"]
+SignalOutcome = Literal["accepted", "duplicate", "timed_out", "unknown_token", "job_cancelled", "job_completed"]
 
 
 @dataclass(frozen=True)
@@ -14,7 +14,7 @@ class Result:
     value: Any
     """The result of a job that completed, or ``None`` if it set none."""
     error: str | None
-    """The last error of a job that failed or was cancelled."""
+    """The last error of a job that failed or was cancelled, or the reason why a batch failed."""
 
 
 @dataclass(frozen=True)
