@@ -55,7 +55,7 @@ struct Options {
     /// Measure only cases whose name contains this text, as in `workers --only "8 worker(s), 500/s"`. Names are as printed.
     #[arg(long)]
     only: Option<String>,
-    /// The program built from bench/peers: adds River and Graphile Worker to `production` and `everyday`.
+    /// The program built from bench/peers: adds River and Graphile Worker to `production` and `everyday`, and DBOS to `workflows`.
     #[arg(long, value_name = "PROGRAM")]
     peers: Option<PathBuf>,
     /// Where report.json and the charts go.

@@ -1,6 +1,7 @@
 //! Runs other queues through their public APIs. `awa-bench` starts this program as
 //! `awa-bench-peers LIBRARY URL COMMAND`; `bench/src/contender/peer.rs` is the other side.
 
+mod durable;
 mod graphile;
 mod river;
 
@@ -76,6 +77,7 @@ async fn main() -> Result<()> {
     match &args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["riverqueue", url, command @ ..] => run::<river::River>(url, command).await,
         ["graphile_worker", url, command @ ..] => run::<graphile::Graphile>(url, command).await,
+        ["dbos", url, command @ ..] => durable::run(url, command).await,
         _ => bail!("pass this program's path to `awa-bench production --peers`"),
     }
 }

@@ -32,6 +32,11 @@ impl Peer {
         Ok([RIVER, GRAPHILE].map(|name| Self { program: program.clone(), name }).into())
     }
 
+    /// DBOS, in the same program. It only runs workflows.
+    pub(crate) fn dbos(&self) -> Self {
+        Self { name: "dbos", ..self.clone() }
+    }
+
     fn command(&self, url: &str, args: &[&str]) -> Result<Command> {
         let mut command = Command::new(&self.program);
         command.args([self.name, &uri(url)?]).args(args).kill_on_drop(true);
@@ -39,7 +44,7 @@ impl Peer {
     }
 
     /// Runs a command to its end, and returns what it printed.
-    async fn output(&self, url: &str, args: &[&str]) -> Result<Vec<u8>> {
+    pub(crate) async fn output(&self, url: &str, args: &[&str]) -> Result<Vec<u8>> {
         let child = self.command(url, args)?.stdout(Stdio::piped()).spawn();
         let output = child.context("starting the program of --peers")?.wait_with_output().await?;
         ensure!(output.status.success(), "{} {args:?} ended with {}", self.name, output.status);

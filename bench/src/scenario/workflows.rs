@@ -1,5 +1,7 @@
 //! Batches, tracked jobs, steps and signals, each beside plain jobs.
 
+mod throughput;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -17,8 +19,8 @@ use crate::scenario::{Bench, SMALL, as_in_a_service, measured, metered};
 use crate::target::{Metric, Target};
 
 pub(crate) const SCENARIO: &str = "workflows";
-pub(crate) const NOTE: &str = "costs cover a job's whole life, and those of `step` are per step. In wake-ups a call runs from the \
-    start of the signal or the enqueue to the start of the handler. In counts it is one exact count.";
+pub(crate) const NOTE: &str = "costs cover a job's whole life, and those of `step` and `64 workflows` are per step. In wake-ups a call \
+    runs from the start of the signal or the enqueue to the start of the handler. In counts it is one exact count.";
 
 const PLAIN: &str = "plain job";
 const WAL: &str = "WAL B per job";
@@ -38,6 +40,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
             sender.measure(bench, false).await?;
             sender.measure(bench, true).await?;
         }
+        throughput::run(bench).await?;
     }
     for _ in 0..bench.runs_of_long_cases() {
         counts(bench, false).await?;
