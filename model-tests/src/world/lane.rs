@@ -114,7 +114,7 @@ impl World {
         let bodies = jobs.iter().map(body).collect::<Done<Vec<_>>>()?;
         let by = self.xid(s);
         let insert = |((job, _), body): (&(&NewJob, _), Arc<Body>)| {
-            let seq = self.draw_position();
+            let seq = self.txn(s).reserved.take().unwrap_or_else(|| self.draw_position());
             self.append(by, at, (job.lane, seq), (Attempt(0), RunLease(0)), JobId(seq.0), body);
             JobId(seq.0)
         };

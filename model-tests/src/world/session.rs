@@ -37,6 +37,8 @@ pub(crate) struct Txn {
     pub(crate) was_activated: bool,
     /// Whether the lane that it was to claim from is paused.
     pub(crate) paused: bool,
+    /// The position that the running enqueue allocated before it took its new key.
+    pub(crate) reserved: Option<awa_core::LaneSeq>,
     pub(crate) enqueued: i64,
     pub(crate) deleted: i64,
     pub(super) ghost: Option<Box<GhostTxn>>,

@@ -24,6 +24,9 @@ impl World {
         {
             return Ok(UniqueEnqueue::Repeated { of, jobs });
         }
+        if let ([KeyedNewJob { run_at: None, key: Some((key, _)), .. }], None) = (jobs, token) {
+            self.reserve_position(s, *key);
+        }
         let key = |job: &KeyedNewJob| job.key.map(|(key, _)| key);
         let mut keys: Vec<_> = jobs.iter().filter_map(key).collect();
         keys.sort();
@@ -42,6 +45,17 @@ impl World {
             self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
         }
         Ok(UniqueEnqueue::Done { jobs, xid })
+    }
+
+    /// A key without a row gets its job's position before any wait. If another producer commits the key meanwhile, the
+    /// position stays unused.
+    fn reserve_position(&mut self, s: SessionId, key: JobKey) {
+        if self.tables.keys.one(&self.view(s), |row| row.key == key).is_some() {
+            self.txn(s).reserved = None;
+        } else if self.txn(s).reserved.is_none() {
+            self.xid(s);
+            self.txn(s).reserved = Some(self.draw_position());
+        }
     }
 
     /// Share-locks those of the keys that coalesce jobs.
