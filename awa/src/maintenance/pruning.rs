@@ -2,15 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
+use awa_driver::core::ask::DrawWitness;
 use awa_driver::core::ops::PruneOutcome;
 use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingPolicy, RingReport};
 use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
 use awa_driver::{Error, LockHolder, Sql};
+use tokio::sync::oneshot;
 
 use super::Shared;
 use crate::catch_panic::operate;
 use crate::client::PruneReport;
+
+/// A move writes about the WAL writer's default `wal_writer_flush_after` in this time.
+const FLUSH_EVERY: Duration = Duration::from_millis(20);
 
 /// The transaction that blocked the last prune of each slot of the queue ring.
 pub(super) type Blockers = BTreeMap<Slot, LockHolder>;
@@ -72,7 +78,10 @@ impl Shared {
         let own = self.maintenance.retention_of(ring);
         let prune =
             self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
-        let (pruned, mut is_pruned) = (operate("prune a slot", prune).await, false);
+        let prune = operate("prune a slot", prune);
+        let moves_jobs = ring == Ring::Queue && waiting == Waiting::GoAlong;
+        let pruned = if moves_jobs { self.flushing_wal(prune).await } else { prune.await };
+        let mut is_pruned = false;
         if waiting == Waiting::GoAlong
             && may_have_left_copies(&pruned)
             && let Some(policy) = self.policies().get_mut(&ring)
@@ -109,6 +118,28 @@ impl Shared {
             self.client.log_failed("measuring a slot's backlog", &error);
         }
         Ok(if is_pruned { Tried::Pruned } else { Tried::Skipped })
+    }
+
+    /// Has the server flush its WAL while `work` runs. A move would otherwise flush its whole copy at COMMIT, under the
+    /// exclusive lock. A transaction cannot flush its own WAL, but any commit with an id wakes the WAL writer.
+    async fn flushing_wal<T>(&self, work: impl Future<Output = T>) -> T {
+        let (running, mut ended) = oneshot::channel::<()>();
+        let work = async {
+            let done = work.await;
+            drop(running);
+            done
+        };
+        // A commit in flight is awaited, because dropping it would cost its connection.
+        let flush = async {
+            let client = self.client.led_by(None);
+            while tokio::time::timeout(FLUSH_EVERY, &mut ended).await.is_err() {
+                if let Err(error) = client.run_settled(DrawWitness).await {
+                    tracing::debug!(error = %format_args!("{error:#}"), "the WAL can't be flushed during a move");
+                    break;
+                }
+            }
+        };
+        tokio::join!(work, flush).0
     }
 
     /// Counts all waiting jobs of a blocked slot, if the policy needs that to decide about a move.
