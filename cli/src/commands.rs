@@ -336,15 +336,6 @@ fn not_found(place: &Place, job: JobId) -> Done {
 async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> Done {
     let client = place.client().await?;
     let at = crate::options::times::resolve(at, &client).await?;
-    // Another time would not end its wait, and could only postpone its timeout.
-    if let Some(awaited) = client.workflow(job).await?.awaited {
-        let text = format!(
-            "Job {job} is waiting for a {}, so it cannot be rescheduled: see `awa show {job}`.",
-            awaited.kind
-        );
-        place.say(&suggest::in_text(&text), &json!({ "job": job.0, "rescheduled": false }))?;
-        return Ok(ExitCode::from(NOT_ALLOWED));
-    }
     let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
     client.flush_notifications().await;
     let (text, code) = match (outcome, at) {
@@ -353,6 +344,12 @@ async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> 
             (format!("Job {job} will run at {}.", instant(at)), 0)
         }
         (RescheduleOutcome::NotFound, _) => return not_found(place, job),
+        (RescheduleOutcome::NotDeferred(awa::JobState::WaitingExternal), _) => (
+            suggest::in_text(&format!(
+                "Job {job} is waiting for a signal or another job, so it cannot be rescheduled: see `awa show {job}`."
+            )),
+            NOT_ALLOWED,
+        ),
         (RescheduleOutcome::NotDeferred(state), _) => (
             format!("Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."),
             NOT_ALLOWED,

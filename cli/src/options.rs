@@ -157,7 +157,7 @@ pub(crate) enum Command {
     Workers,
     /// List jobs with their last errors, newest first.
     List(List),
-    /// Show one job: its args, what it is waiting for, its steps, result and dependencies.
+    /// Show one job: its args, what it is waiting for, its steps, result, dependencies and children.
     Show {
         /// Id of a job or a batch.
         #[arg(value_parser = installations::job_id)]
@@ -167,6 +167,9 @@ pub(crate) enum Command {
     #[command(after_help = CANCEL_HELP)]
     Cancel(Cancel),
     /// Run a scheduled or retryable job now, or at another time.
+    ///
+    /// A durable sleep ends at the new time. A job that waits for a signal or for other jobs is left
+    /// alone, and the command exits with 3.
     Reschedule {
         /// Job id.
         #[arg(value_parser = installations::job_id)]

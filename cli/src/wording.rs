@@ -12,7 +12,8 @@ use crate::draw::thousands;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RetryFailed<'a> {
     conflicts: &'a [KeyConflict],
-    state: JobState,
+    /// The state that the jobs were in.
+    state: &'static str,
     retried: i64,
     matched: i64,
     lost: i64,
@@ -47,7 +48,7 @@ impl<'a> RetryFailed<'a> {
             Some((what, value)) => Err(Fault::Negative { what, value }),
             None => Ok(Self {
                 conflicts,
-                state: JobState::Failed,
+                state: JobState::Failed.as_str(),
                 retried,
                 matched,
                 lost,
@@ -67,7 +68,12 @@ impl<'a> RetryFailed<'a> {
 
     /// The same report for jobs that were in another state than `failed`.
     pub(crate) fn of_state(self, state: JobState) -> Self {
-        Self { state, ..self }
+        Self { state: state.as_str(), ..self }
+    }
+
+    /// The same report for a downstream retry.
+    pub(crate) fn of_any_state(self) -> Self {
+        Self { state: "failed or cancelled", ..self }
     }
 
     /// Sentences for a person. Raced jobs are mentioned only if there are any, and so are pruned

@@ -1,5 +1,6 @@
 //! Retries and discards failed jobs: named ones, or all that match.
 
+mod downstream;
 mod steps;
 
 use std::process::ExitCode;
@@ -21,24 +22,28 @@ use crate::wording::{RetryFailed, counted};
 
 /// A job could not be looked at.
 const UNREADABLE: u8 = 1;
+/// The most names that a message lists, and the most warnings of one kind.
+const LISTED_MAX: usize = 10;
 
 pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
-    let Retry { which, flag, state, args, from_step, fresh } = options;
+    let Retry { which, flag, state, args, from_step, fresh, downstream } = options;
     let client = place.client().await?;
     let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
     let args = args.clone().map(RawValue::from_string).transpose();
     let args = args.map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
-    if from_step.is_some() || *fresh {
-        let [job] = jobs[..] else {
-            return Err(Failed::input("--from-step and --fresh require exactly one job id"));
-        };
-        return steps::rewind(place, &client, job, from_step.as_deref(), args.as_deref()).await;
-    }
+    let rewinds = from_step.is_some() || *fresh;
     match (&jobs[..], args) {
-        // The parser lets --args pass where there are filters.
-        ([], Some(_)) | ([_, _, ..], Some(_)) => {
-            Err(Failed::input("--args requires exactly one job id"))
+        ([job], args) if rewinds || args.is_some() || !downstream => {
+            one(place, &client, *job, options, args.as_deref()).await
         }
+        _ if rewinds => Err(Failed::input("--from-step and --fresh require exactly one job id")),
+        // The parser lets --args pass where there are filters.
+        (_, Some(_)) => Err(Failed::input("--args requires exactly one job id")),
+        ([], None) if *downstream && *state == JobState::Retryable => {
+            Err(Failed::input("--downstream requires --state failed or cancelled"))
+        }
+        ([], None) if *downstream => downstream::matching(place, &client, which, *state).await,
+        (jobs, None) if *downstream => downstream::named(place, &client, jobs).await,
         ([], None) if *state == JobState::Retryable => run_retryable(place, &client, which).await,
         ([], None) => {
             let jobs = selected(which, &client).await?;
@@ -49,30 +54,59 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             let count = client.retry_failed(in_state(*state, jobs));
             let done = followed(place, "Retrying", which, count, again).await?;
             client.flush_notifications().await;
+            downstream::warn(&client, &done.retried).await;
             let said = RetryFailed::of(&done).map_err(|fault| Failed::other("retry", fault))?;
             place.say(&said.of_state(*state).sentences(), &said.to_json())?;
             Ok(ExitCode::SUCCESS)
         }
-        ([job], args) => {
-            // Read first, because the job may store more once it is retried.
-            let stored = client.workflow(*job).await?.steps;
-            let done = match &args {
-                Some(args) => client.retry_with(*job, args).await?,
-                None => client.retry(*job).await?,
-            };
-            if !done.retried.is_empty() {
-                steps::warn_of_replay(*job, &stored, args.is_some());
-            }
-            let (text, json, code) = retried(&client, *job, &done).await?;
-            place.say(&text, &json)?;
-            Ok(code)
-        }
         (jobs, None) => {
             let done = client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?;
             client.flush_notifications().await;
+            downstream::warn(&client, &done.retried).await;
             each(place, &client, jobs, "retried", &done.retried, &done.conflicts).await
         }
     }
+}
+
+/// Retries or rewinds one job, and then what is downstream of it if the options say so.
+async fn one(
+    place: &Place,
+    client: &Client,
+    job: JobId,
+    options: &Retry,
+    args: Option<&RawValue>,
+) -> Done {
+    let (done, rewound) = if options.from_step.is_some() || options.fresh {
+        let rewound = steps::rewind(client, job, options.from_step.as_deref(), args).await?;
+        (rewound.retry.clone(), Some(rewound))
+    } else {
+        (steps::keep(client, job, args).await?, None)
+    };
+    let (mut text, mut json, code) = retried(client, job, &done).await?;
+    if let Some(rewound) = &rewound {
+        steps::report(rewound, &mut text, &mut json);
+    }
+    if !options.downstream {
+        downstream::warn(client, &done.retried).await;
+    } else if done.retried.is_empty() {
+        let hint = format!("to retry only what is downstream, run `awa retry {job} --downstream`.");
+        eprintln!("awa: {}", suggest::in_text(&hint));
+    } else {
+        let mut all =
+            downstream::run(place, client, &[job]).await.map_err(|error| error.with(&text))?;
+        // The job is among them only if it has already failed again.
+        if !all.retried.contains(&job) {
+            all.retried.push(job);
+            all.matched += 1;
+        }
+        let (total, counts) = downstream::report(client, &all).await?;
+        text += &format!("\nIncluding downstream: {total}");
+        for (name, count) in counts.as_object().into_iter().flatten() {
+            json[name] = count.clone();
+        }
+    }
+    place.say(&text, &json)?;
+    Ok(code)
 }
 
 /// Makes retryable jobs available without waiting for their backoff.

@@ -1,10 +1,10 @@
-//! `awa show`: one job, with what it waits for, its steps, its result and its dependencies.
+//! `awa show`: one job, with what it waits for, its steps, its result, dependencies and children.
 
 use std::process::ExitCode;
 
 use awa::{
-    BatchProgress, Client, Handle, JobId, JobRow, JobState, Promise, PromiseKind, PromiseOutcome,
-    Workflow,
+    BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Promise, PromiseKind,
+    PromiseOutcome, Workflow,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -13,9 +13,10 @@ use super::limits::report::{reason_json, reason_text};
 use super::{Done, Place, not_found};
 use crate::draw::{self, Style, thousands};
 use crate::output::{Failed, JobView, instant, job_text, json_shown};
+use crate::suggest;
 use crate::wording::counted;
 
-/// How many parents and dependants the picture has.
+/// How many parents, dependants and children the text form lists.
 const DRAWN_MAX: usize = 10;
 /// Characters of a step's value in the text form.
 const VALUE_WIDTH: usize = 120;
@@ -48,7 +49,11 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         (Some(row), _) => job_text(row, style),
         // A batch, or a job whose outcome has outlasted its history.
         (None, Some(own)) => {
-            format!("{:<13} {}", "state", state_of(own.outcome))
+            let error = own.outcome.and_then(|_| workflow.result()?.error());
+            let error = error.map(|error| {
+                format!("\n{:<13} {}", "error", draw::shown(&error, usize::MAX, style))
+            });
+            format!("{:<13} {}{}", "state", state_of(own.outcome), error.unwrap_or_default())
         }
         (None, None) => return not_found(place, job),
     };
@@ -127,7 +132,18 @@ fn sections(workflow: &Workflow, style: Style) -> Vec<(&'static str, Vec<String>
         ("result", result.into_iter().collect()),
         ("batch", batch.unwrap_or_default()),
         ("dependencies", picture(own, workflow)),
+        ("spawned_by", workflow.spawner.iter().map(|job| format!("job {job}")).collect()),
+        ("children", children_text(own.job, &workflow.children)),
     ]
+}
+
+fn children_text(job: JobId, children: &[Descendant]) -> Vec<String> {
+    let line = |ChildView { kind, id, state, detached }| {
+        format!("{kind} {id} ({state}{})", if detached { ", detached" } else { "" })
+    };
+    let more = (children.len() > DRAWN_MAX)
+        .then(|| suggest::in_text(&format!("and more: see `awa tree {job}`")));
+    children.iter().take(DRAWN_MAX).map(ChildView::of).map(line).chain(more).collect()
 }
 
 fn awaited_text(awaited: &Promise, style: Style) -> Vec<String> {
@@ -234,6 +250,23 @@ struct WorkflowView<'a> {
     parents: Vec<PromiseView<'a>>,
     dependants: Vec<PromiseView<'a>>,
     batch: Option<ProgressView>,
+    spawner: Option<i64>,
+    children: Vec<ChildView>,
+}
+
+#[derive(Serialize)]
+struct ChildView {
+    kind: &'static str,
+    id: i64,
+    state: &'static str,
+    detached: bool,
+}
+
+impl ChildView {
+    fn of(child: &Descendant) -> Self {
+        let kind = if child.is_batch { "batch" } else { "job" };
+        Self { kind, id: child.id.0, state: state_of(child.outcome), detached: child.is_detached }
+    }
 }
 
 impl<'a> WorkflowView<'a> {
@@ -248,6 +281,8 @@ impl<'a> WorkflowView<'a> {
             parents: all(&workflow.parents)?,
             dependants: all(&workflow.dependants)?,
             batch: workflow.batch.map(|(handle, progress)| ProgressView::of(handle, progress)),
+            spawner: workflow.spawner.map(|job| job.0),
+            children: workflow.children.iter().map(ChildView::of).collect(),
         })
     }
 }

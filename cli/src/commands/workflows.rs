@@ -1,6 +1,7 @@
-//! `awa result`, `awa signal` and `awa batch`.
+//! `awa result`, `awa signal`, `awa tree` and `awa batch`.
 
 pub(super) mod track;
+mod tree;
 
 use std::io::Read as _;
 use std::process::ExitCode;
@@ -17,20 +18,29 @@ use super::{Done, Place, shown};
 use crate::draw::Style;
 use crate::options::workflows::{Batch, Workflows};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, json_shown};
+use crate::suggest;
 use crate::wording::counted;
 
 /// A wait ended before the event that it was for.
 const TIMED_OUT: u8 = 5;
 const FAILED: u8 = 6;
 const CANCELLED: u8 = 7;
+/// The job that holds an address has ended without the signal.
+const JOB_ENDED: u8 = 6;
 
 pub(super) async fn run(place: &Place, command: Workflows) -> Done {
     match command {
         Workflows::Track { jobs, after } => track::track(place, &jobs, &after).await,
         Workflows::Result { handle, wait } => result(place, handle.parse()?, wait).await,
-        Workflows::Signal { token, value } => signal(place, &token, value).await,
-        Workflows::Batch { action: Batch::Create { jobs, then } } => {
-            track::batch(place, &jobs, then.as_deref()).await
+        Workflows::Signal { address: Some(address), token: given, value } => {
+            signal(place, Recipient::Address(address), given.unwrap_or(value)).await
+        }
+        Workflows::Signal { address: None, token, value } => {
+            signal(place, Recipient::Token(token.unwrap_or_default()), value).await
+        }
+        Workflows::Tree { job } => tree::tree(place, JobId(job)).await,
+        Workflows::Batch { action: Batch::Create { jobs, then, on_success } } => {
+            track::batch(place, &jobs, then.as_deref(), on_success.as_deref()).await
         }
         Workflows::Batch { action: Batch::Show { handle, members, after } } => {
             show_batch(place, handle.parse()?, members, after.map(JobId)).await
@@ -58,7 +68,9 @@ struct ResultView<'a> {
 impl<'a> ResultView<'a> {
     fn of(result: &'a JobResult) -> Result<Self, Failed> {
         let (job, state) = (result.id().0, state_of(result.outcome()));
-        Ok(Self { job, state, value: raw(result.json())?, error: result.error() })
+        // A job that is being retried still has its earlier error.
+        let error = result.outcome().and_then(|_| result.error());
+        Ok(Self { job, state, value: raw(result.json())?, error })
     }
 }
 
@@ -87,18 +99,34 @@ async fn result(place: &Place, handle: Handle, wait: Option<Duration>) -> Done {
     Err(Failed::input(format!("{} {} {what}{error}", handle.kind(), handle.id())).with_code(code))
 }
 
-async fn signal(place: &Place, token: &str, value: String) -> Done {
+enum Recipient {
+    Token(String),
+    Address(String),
+}
+
+async fn signal(place: &Place, to: Recipient, value: String) -> Done {
     let value = if value == "-" { read_value()? } else { value };
     let client = place.client().await?;
-    let outcome = client.signal_json(token, value.trim_end()).await?;
+    let (outcome, duplicate) = match &to {
+        Recipient::Token(token) => (
+            client.signal_json(token, value.trim_end()).await?,
+            "Not sent: an earlier signal used this token.",
+        ),
+        Recipient::Address(address) => (
+            client.signal_json_at(address, value.trim_end()).await?,
+            "Not sent: an earlier signal used this address.",
+        ),
+    };
     client.flush_notifications().await;
     let (text, code) = match outcome {
         SignalOutcome::Accepted => ("The signal was accepted.", 0),
-        SignalOutcome::Duplicate => ("Not sent: an earlier signal used this token.", NOT_ALLOWED),
+        SignalOutcome::Duplicate => (duplicate, NOT_ALLOWED),
         SignalOutcome::TimedOut => ("Not sent: the job's wait has already timed out.", TIMED_OUT),
         SignalOutcome::UnknownToken => {
             ("Not sent: no signal has this token. It may have expired.", NOT_FOUND)
         }
+        SignalOutcome::JobCancelled => ("Not sent: the job was cancelled.", JOB_ENDED),
+        SignalOutcome::JobCompleted => ("Not sent: the job completed without it.", JOB_ENDED),
         other => return Err(Failed::other("send the signal", other)),
     };
     place.say(text, &json!({ "outcome": outcome.as_str() }))?;
@@ -124,28 +152,44 @@ async fn show_batch(
     #[derive(Serialize)]
     struct BatchView<'a> {
         state: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        error: Option<String>,
         #[serde(flatten)]
         progress: ProgressView,
         #[serde(skip_serializing_if = "Option::is_none")]
         members: Option<Vec<ResultView<'a>>>,
     }
     let batch = place.client().await?.tracked_batch(handle);
-    let state = state_of(batch.status().await.map_err(looked_up)?.outcome());
+    let status = batch.status().await.map_err(looked_up)?;
+    let (id, state) = (handle.id(), state_of(status.outcome()));
     let progress = batch.progress().await?;
     let members = match limit {
         Some(limit) => Some(batch.members(after, limit).await?),
         None => None,
     };
-    let mut text = format!("Batch {} is {state}. {}.", handle.id(), progress_text(progress));
+    let counts = progress_text(progress);
+    let mut text = match status.outcome() {
+        // A batch keeps its outcome until the retried members have finished.
+        Some(PromiseOutcome::Failed) if progress.failed + progress.cancelled == 0 => {
+            format!("Batch {id} failed, and its members were retried. {counts}.")
+        }
+        Some(PromiseOutcome::Failed) => suggest::in_text(&format!(
+            "Batch {id} failed. {counts}. To retry it, run `awa retry {id} --downstream`."
+        )),
+        _ => format!("Batch {id} is {state}. {counts}."),
+    };
     for member in members.iter().flatten() {
         let value = member.json().map(|json| json_shown(json, Style::of_stdout()));
-        let detail = value.or_else(|| member.error().as_deref().map(shown)).unwrap_or_default();
+        let detail = value
+            .or_else(|| member.outcome().and(member.error()).as_deref().map(shown))
+            .unwrap_or_default();
         let line = format!("\n{:>12}  {:<10} {detail}", member.id().0, state_of(member.outcome()));
         text += line.trim_end();
     }
     let members = members.as_ref().map(|all| all.iter().map(ResultView::of).collect());
     let progress = ProgressView::of(handle, progress);
-    place.say(&text, &BatchView { state, progress, members: members.transpose()? })?;
+    let view = BatchView { state, error: status.error(), progress, members: members.transpose()? };
+    place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
 }
 

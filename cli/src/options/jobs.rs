@@ -137,6 +137,11 @@ pub(crate) struct Retry {
     /// Forget all the job's steps, waits and signals. Requires exactly one job id.
     #[arg(long)]
     pub(crate) fresh: bool,
+    /// Also retry what the failure stopped: dependants, jobs that waited for it, and children. An id
+    /// may be that of a batch, or of a job in any state. With filters, every match is a starting
+    /// point, and --limit counts only these matches.
+    #[arg(long)]
+    pub(crate) downstream: bool,
 }
 
 #[derive(Debug, Args)]

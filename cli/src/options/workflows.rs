@@ -18,17 +18,23 @@ Exit codes:
   0  the job completed, or the batch finished
   4  no job or batch has this handle; it may have expired
   5  it has not finished yet
-  6  it failed permanently
+  6  the job failed permanently, or the batch failed because a member did not succeed
   7  it was cancelled";
 
+const SIGNAL_USAGE: &str = "\
+awa signal [OPTIONS] <TOKEN> [VALUE]
+       awa signal --address ADDRESS [VALUE]";
+
 const SIGNAL_HELP: &str = "\
-A token accepts one value, so it is safe to repeat this command.
+A token or an address accepts one value, so this command is idempotent. A value for an
+address that no job holds yet is kept for seven days.
 
 Exit codes:
   0  accepted: the value is stored for the job
-  3  duplicate: an earlier signal used this token
+  3  duplicate: an earlier signal used this token or address
   4  unknown token; it may have expired
-  5  the job's wait has already timed out";
+  5  the job's wait has already timed out
+  6  the job that holds the address was cancelled, or completed without the signal";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workflows {
@@ -52,14 +58,25 @@ pub(crate) enum Workflows {
         #[arg(long, value_name = "DURATION", value_parser = super::times::duration)]
         wait: Option<Duration>,
     },
-    /// Send a signal to the job that created a token.
-    #[command(after_help = SIGNAL_HELP)]
+    /// Send a signal to the job that created a token or holds an address.
+    #[command(after_help = SIGNAL_HELP, override_usage = SIGNAL_USAGE)]
     Signal {
-        /// The signal's token, which `awa show` prints.
-        token: String,
+        /// The signal's token, which `awa show` prints. Omit it with --address.
+        // With --address, this receives the value.
+        #[arg(required_unless_present = "address", allow_negative_numbers = true)]
+        token: Option<String>,
         /// Up to 64 KiB of JSON, or `-` to read it from standard input.
-        #[arg(default_value = "null", allow_negative_numbers = true)]
+        #[arg(default_value = "null", allow_negative_numbers = true, conflicts_with = "address")]
         value: String,
+        /// Send to this address, such as order/123, instead of a token.
+        #[arg(long)]
+        address: Option<String>,
+    },
+    /// List a job with all that it has spawned, or a batch with its members.
+    Tree {
+        /// Id of a job or a batch.
+        #[arg(value_parser = super::installations::job_id)]
+        job: i64,
     },
     /// Create, inspect or cancel a batch of jobs.
     Batch {
@@ -81,6 +98,10 @@ pub(crate) enum Batch {
         /// an input line, without a key or a run time.
         #[arg(long, value_name = "JOB")]
         then: Option<String>,
+        /// Like --then, but the job runs only once all members have succeeded, manual retries
+        /// included. Otherwise the batch fails, which cancels the job.
+        #[arg(long, value_name = "JOB", conflicts_with = "then")]
+        on_success: Option<String>,
     },
     /// Show a batch's state and count its members by outcome.
     Show {

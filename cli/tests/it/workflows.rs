@@ -1,5 +1,7 @@
 //! Tracked jobs, results, signals and batches from the command line.
 
+mod repairs;
+
 use std::path::Path;
 use std::time::Duration;
 

@@ -1,39 +1,72 @@
 //! What a retry does with a job's stored steps.
 
-use awa::{Client, JobId, Promise, PromiseKind, PromiseOutcome};
+use awa::{Client, JobId, Promise, PromiseKind, PromiseOutcome, RetryFailedOutcome, Rewound};
+use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::retried;
-use crate::commands::{Done, Place};
+use super::LISTED_MAX;
+use crate::output::Failed;
+use crate::suggest;
 
-/// The most names that a message lists.
-const LISTED_MAX: usize = 10;
+/// Retries a job with all its steps.
+pub(super) async fn keep(
+    client: &Client,
+    job: JobId,
+    args: Option<&RawValue>,
+) -> Result<RetryFailedOutcome, awa::Error> {
+    // Read first, because the job may store more once it is retried.
+    let stored = client.workflow(job).await;
+    let done = match args {
+        Some(args) => client.retry_with(job, args).await?,
+        None => client.retry(job).await?,
+    };
+    match stored {
+        Ok(stored) if stored.batch.is_some_and(|(batch, _)| batch.id() == job) => {
+            let hint =
+                format!("to retry the members of batch {job}, run `awa retry {job} --downstream`.");
+            eprintln!("awa: {}", suggest::in_text(&hint));
+        }
+        _ if done.retried.is_empty() => {}
+        Ok(stored) => warn_of_replay(job, &stored.steps, args.is_some()),
+        Err(error) => eprintln!("awa: {}", Failed::other("could not check stored steps", error)),
+    }
+    Ok(done)
+}
 
 /// Retries a job from a step, or from the start.
 pub(super) async fn rewind(
-    place: &Place,
     client: &Client,
     job: JobId,
     step: Option<&str>,
     args: Option<&RawValue>,
-) -> Done {
+) -> Result<Rewound, awa::Error> {
     let mut rewind =
         step.map_or_else(|| client.retry_fresh(job), |step| client.retry_from_step(job, step));
     if let Some(args) = args {
         rewind = rewind.args(args);
     }
-    let done = rewind.await?;
-    let (mut text, mut json, code) = retried(client, job, &done.retry).await?;
-    if !done.forgotten.is_empty() {
-        text = format!("{text} Forgot {}.", listed(done.forgotten.iter().map(String::as_str)));
+    rewind.await
+}
+
+/// Adds what a rewind has forgotten and abandoned to the report of its retry.
+pub(super) fn report(
+    Rewound { forgotten, abandoned, .. }: &Rewound,
+    text: &mut String,
+    json: &mut Value,
+) {
+    if !forgotten.is_empty() {
+        *text += &format!(" Forgot {}.", listed(forgotten.iter()));
     }
-    json["forgotten"] = done.forgotten.into();
-    place.say(&text, &json)?;
-    Ok(code)
+    let abandoned: Vec<_> = abandoned.iter().map(|job| job.0).collect();
+    if !abandoned.is_empty() {
+        *text += &format!(" Abandoned, but not cancelled: {}.", listed(abandoned.iter()));
+    }
+    json["forgotten"] = forgotten.clone().into();
+    json["abandoned"] = abandoned.into();
 }
 
 /// Warns if the job will replay a failure, or values that were computed from its old args.
-pub(super) fn warn_of_replay(job: JobId, stored: &[Promise], has_new_args: bool) {
+fn warn_of_replay(job: JobId, stored: &[Promise], has_new_args: bool) {
     let steps = |outcome| {
         let ended =
             move |step: &&Promise| step.kind == PromiseKind::Step && step.outcome == Some(outcome);
@@ -53,7 +86,7 @@ pub(super) fn warn_of_replay(job: JobId, stored: &[Promise], has_new_args: bool)
     }
 }
 
-fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
+fn listed(names: impl Iterator<Item = impl std::fmt::Debug>) -> String {
     let mut names: Vec<_> = names.map(|name| format!("{name:?}")).collect();
     names.dedup();
     if names.len() > LISTED_MAX {

@@ -12,10 +12,14 @@ use tokio::time::Instant;
 /// serving, or a request or review while no leader runs them.
 const OTHERS_WITHIN: Duration = Duration::from_secs(10);
 
+type Marks = Vec<Option<[i64; 5]>>;
+
 #[derive(Default)]
 pub(super) struct WakeUps {
     /// Since when only other processes' work is left.
     waiting_since: Option<Instant>,
+    /// The counts at the last check.
+    marks: Marks,
 }
 
 impl WakeUps {
@@ -29,6 +33,10 @@ impl WakeUps {
             return Ok(true);
         }
         let before = marks(client, queues).await?;
+        // A chain of requests, such as a tree's cancellation, can take longer than one wait.
+        if std::mem::replace(&mut self.marks, before.clone()) != before {
+            self.waiting_since = None;
+        }
         if serve(client, queues).await? {
             self.waiting_since = None;
             return Ok(false);
@@ -57,11 +65,12 @@ async fn serve(client: &Client, queues: &BTreeSet<String>) -> Result<bool, Error
     Ok(served.found && !served.is_held_back)
 }
 
-/// The numbers of suspended and of finished jobs, one of which changes when a job is resumed and runs.
-async fn marks(client: &Client, queues: &BTreeSet<String>) -> Result<Vec<Option<[i64; 2]>>, Error> {
+/// The numbers of suspended and of finished jobs, one of which changes when a job is resumed or retried and runs. The outcomes
+/// are separate, because a batch's cancelled follow-up that is retried leaves their sum unchanged.
+async fn marks(client: &Client, queues: &BTreeSet<String>) -> Result<Marks, Error> {
     let counts = client.counts_many(queues).await?.into_iter();
     let mark = |n: awa::QueueCounts| {
-        [n.waiting_external, n.terminal_retained() + n.pruned_other + n.pruned_failed]
+        [n.waiting_external, n.completed, n.failed, n.cancelled, n.pruned_other + n.pruned_failed]
     };
     Ok(counts.map(|counts| counts.ok().map(mark)).collect())
 }

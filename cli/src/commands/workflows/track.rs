@@ -55,13 +55,23 @@ async fn store(
     Ok(tracked)
 }
 
-pub(super) async fn batch(place: &Place, options: &Jobs, then: Option<&str>) -> Done {
-    let follow_up = then.map(|text| job_of("--then", text, &options.input.queue)).transpose()?;
+pub(super) async fn batch(
+    place: &Place,
+    options: &Jobs,
+    then: Option<&str>,
+    on_success: Option<&str>,
+) -> Done {
+    let job = |flag, text: Option<&str>| {
+        text.map(|text| job_of(flag, text, &options.input.queue)).transpose()
+    };
+    let (then, on_success) = (job("--then", then)?, job("--on-success", on_success)?);
     let (source, Chunk { jobs, places, .. }) = read(place, options)?;
     let client = place.client().await?;
     let mut batch = client.batch(jobs);
-    if let Some(follow_up) = follow_up {
+    if let Some(follow_up) = then {
         batch = batch.then(follow_up);
+    } else if let Some(follow_up) = on_success {
+        batch = batch.on_success(follow_up);
     }
     let batch = batch.await.map_err(|error| source.failed(&places, error))?;
     client.flush_notifications().await;
