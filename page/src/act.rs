@@ -2,14 +2,13 @@
 
 mod edit;
 pub(crate) mod pauses;
+mod repair;
 mod schedules;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{
-    CancelOutcome, Client, JobId, JobState, RescheduleOutcome, RetryFailedOutcome, TerminalFilter,
-};
+use awa::{CancelOutcome, Client, JobId, RescheduleOutcome, RetryFailedOutcome, TerminalFilter};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -26,6 +25,9 @@ pub(crate) const GRACE: Duration = Duration::from_secs(10);
 pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
         .route("/jobs/{job}/retry", post(retry))
+        .route("/jobs/{job}/retry-downstream", post(repair::downstream))
+        .route("/jobs/{job}/retry-from-step", post(repair::from_step))
+        .route("/jobs/{job}/retry-fresh", post(repair::fresh))
         .route("/jobs/{job}/cancel", post(cancel))
         .route("/jobs/{job}/discard", post(discard))
         .route("/jobs/{job}/run", post(run))
@@ -126,25 +128,17 @@ async fn discard(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i6
     change_job(app, viewer, ("discard", job), "jobs".to_owned(), discard).await
 }
 
-/// Makes a job available, unless it is waiting for a signal or for other jobs: `reschedule` would move these too.
-pub(crate) async fn run_now(client: &Client, job: JobId) -> Result<RescheduleOutcome, awa::Error> {
-    match client.load(job).await?.map(|row| row.state) {
-        Some(JobState::Scheduled | JobState::Retryable) => client.reschedule(job, None).await,
-        Some(state) => Ok(RescheduleOutcome::NotDeferred(state)),
-        None => Ok(RescheduleOutcome::NotFound),
-    }
-}
-
 async fn run(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
-    let run = async |client: Client, job| match run_now(&client, job).await.map_err(message)? {
-        RescheduleOutcome::Rescheduled(_) => Ok(()),
-        RescheduleOutcome::NotDeferred(state) => {
-            Err(format!("It is {state}. Only scheduled and retryable jobs can be run now."))
-        }
-        RescheduleOutcome::NotFound => Err("It is no longer stored.".to_owned()),
-        RescheduleOutcome::KeptMoving => {
-            Err("Its state changed concurrently. Try again.".to_owned())
-        }
-    };
+    let run =
+        async |client: Client, job| match client.reschedule(job, None).await.map_err(message)? {
+            RescheduleOutcome::Rescheduled(_) => Ok(()),
+            RescheduleOutcome::NotDeferred(state) => {
+                Err(format!("It is {state}. Only scheduled and retryable jobs can be run now."))
+            }
+            RescheduleOutcome::NotFound => Err("It is no longer stored.".to_owned()),
+            RescheduleOutcome::KeptMoving => {
+                Err("Its state changed concurrently. Try again.".to_owned())
+            }
+        };
     change_job(app, viewer, ("run-now", job), format!("jobs/{job}"), run).await
 }

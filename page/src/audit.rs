@@ -84,7 +84,8 @@ impl Drop for Record {
     }
 }
 
-/// Changes one job, queue or schedule and logs it, even if the browser leaves meanwhile.
+/// Changes one job, queue or schedule and logs it, even if the browser leaves meanwhile. A change that reaches
+/// more jobs counts them in [`Record::counter`].
 pub(crate) async fn logged<T, F>(
     app: &Arc<App>,
     record: Record,
@@ -97,7 +98,8 @@ where
     let (app, change) = (Arc::clone(app), change(app.client.clone()));
     let task = tokio::spawn(async move {
         let changed = change.await;
-        record.finish(changed.as_ref().map(|_| 1));
+        let count = record.count.load(Ordering::Relaxed).max(1);
+        record.finish(changed.as_ref().map(|_| count));
         app.feed.forget_jobs().await;
         changed
     });

@@ -9,7 +9,7 @@ use awa::{
 };
 
 use crate::App;
-use crate::act::{GRACE, run_now};
+use crate::act::GRACE;
 
 /// Jobs that are changed by id between two updates of the progress.
 const PIECE: usize = 100;
@@ -220,7 +220,7 @@ async fn change_named(
         Action::RunNow => {
             let mut moved = 0;
             for job in jobs {
-                let outcome = run_now(client, *job).await?;
+                let outcome = client.reschedule(*job, None).await?;
                 moved += usize::from(matches!(outcome, RescheduleOutcome::Rescheduled(_)));
             }
             Tally::of(moved, [(RACED, (jobs.len() - moved) as i64)])

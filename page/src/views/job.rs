@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use awa::engine::{AttemptError, Payload};
-use awa::{Instant, JobId, JobRow, JobState, PromiseKind};
+use awa::{Instant, JobId, JobRow, JobState, PromiseKind, Workflow};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -30,8 +30,12 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let flow = &read.workflow;
     let Some(job) = &read.job else {
         if let Some(batch) = flow.own.as_ref().filter(|own| own.kind == PromiseKind::Batch) {
-            let title = workflow::batch_title(batch);
-            let main = html! { h1 { (title) } (workflow::sections(viewer, flow, false, now)) };
+            let title = workflow::batch_title(batch, flow);
+            let main = html! {
+                h1 { (title) }
+                @if app.settings.may_write && workflow::has_stopped(flow) { div.do { (workflow::retries(viewer, flow, false)) } }
+                (workflow::sections(viewer, flow, false, now))
+            };
             return Page { status: StatusCode::OK, section, title, main, now: Some(now) };
         }
         let why = "It never existed, or it has been pruned or discarded.";
@@ -50,9 +54,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         p.lede {
             @if let Some(awaited) = waits { (workflow::outlook(app, viewer, flow, awaited, now)) }
             @else { (outlook(retention, job, now)) }
+            @if job.state == JobState::Cancelled { (workflow::obstacle(viewer, flow)) }
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
-        @if app.settings.may_write { (actions(app, viewer, job, waits.is_some())) }
+        @if app.settings.may_write { (actions(app, viewer, job, flow)) }
         (facts(viewer, job, &read))
         (workflow::sections(viewer, flow, app.is_hidden(&job.kind), now))
         (attempts(app, job))
@@ -181,9 +186,9 @@ fn folded(app: &App, heading: &str, job: JobId, json: Option<&str>) -> Markup {
     }
 }
 
-/// Changes that the job's state allows. Running a sleeping job would not end its sleep.
-fn actions(app: &App, viewer: &Viewer, job: &JobRow, is_waiting: bool) -> Markup {
-    let runs = matches!(job.state, JobState::Scheduled | JobState::Retryable) && !is_waiting;
+/// Changes that the job's state allows.
+fn actions(app: &App, viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
+    let runs = matches!(job.state, JobState::Scheduled | JobState::Retryable);
     let (retries, cancels) = match job.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => (false, true),
         JobState::Running | JobState::WaitingExternal => (false, true),
@@ -201,6 +206,7 @@ fn actions(app: &App, viewer: &Viewer, job: &JobRow, is_waiting: bool) -> Markup
                     form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
                 }
             }
+            (workflow::retries(viewer, flow, retries))
             @if runs { form method="post" action=(act("run")) { button.go { "Run now" } } }
             @if cancels { (cancel(viewer, job, "Cancel this job…")) }
         }

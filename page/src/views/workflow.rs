@@ -1,5 +1,7 @@
-//! What a job waits for, its steps, its result, its batch and its dependencies. Handles and tokens
-//! are never rendered.
+//! What a job waits for, its steps, its result, its batch, its dependencies and its children. Handles
+//! and tokens are never rendered.
+
+use std::collections::BTreeSet;
 
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
@@ -8,6 +10,7 @@ use maud::{Markup, html};
 
 use crate::App;
 use crate::layout::Viewer;
+use crate::secrets::secrets;
 use crate::words::{counted, indented, shown, start_of, thousands, time};
 
 /// How many parents and dependants the picture has.
@@ -60,10 +63,14 @@ pub(super) fn outlook(
     }
 }
 
-pub(super) fn batch_title(batch: &Promise) -> String {
+pub(super) fn batch_title(batch: &Promise, flow: &Workflow) -> String {
+    // A failed batch keeps its outcome while its members are retried.
+    let is_open = flow.batch.is_some_and(|(_, members)| members.pending > 0);
     let state = match batch.outcome {
         None => "is in progress",
         Some(PromiseOutcome::Cancelled) => "was cancelled",
+        Some(PromiseOutcome::Failed) if is_open => "is in progress",
+        Some(PromiseOutcome::Failed) => "failed",
         Some(_) => "has finished",
     };
     format!("Batch {} {state}", batch.job)
@@ -84,6 +91,103 @@ pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool, now: I
             (progress_bar(progress))
         }
         @if !flow.parents.is_empty() || !flow.dependants.is_empty() { (graph(viewer, own, flow)) }
+        @if flow.spawner.is_some() || !flow.children.is_empty() { (family(viewer, flow)) }
+    }
+}
+
+fn has_failed(outcome: Option<PromiseOutcome>) -> bool {
+    matches!(outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
+}
+
+/// Whether a dependant or a child has failed or was cancelled, or a member unless its batch was cancelled.
+pub(super) fn has_stopped(flow: &Workflow) -> bool {
+    let Some(own) = &flow.own else { return false };
+    if own.kind == PromiseKind::Batch && own.outcome == Some(PromiseOutcome::Cancelled) {
+        return false;
+    }
+    let members = flow.batch.filter(|(batch, _)| batch.id() == own.job);
+    members.is_some_and(|(_, members)| members.failed + members.cancelled > 0)
+        || flow.dependants.iter().any(|job| job.kind == PromiseKind::Job && has_failed(job.outcome))
+        || flow.children.iter().any(|child| has_failed(child.outcome))
+}
+
+/// Explains why retrying a cancelled dependant on its own would have no effect.
+pub(super) fn obstacle(viewer: &Viewer, flow: &Workflow) -> Markup {
+    html! {
+        @if let Some(parent) = flow.parents.iter().find(|parent| has_failed(parent.outcome)) {
+            " It would be cancelled again, because " (link(viewer, parent)) " has not succeeded: retry downstream from there."
+        }
+    }
+}
+
+/// The retries that only workflows have. Each asks for confirmation.
+pub(super) fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
+    let Some(own) = &flow.own else { return html! {} };
+    let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
+    // An option's value cannot be masked.
+    let names = flow.steps.iter().map(|step| step.name.as_str());
+    let names: BTreeSet<_> = names.filter(|name| secrets(name).next().is_none()).collect();
+    let effects = html! {
+        "Forgotten steps repeat their effects. Their children are detached, not cancelled. "
+        label.check { input type="checkbox" name="downstream"; "Also retry downstream" }
+    };
+    html! {
+        @if has_ended || has_stopped(flow) {
+            details.ask id="retry-downstream" {
+                summary { "Retry downstream…" }
+                form method="post" action=(act("retry-downstream")) {
+                    "This retries what has failed or was stopped by a failure: the " (own.kind.as_str()) " itself, its dependants, the jobs that waited for it, and their children. "
+                    button.go { "Retry downstream" }
+                }
+            }
+        }
+        @if has_ended && !names.is_empty() {
+            details.ask id="retry-from-step" {
+                summary { "Retry from a step…" }
+                form method="post" action=(act("retry-from-step")) {
+                    label { "Step " select name="step" required {
+                        option value="" { "Choose a step" }
+                        @for name in &names { option value=(name) { (shown(name)) } }
+                    } }
+                    p { "The job forgets this step and everything that it stored or received later. " (effects) }
+                    button.go { "Retry from this step" }
+                }
+            }
+        }
+        @if has_ended && !flow.steps.is_empty() {
+            details.ask id="retry-fresh" {
+                summary { "Retry fresh…" }
+                form method="post" action=(act("retry-fresh")) {
+                    "The job forgets all its steps, waits and signals. " (effects)
+                    button.go { "Retry fresh" }
+                }
+            }
+        }
+    }
+}
+
+/// The job that spawned this one, and its children.
+fn family(viewer: &Viewer, flow: &Workflow) -> Markup {
+    html! {
+        h2 { "Tree" }
+        @if let Some(job) = flow.spawner {
+            p { "Spawned by " a href={ (viewer.root) "jobs/" (job.0) } { "job " (job.0) } "." }
+        }
+        @if !flow.children.is_empty() {
+            table.steps {
+                thead { tr { th { "Child" } th { "State" } } }
+                tbody { @for child in &flow.children { tr {
+                    td {
+                        a href={ (viewer.root) "jobs/" (child.id.0) } { @if child.is_batch { "batch " } @else { "job " } (child.id.0) }
+                        @if child.is_detached { small { "detached" } }
+                    }
+                    td { (outcome(child.outcome)) }
+                } } }
+            }
+        }
+        @if flow.children.len() == Workflow::NEIGHBOURS_MAX {
+            p.soft { "Only the first " (Workflow::NEIGHBOURS_MAX) " children are listed." }
+        }
     }
 }
 
@@ -118,11 +222,15 @@ fn steps(steps: &[Promise], is_hidden: bool, now: Instant) -> Markup {
 }
 
 fn state(promise: &Promise) -> Markup {
+    // A sleep is stored as a wait that times out.
+    let is_over = promise.kind == PromiseKind::Sleep && promise.outcome.is_some();
+    outcome(if is_over { Some(PromiseOutcome::Completed) } else { promise.outcome })
+}
+
+fn outcome(outcome: Option<PromiseOutcome>) -> Markup {
     html! {
-        @match promise.outcome {
+        @match outcome {
             None => "pending",
-            // A sleep is stored as a wait that times out.
-            Some(_) if promise.kind == PromiseKind::Sleep => span.well { "completed" },
             Some(PromiseOutcome::Completed) => span.well { "completed" },
             Some(PromiseOutcome::Failed) => span.now { "failed" },
             Some(PromiseOutcome::TimedOut) => span.soon { "timed out" },

@@ -5,6 +5,7 @@ use std::time::Duration;
 use awa::{Attempt, Failure, Job, JobState, Worker};
 use awa_page::Settings;
 
+use crate::common::forms::{encoded, writable};
 use crate::common::{Bench, HOSTILE, WAIT_MAX};
 
 fn job(kind: &str) -> Job {
@@ -74,4 +75,79 @@ async fn a_job_shows_its_workflow_without_secrets() {
         let body = hiding.get(&format!("/jobs/{job}")).await.body;
         assert!(!body.contains(text), "{body}");
     }
+}
+
+/// A `parent` spawns a job that fails, and fails with it.
+async fn spawn(attempt: Attempt) -> Result<(), Failure> {
+    if attempt.kind() != "parent" {
+        return handle(attempt).await;
+    }
+    attempt.step(HOSTILE, || async { Ok::<_, Failure>(()) }).await?;
+    let child = attempt.spawn_job::<()>("child", job("bad")).await?;
+    attempt.step(&child.handle().to_string(), || async { Ok::<_, Failure>(()) }).await?;
+    Ok(child.result().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let parent = client.track(job("parent")).await.unwrap();
+    let last = client.track(job("good").after([&parent])).await.unwrap().id();
+    let (parent, site) = (parent.id(), bench.page(writable()).await);
+    let fail = async || {
+        awa::testing::drain(Worker::new(client.clone()).queue("mail", 1).fallback(spawn))
+            .await
+            .unwrap();
+        assert_eq!(bench.state(last).await, Some(JobState::Cancelled));
+    };
+    let post =
+        async |what: &str, form: &str| site.post(&format!("/jobs/{parent}/{what}"), form).await;
+    let steps = async || client.workflow(parent).await.unwrap().steps.len();
+    fail().await;
+    let child = client.workflow(parent).await.unwrap().children[0].id;
+    let secret = client.workflow(child).await.unwrap().own.unwrap().handle.unwrap().to_string();
+    let (path, buttons) =
+        (format!("/jobs/{parent}"), ["retry-downstream", "retry-from-step", "retry-fresh"]);
+    site.get(&path)
+        .await
+        .has(&buttons)
+        .has(&[&format!("jobs/{child}\"")])
+        .lacks(&["<script>alert", &secret]);
+    site.get(&format!("/jobs/{child}")).await.has(&["Spawned by", &format!("jobs/{parent}\"")]);
+    site.get(&format!("/jobs/{last}")).await.has(&["cancelled again"]).lacks(&buttons[1..]);
+    bench.page(Settings::default()).await.get(&path).await.lacks(&buttons);
+
+    assert_eq!(post("retry-downstream", "").await.location(), path);
+    for job in [child, parent, last] {
+        assert!(!matches!(bench.state(job).await, Some(JobState::Failed | JobState::Cancelled)));
+    }
+    for what in buttons {
+        assert_eq!(post(what, "step=child").await.status, 409, "{what}");
+    }
+
+    fail().await;
+    let unknown = format!("step={}", encoded(&format!("{HOSTILE}?")));
+    post("retry-from-step", &unknown).await.has(&["no step"]).lacks(&["<script>alert"]);
+    assert_eq!(post("retry-from-step", "step=child").await.location(), path);
+    assert_eq!((steps().await, bench.state(last).await), (1, Some(JobState::Cancelled)));
+    site.get(&path).await.has(&["detached", buttons[0]]).lacks(&buttons[1..]);
+
+    fail().await;
+    assert_eq!(post("retry-fresh", "downstream=on").await.location(), path);
+    assert_eq!((steps().await, bench.state(child).await), (0, Some(JobState::Failed)));
+    assert_ne!(bench.state(last).await, Some(JobState::Cancelled));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_batch_is_retried_from_its_page() {
+    let bench = Bench::new().await;
+    let batch = bench.client.batch([job("good"), job("bad")]).on_success(job("good"));
+    let path = format!("/jobs/{}", batch.await.unwrap().handle().id());
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+    let site = bench.page(writable()).await;
+    site.get(&path).await.has(&["failed</h1>", "retry-downstream"]);
+    assert_eq!(site.post(&format!("{path}/retry-downstream"), "").await.location(), path);
+    site.get(&path).await.has(&["is in progress", "1 pending"]).lacks(&["retry-downstream"]);
 }
