@@ -48,6 +48,8 @@ pub fn worker(shop: &Shop) -> Worker {
         .handler(export)
         .handler(report)
         .handler(crate::transfers::collect)
+        .workflow(crate::checkout::checkout)
+        .workflow(crate::checkout::ship)
         .cron("nightly", "30 2 * * *", "Europe/London", Report {})
 }
 

@@ -1,6 +1,7 @@
 //! A web shop: an order and its jobs are stored in one transaction, exports take long and can be watched and cancelled,
-//! a job waits for each bank transfer, and partners receive webhooks in order.
+//! a job waits for each bank transfer, a checkout refunds what it cannot ship, and partners receive webhooks in order.
 
+mod checkout;
 mod jobs;
 mod transfers;
 mod webhooks;

@@ -10,3 +10,21 @@ create table if not exists exported (
   line     bigint not null,
   primary key (customer, line)
 );
+create table if not exists stock (
+  item  text primary key,
+  cents bigint not null,
+  units bigint not null
+);
+create table if not exists purchases (
+  id      bigint generated always as identity primary key,
+  item    text not null references stock,
+  address text not null,
+  cents   bigint not null,
+  state   text not null default 'new',
+  parcel  bigint
+);
+create table if not exists payments (
+  purchase bigint not null references purchases,
+  cents    bigint not null
+);
+create sequence if not exists parcels;

@@ -1,6 +1,8 @@
 //! Tests of the shop: with a database of its own each, and handlers that run when the test says so.
 #![allow(clippy::unwrap_used)]
 
+#[path = "shop/checkout.rs"]
+mod checkout;
 #[path = "shop/webhooks.rs"]
 mod webhooks;
 
