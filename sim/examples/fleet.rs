@@ -1,6 +1,6 @@
 //! Simulates a range of seeds and prints each violation, then the totals and the speed.
 //!
-//! Usage: `fleet FIRST LAST [MINUTES [WORKERS]]`, or `fleet --scripted FIRST LAST`
+//! Usage: `fleet [--programs] FIRST LAST [MINUTES [WORKERS]]`, or `fleet --scripted FIRST LAST`
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -15,9 +15,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let mut args = std::env::args().skip(1).peekable();
     let is_scripted = args.next_if_eq("--scripted").is_some();
+    let has_programs = args.next_if_eq("--programs").is_some();
     let args: Vec<String> = args.collect();
     let [first, last, options @ ..] = &args[..] else {
-        return Err("usage: fleet FIRST LAST [MINUTES [WORKERS]] | --scripted FIRST LAST".into());
+        return Err(
+            "usage: fleet [--programs] FIRST LAST [MINUTES [WORKERS]] | --scripted FIRST LAST"
+                .into(),
+        );
     };
     let (begun, mut simulated, mut jobs) = (Instant::now(), Duration::ZERO, 0);
     let (mut faults, mut violations) = (BTreeMap::<_, u64>::new(), 0);
@@ -28,7 +32,11 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         return Err("the first seed is after the last".into());
     }
     for seed in seeds {
-        let mut fleet = if is_scripted { Fleet::scripted(seed) } else { Fleet::new(seed) };
+        let mut fleet = match (is_scripted, has_programs) {
+            (true, _) => Fleet::scripted(seed),
+            (false, true) => Fleet::programs(seed),
+            (false, false) => Fleet::new(seed),
+        };
         if let Some(minutes) = options.first() {
             fleet = fleet.duration(Duration::from_secs(60) * minutes.parse()?);
         }

@@ -21,6 +21,7 @@ mod network;
 mod operator;
 mod oracle;
 mod producer;
+mod programs;
 mod random;
 mod scheduler;
 mod scripted;
@@ -55,9 +56,16 @@ pub struct Fleet {
     has_workflows: bool,
     /// The queue on which an operator sets limits, if any.
     limited_queue: Option<&'static str>,
-    /// Whether a scripted scene replaces the mixed workload and its faults.
-    is_scripted: bool,
+    workload: Workload,
     mutation: Mutation,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Workload {
+    Mixed,
+    /// A scene, which has its own faults.
+    Scripted,
+    Programs,
 }
 
 impl Fleet {
@@ -83,7 +91,7 @@ impl Fleet {
             has_workflows: seed >= 1_000_000 || random.percent(50),
             limited_queue: (seed >= 2_000_000 || random.percent(50))
                 .then(|| random.pick(&stage::QUEUES)),
-            is_scripted: false,
+            workload: Workload::Mixed,
             mutation: Mutation::None,
         }
     }
@@ -92,7 +100,24 @@ impl Fleet {
     /// workers, duration and faults.
     #[must_use]
     pub fn scripted(seed: u64) -> Self {
-        Self { is_scripted: true, is_pooled: false, limited_queue: None, ..Self::new(seed) }
+        Self {
+            workload: Workload::Scripted,
+            is_pooled: false,
+            limited_queue: None,
+            ..Self::new(seed)
+        }
+    }
+
+    /// Random workflow programs for a minute, which meet an outage, an operator and faults other than
+    /// [`Fault::Failover`]. They must end as a reference interpreter allows, before and after a downstream retry.
+    #[must_use]
+    pub fn programs(seed: u64) -> Self {
+        let (workload, duration) = (Workload::Programs, Duration::from_secs(60));
+        Self { workload, duration, workers: 2 + seed % 2, limited_queue: None, ..Self::new(seed) }
+    }
+
+    fn is_scripted(&self) -> bool {
+        self.workload == Workload::Scripted
     }
 
     /// Sets the number of worker processes.
@@ -139,7 +164,7 @@ impl Fleet {
                 Some((what, trace)) => Err(Violation { seed: self.seed, what, trace }),
                 None => Ok(Report {
                     simulated: begun.elapsed(),
-                    jobs: oracle.stored.len() as u64,
+                    jobs: (oracle.stored.len() + oracle.programs.stored()) as u64,
                     attempts: oracle.attempts,
                     faults: std::mem::take(&mut oracle.faults),
                     workflows: std::mem::take(&mut oracle.workflows.coverage),

@@ -48,7 +48,8 @@ impl Oracle {
     /// Checks and records all jobs, before a prune can drop them. Returns an unfinished one, if any.
     pub(super) fn audit(&mut self, world: &World) -> Option<JobRow> {
         self.latest = self.latest.max(world.now);
-        let rows = world.job_rows(|id| !self.is_known_completed(id));
+        let mut rows = world.job_rows(|id| !self.is_known_completed(id));
+        rows.retain(|row| !self.found_program(row));
         rows.iter().for_each(|row| self.workflows.found(row));
         for row in &rows {
             let seen =

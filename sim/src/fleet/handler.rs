@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::Workload;
 use super::network::Network;
 use super::oracle::{Ending, Running};
+use super::programs::{self, Args};
 use super::scheduler::Process;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
 use super::timing::Timed;
@@ -102,8 +104,9 @@ pub(super) async fn work(
 
 fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
     let (random, context) = (&stage.random, (Arc::clone(stage), process.clone(), client.clone()));
+    let runs_programs = stage.fleet.workload == Workload::Programs;
     let maintenance = Maintenance {
-        failed_retention: FAILED_RETENTION,
+        failed_retention: if runs_programs { programs::RETENTION } else { FAILED_RETENTION },
         completed_retention: Duration::from_secs(60),
         ..Maintenance::default()
     };
@@ -117,10 +120,17 @@ fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
         // The server then enforces only this deadline, and the worker must enforce the shorter one.
         worker = worker.kind_deadline("slow", Some(2 * DEADLINE));
     }
-    worker
+    worker = worker
         .claim_ahead(random.percent(70))
         .deadline(Some(DEADLINE))
-        .maintenance(Some(maintenance))
+        .maintenance(Some(maintenance));
+    if runs_programs {
+        let context = (Arc::clone(stage), process.clone());
+        return worker.workflow(move |attempt: Attempt, args: Args| {
+            programs::handler::interpret(context.clone(), attempt, args)
+        });
+    }
+    worker
         .cron("tick", "* * * * *", "UTC", Task::plain(0).job(QUEUES[0]))
         .handler_of(KIND, move |attempt, task| handle(context.clone(), attempt, task))
 }

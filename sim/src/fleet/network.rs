@@ -149,7 +149,7 @@ impl Wire {
             return Err(Error::postgres("send", reset()));
         }
         // One timer per flush, on the way there or back, keeps the simulation fast.
-        let is_slow = stage.random.percent(2) && !stage.fleet.is_scripted;
+        let is_slow = stage.random.percent(2) && !stage.fleet.is_scripted();
         let latency = stage.random.millis(1..=if is_slow { 200 } else { 4 });
         let is_request_slow = stage.random.percent(50);
         if is_request_slow {
@@ -161,7 +161,7 @@ impl Wire {
         if flush.begins() && stage.fleet.is_pooled {
             self.server = stage.memory.connect(Duration::ZERO).await?;
         }
-        if !stage.fleet.is_scripted
+        if !stage.fleet.is_scripted()
             && flush.steps().iter().any(|step| {
                 matches!(step, Step::Exclude { ring: Ring::Queue | Ring::DeadLetter, .. })
             })

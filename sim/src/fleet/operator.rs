@@ -51,14 +51,12 @@ async fn act(stage: &Stage, client: &Client) -> Result<(), Error> {
         _ => {
             rotate_and_prune(stage, client, FAILED_RETENTION).await?;
             client.counts(queue).await?;
-            let checked = stage.memory.with_world(|world| world.check_invariants());
-            checked.unwrap_or_else(|broken| stage.oracle.lock().violate(&[], broken.to_string()));
         }
     }
     Ok(())
 }
 
-/// Rotates the rings, and prunes their sealed slots with this failed retention.
+/// Rotates the rings, prunes their sealed slots with this failed retention, and checks the database's invariants.
 pub(super) async fn rotate_and_prune(
     stage: &Stage,
     client: &Client,
@@ -72,6 +70,8 @@ pub(super) async fn rotate_and_prune(
             }
         }
     }
+    let checked = stage.memory.with_world(|world| world.check_invariants());
+    checked.unwrap_or_else(|broken| stage.oracle.lock().violate(&[], broken.to_string()));
     Ok(())
 }
 

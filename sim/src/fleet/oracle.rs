@@ -14,6 +14,7 @@ use super::handler::{DEADLINE, Task};
 use super::limits::Limited;
 use super::locked;
 use super::producer::sees_changes;
+use super::programs::Ledger;
 use super::timing::Timing;
 use super::trace::{Subject, Trace};
 use super::workflows::Workflows;
@@ -45,6 +46,7 @@ impl SharedOracle {
             active: BTreeMap::new(),
             workers: BTreeMap::new(),
             workflows: Workflows::default(),
+            programs: Ledger::default(),
             limited: Limited::default(),
             timing: Timing::default(),
             scripted: BTreeMap::new(),
@@ -80,6 +82,7 @@ pub(super) struct Oracle {
     /// The worker of each process.
     pub(super) workers: BTreeMap<i64, WorkerId>,
     pub(super) workflows: Workflows,
+    pub(super) programs: Ledger,
     pub(super) limited: Limited,
     pub(super) timing: Timing,
     /// How often each prediction of a scripted scene was checked.

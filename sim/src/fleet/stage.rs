@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use awa::testing::{Memory, World};
 use awa::{Client, Error};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::faults::{Fault, Nemesis};
@@ -14,7 +15,7 @@ use super::network::Network;
 use super::oracle::SharedOracle;
 use super::random::Random;
 use super::scheduler::{Process, Scheduler};
-use super::{Fleet, operator, producer, scripted, timing, workflows};
+use super::{Fleet, Workload, operator, producer, programs, scripted, timing, workflows};
 
 /// The queues. The first has two shards, and the second keeps dead letters.
 pub(super) const QUEUES: [&str; 2] = ["a", "b"];
@@ -53,7 +54,13 @@ impl Stage {
     }
 
     pub(super) fn injects(&self, fault: Fault) -> bool {
-        self.fleet.faults.contains(&fault) && !self.fleet.is_scripted && !self.is_calm()
+        let is_allowed = match self.fleet.workload {
+            Workload::Mixed => true,
+            Workload::Scripted => false,
+            // A replay may take another path once a stored step is lost.
+            Workload::Programs => fault != Fault::Failover,
+        };
+        self.fleet.faults.contains(&fault) && is_allowed && !self.is_calm()
     }
 
     pub(super) async fn client(
@@ -83,7 +90,7 @@ impl Stage {
     }
 
     async fn direct(self: Arc<Self>, process: Process) -> Result<(), Error> {
-        if self.fleet.is_scripted {
+        if self.fleet.is_scripted() {
             scripted::play(self).await;
             return Ok(());
         }
@@ -92,6 +99,9 @@ impl Stage {
         admin.declare_queue(QUEUES[0], 2).await?;
         admin.declare_queue(QUEUES[1], 1).await?;
         admin.keep_dead_letters(QUEUES[1], self.random.percent(50)).await?;
+        if self.fleet.workload == Workload::Programs {
+            return programs::play(&self, &admin).await;
+        }
 
         let mut nemesis = Nemesis::new(&self);
         let mut users = Vec::new();
@@ -117,16 +127,7 @@ impl Stage {
         if self.fleet.faults.is_empty() {
             self.scheduler.start_process().spawn(timing::watch_progress(Arc::clone(&self)));
         }
-        let end = Instant::now() + self.fleet.duration;
-        while Instant::now() < end && self.is_sound() {
-            nemesis.step().await;
-        }
-        self.is_calm.store(true, Ordering::Relaxed);
-        for user in users {
-            if let Err(error) = user.await {
-                self.oracle.lock().violate(&[], format!("a client ended early: {error}"));
-            }
-        }
+        self.inject_faults(&mut nemesis, users).await;
         for queue in QUEUES {
             admin.resume(Some(queue)).await?;
         }
@@ -143,7 +144,25 @@ impl Stage {
         self.conclude(&admin).await
     }
 
-    fn is_sound(&self) -> bool {
+    /// Injects faults for the fleet's duration, and then waits for the users to stop.
+    pub(super) async fn inject_faults(
+        &self,
+        nemesis: &mut Nemesis,
+        users: impl IntoIterator<Item = JoinHandle<()>>,
+    ) {
+        let end = Instant::now() + self.fleet.duration;
+        while Instant::now() < end && self.is_sound() {
+            nemesis.step().await;
+        }
+        self.is_calm.store(true, Ordering::Relaxed);
+        for user in users {
+            if let Err(error) = user.await {
+                self.oracle.lock().violate(&[], format!("a client ended early: {error}"));
+            }
+        }
+    }
+
+    pub(super) fn is_sound(&self) -> bool {
         self.oracle.lock().violation.is_none()
     }
 

@@ -50,6 +50,12 @@ fn a_seed_replays_exactly() {
     assert_ne!(run(2).digest, first.digest);
 }
 
+#[test]
+fn programs_end_as_the_reference_allows_and_can_be_repaired() {
+    let reports = all_pass(1..6, Fleet::programs);
+    assert!(reports.iter().any(|report| report.workflows.contains_key("repaired children")));
+}
+
 mod slow {
     use super::*;
 
@@ -115,6 +121,20 @@ mod slow {
             "start after an early value, start after a requested retry, start of a hook",
             "start after a parent, blamed suspect, overlapping run, skipped run",
             "release of a prefetched job, release of a prefetched job in a shutdown",
+        ] {
+            assert_checked(&reports, checks);
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn programs_reach_every_branch_and_every_kind_of_repair() {
+        let reports = all_pass(100..124, Fleet::programs);
+        for checks in [
+            "compensated steps, compensated children, races that a signal wins, races that a sleep wins",
+            "steps after a cancellation, children of cancelled jobs, jobs that stay unsuccessful",
+            "repaired jobs, repaired children, repaired members",
+            "repaired cancelled children, repaired jobs that were pruned",
         ] {
             assert_checked(&reports, checks);
         }

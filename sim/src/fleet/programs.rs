@@ -1,0 +1,169 @@
+//! Random workflow programs, which run under faults and are compared with a reference interpreter.
+//!
+//! Their steps call a simulated service, which has an outage. The [`Ledger`] records those calls and the jobs' rows.
+
+mod course;
+pub(super) mod handler;
+mod reference;
+mod syntax;
+mod users;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use awa::{Job, JobArgs, JobId, JobRow, JobState};
+pub(super) use course::play;
+use serde::{Deserialize, Serialize};
+use syntax::{Id, Program};
+
+use super::oracle::Oracle;
+use super::stage::QUEUES;
+use super::trace::Subject;
+
+/// The failed retention, which outlasts a run.
+pub(super) const RETENTION: Duration = Duration::from_secs(7_200);
+/// Two flaky steps in each arm of a join can fail three times before a step counts as stored.
+const MAX_ATTEMPTS: i64 = 4;
+
+/// The args of a job, which name its program.
+#[derive(Clone, Copy, Serialize, Deserialize, JobArgs)]
+#[job(kind = "program", output = u64)]
+pub(super) struct Args {
+    program: Id,
+}
+
+fn job(program: Id) -> Job {
+    Job::from(Args { program }).queue(QUEUES[program as usize % 2]).max_attempts(MAX_ATTEMPTS)
+}
+
+/// Where the signal of a race or an approval is sent. Its value is its id.
+fn address(signal: Id) -> String {
+    format!("signal/{signal}")
+}
+
+/// Adds a value to a job's result.
+const fn mix(result: u64, value: u64) -> u64 {
+    (result * 31 + value + 1) % 1_000_003
+}
+
+/// What the service knows about one step.
+#[derive(Clone, Copy, Default)]
+struct Calls {
+    /// The value of its effect. The service is idempotent, so every later call returns that.
+    effect: Option<u64>,
+    has_failed: bool,
+    /// Whether a handler has seen the step stored.
+    is_stored: bool,
+}
+
+/// What audits have found in a job's rows.
+#[derive(Clone, Copy)]
+struct Found {
+    id: JobId,
+    state: JobState,
+    /// Whether its row was gone when its graph was repaired.
+    is_pruned: bool,
+    was_cancelled: bool,
+    was_unsuccessful: bool,
+}
+
+/// What the oracle knows about programs.
+#[derive(Default)]
+pub(super) struct Ledger {
+    programs: BTreeMap<Id, Program>,
+    /// The committed jobs that no job has spawned, each after its parents.
+    enqueued: Vec<Id>,
+    jobs: BTreeMap<Id, Found>,
+    calls: BTreeMap<Id, Calls>,
+    /// The signals that a sender has tried to send.
+    sent: BTreeSet<Id>,
+    /// The approvals for which jobs have asked since they were last sent.
+    requested: BTreeSet<Id>,
+    /// The children and batches after whose spawn the parent has caught a failure or begun a race.
+    given_up: BTreeSet<Id>,
+    /// The jobs that the operator has tried to cancel.
+    cancelled: BTreeSet<Id>,
+    /// Whether the outage is over.
+    is_fixed: bool,
+}
+
+impl Ledger {
+    pub(super) fn stored(&self) -> usize {
+        self.jobs.len()
+    }
+
+    fn state(&self, job: Id) -> Option<JobState> {
+        self.jobs.get(&job).map(|found| found.state)
+    }
+
+    fn is_unsuccessful(&self, job: Id) -> bool {
+        matches!(self.state(job), Some(JobState::Failed | JobState::Cancelled))
+    }
+
+    fn is_unfinished(&self, job: Id) -> bool {
+        self.state(job).is_some_and(|state| state != JobState::Completed)
+            && !self.is_unsuccessful(job)
+    }
+
+    /// The jobs that fulfil a condition.
+    fn select(&self, is_wanted: impl Fn(Id) -> bool) -> Vec<Id> {
+        self.jobs.keys().copied().filter(|job| is_wanted(*job)).collect()
+    }
+
+    /// The first job of each graph that audits have found.
+    fn roots(&self) -> Vec<(Id, JobId)> {
+        let roots = self.enqueued.iter().filter(|job| self.programs[job].parents.is_empty());
+        roots.filter_map(|job| Some((*job, self.jobs.get(job)?.id))).collect()
+    }
+
+    fn root_of(&self, job: Id) -> Id {
+        let program = &self.programs[&job];
+        let above =
+            program.origin.map(|origin| origin.spawner).or(program.parents.first().copied());
+        above.map_or(job, |above| self.root_of(above))
+    }
+
+    /// The job whose cancellation must cancel this job.
+    fn attached_to(&self, job: Id) -> Option<Id> {
+        let origin = self.programs[&job].origin?;
+        (!origin.is_detached).then_some(origin.spawner)
+    }
+}
+
+impl Oracle {
+    /// Records the row if it is that of a program, and returns whether it is.
+    pub(super) fn found_program(&mut self, row: &JobRow) -> bool {
+        let args = row.args.as_deref().filter(|_| row.kind == Args::KIND);
+        let Some(Ok(Args { program })) = args.map(serde_json::from_str) else { return false };
+        let (id, state) = (row.job, row.state);
+        let is_new = self.programs.state(program) != Some(state);
+        let first =
+            Found { id, state, is_pruned: false, was_cancelled: false, was_unsuccessful: false };
+        let found = self.programs.jobs.entry(program).or_insert(first);
+        found.state = state;
+        found.was_cancelled |= state == JobState::Cancelled;
+        found.was_unsuccessful |= matches!(state, JobState::Failed | JobState::Cancelled);
+        if found.id != id {
+            self.blame_program(program, "is stored twice");
+        } else if is_new {
+            let error = row.last_error.as_deref().unwrap_or("no error");
+            self.note_program(program, &format!("(id {id}) is found {state}: {error}"));
+        }
+        true
+    }
+
+    fn note_program(&mut self, job: Id, event: &str) {
+        self.trace.note(&[Subject::Job(job)], format!("job {job} {event}"));
+    }
+
+    /// The trace covers the job, its spawner, its parents and its children.
+    fn blame_program(&mut self, job: Id, what: &str) {
+        let program = &self.programs.programs[&job];
+        let spawner = |program: &Program| program.origin.map(|origin| origin.spawner);
+        let children = self.programs.programs.iter().filter(|(_, of)| spawner(of) == Some(job));
+        let related = children.map(|(child, _)| *child).chain(spawner(program));
+        let related = related.chain(program.parents.iter().copied()).chain([job]);
+        let subjects = Vec::from_iter(related.map(Subject::Job));
+        self.violate(&subjects, format!("job {job} {what}: {program:?}"));
+    }
+}

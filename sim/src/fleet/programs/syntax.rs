@@ -1,0 +1,198 @@
+//! Programs as data, and their generator.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::fleet::random::Random;
+
+/// Identifies a job, a batch, a step, a sleep or a signal within a run. Job ids are unknown until jobs are stored.
+pub(super) type Id = u64;
+
+/// How many levels of children a job can have.
+const DEPTH_MAX: u32 = 2;
+
+/// What one job does. Its result mixes the values of its operations.
+#[derive(Clone, Debug)]
+pub(super) struct Program {
+    /// The jobs that must succeed first.
+    pub(super) parents: Vec<Id>,
+    pub(super) origin: Option<Origin>,
+    pub(super) operations: Vec<Operation>,
+}
+
+/// How a child or a member of a batch is spawned.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    pub(super) spawner: Id,
+    /// The child itself, or its batch.
+    pub(super) spawn: Id,
+    pub(super) is_detached: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Operation {
+    Do(Action),
+    Spawn(Id),
+    SpawnBatch(Id, Vec<Id>),
+    /// Two sequences under `try_join!`.
+    TryJoin(Vec<Action>, Vec<Action>),
+    /// Two actions under `join!`, neither of which fails permanently.
+    Join(Action, Action),
+    /// Runs `then` if `risky` succeeds, and `compensation` if it fails permanently.
+    Catch {
+        risky: Action,
+        then: Step,
+        compensation: Step,
+        rethrows: bool,
+    },
+    /// Races a signal against a sleep, and runs the winner's step.
+    Race {
+        signal: Id,
+        timeout: Duration,
+        on_signal: Step,
+        on_timeout: Step,
+    },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Action {
+    Step(Step),
+    Sleep(Id, Duration),
+    /// Waits for a signal that is sent only once the faults have stopped.
+    Approval(Id),
+    /// Waits for the result of a child or a batch.
+    Await(Id),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Step(pub(super) Id, pub(super) Defect);
+
+/// How the service treats a step during the outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Defect {
+    Sound,
+    /// The first call fails, and may be retried.
+    Flaky,
+    /// Every call fails, and may be retried.
+    Unavailable,
+    /// Every call fails permanently.
+    Rejected,
+    /// Only the first call fails permanently, so a replay that repeats it takes another path.
+    RejectedOnce,
+}
+
+pub(super) struct Generator<'a> {
+    random: &'a Random,
+    last: Id,
+    pub(super) programs: BTreeMap<Id, Program>,
+    /// The races, for whose signals a sender is needed.
+    pub(super) signals: Vec<Id>,
+}
+
+impl<'a> Generator<'a> {
+    pub(super) const fn new(random: &'a Random) -> Self {
+        Self { random, last: 0, programs: BTreeMap::new(), signals: Vec::new() }
+    }
+
+    /// Draws a root and the jobs that depend on it, each after its parents.
+    pub(super) fn graph(&mut self) -> Vec<Id> {
+        let mut jobs = vec![self.program(Vec::new(), None, 0)];
+        for _ in 0..self.random.pick(&[0, 0, 1, 2]) {
+            let mut parents = vec![self.random.pick(&jobs), self.random.pick(&jobs)];
+            parents.dedup();
+            jobs.push(self.program(parents, None, DEPTH_MAX));
+        }
+        jobs
+    }
+
+    const fn id(&mut self) -> Id {
+        self.last += 1;
+        self.last
+    }
+
+    /// Every attached child is awaited once, at the end if not before.
+    fn program(&mut self, parents: Vec<Id>, origin: Option<Origin>, depth: u32) -> Id {
+        let (job, random) = (self.id(), self.random);
+        let (mut operations, mut open, mut siblings) = (Vec::new(), Vec::new(), Vec::new());
+        for _ in 0..random.within(1..=[5, 3, 2][depth as usize]) {
+            let operation = match random.within(1..=[15, 11, 9][depth as usize]) {
+                1..=3 => Operation::Do(self.action(&mut open)),
+                4 => Operation::TryJoin(self.sequence(&mut open), self.sequence(&mut open)),
+                5 => Operation::Join(self.harmless(), self.harmless()),
+                6..=7 => self.catch(&mut open),
+                8 => self.race(),
+                9 if depth > 0 => Operation::Do(Action::Approval(self.id())),
+                9 | 12 => {
+                    let origin = Origin { spawner: job, spawn: self.id(), is_detached: false };
+                    let member = |_| self.program(Vec::new(), Some(origin), DEPTH_MAX);
+                    let members = (0..random.within(1..=3)).map(member).collect();
+                    open.push(origin.spawn);
+                    Operation::SpawnBatch(origin.spawn, members)
+                }
+                _ => {
+                    let is_detached = random.percent(15);
+                    let origin = Origin { spawner: job, spawn: self.last + 1, is_detached };
+                    let parent = siblings.last().copied().filter(|_| random.percent(40));
+                    let child = self.program(Vec::from_iter(parent), Some(origin), depth + 1);
+                    open.extend((!is_detached).then_some(child));
+                    siblings.extend((!is_detached).then_some(child));
+                    Operation::Spawn(child)
+                }
+            };
+            operations.push(operation);
+        }
+        operations.extend(open.into_iter().map(|child| Operation::Do(Action::Await(child))));
+        self.programs.insert(job, Program { parents, origin, operations });
+        job
+    }
+
+    fn step(&mut self) -> Step {
+        let defect = match self.random.within(1..=100) {
+            1..=20 => Defect::Flaky,
+            21..=24 => Defect::Unavailable,
+            25..=33 => Defect::Rejected,
+            34..=36 => Defect::RejectedOnce,
+            _ => Defect::Sound,
+        };
+        Step(self.id(), defect)
+    }
+
+    fn sleep(&mut self) -> Action {
+        Action::Sleep(self.id(), self.random.millis(0..=4_000))
+    }
+
+    /// `open` has the children that are still to be awaited.
+    fn action(&mut self, open: &mut Vec<Id>) -> Action {
+        match open.pop_if(|_| self.random.percent(50)) {
+            Some(child) => Action::Await(child),
+            None if self.random.percent(25) => self.sleep(),
+            None => Action::Step(self.step()),
+        }
+    }
+
+    fn sequence(&mut self, open: &mut Vec<Id>) -> Vec<Action> {
+        (0..self.random.within(1..=2)).map(|_| self.action(open)).collect()
+    }
+
+    /// Under `join!`, a sibling's step would make a permanent failure final, although nothing compensates for it.
+    fn harmless(&mut self) -> Action {
+        let defects = [Defect::Sound, Defect::Sound, Defect::Flaky, Defect::Unavailable];
+        if self.random.percent(30) {
+            return self.sleep();
+        }
+        Action::Step(Step(self.id(), self.random.pick(&defects)))
+    }
+
+    fn catch(&mut self, open: &mut Vec<Id>) -> Operation {
+        let defect = self.random.pick(&[Defect::Sound, Defect::Rejected, Defect::RejectedOnce]);
+        let risky = open.pop().map_or_else(|| Action::Step(Step(self.id(), defect)), Action::Await);
+        let (then, compensation) = (self.step(), self.step());
+        Operation::Catch { risky, then, compensation, rethrows: self.random.percent(30) }
+    }
+
+    fn race(&mut self) -> Operation {
+        let (signal, timeout) = (self.id(), self.random.millis(0..=6_000));
+        self.signals.push(signal);
+        Operation::Race { signal, timeout, on_signal: self.step(), on_timeout: self.step() }
+    }
+}
