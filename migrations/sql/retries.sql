@@ -9,9 +9,8 @@ declare
   reopened bigint[];
   batches  bigint[];
 begin
-  -- An untracked job's failure is not settled at once, so an earlier outcome could outlast its retry.
   with updated as (
-    update {schema}.promises p set earlier_outcome = case when p.secret is not null then p.outcome end, outcome = null, settled_at = null
+    update {schema}.promises p set earlier_outcome = p.outcome, outcome = null, run_lease = null, settled_at = null
      where p.job_id = any (jobs) and p.name = '' and p.outcome in ('failed', 'cancelled')
     returning p.job_id, p.kind
   )

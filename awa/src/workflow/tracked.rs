@@ -308,9 +308,8 @@ impl JobResult {
     /// The last error of a job that failed or was cancelled, if it has one.
     #[must_use]
     pub fn error(&self) -> Option<String> {
-        let text =
-            self.value.as_deref().filter(|_| self.outcome != Some(PromiseOutcome::Completed))?;
-        serde_json::from_str(text).ok()
+        let has_failed = self.outcome.is_some_and(|outcome| outcome != PromiseOutcome::Completed);
+        serde_json::from_str(self.value.as_deref().filter(|_| has_failed)?).ok()
     }
 
     /// The result of a job that completed.

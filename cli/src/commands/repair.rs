@@ -92,8 +92,8 @@ async fn one(
         let hint = format!("to retry only what is downstream, run `awa retry {job} --downstream`.");
         eprintln!("awa: {}", suggest::in_text(&hint));
     } else {
-        let mut all =
-            downstream::run(place, client, &[job]).await.map_err(|error| error.with(&text))?;
+        let all = downstream::run(place, client, &[job]).await;
+        let mut all = all.map_err(|error| error.with(&text))?;
         // The job is among them only if it has already failed again.
         if !all.retried.contains(&job) {
             all.retried.push(job);

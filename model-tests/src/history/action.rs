@@ -129,7 +129,7 @@ actions! {
     /// Sends a signal to an address.
     Post "post" { address: u8 = [0, 0, 1], value: u32 = SMALL }
     /// Fails the job of a recent attempt as if it counted attempts per step and had stored one.
-    Restart "restart" { attempt: u16 = RECENT }
+    Recount "recount" { attempt: u16 = RECENT }
     /// Registers a new job, as the successor of a tracked job is.
     Succeed "succeed" {}
     /// Serves wake-ups once.

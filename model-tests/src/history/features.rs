@@ -123,7 +123,7 @@ impl<S: Storage> Player<S> {
                 address: format!("order/{address}"),
                 value: value.to_string(),
             },
-            Verb::Restart { attempt } => return self.restart(attempt, acts),
+            Verb::Recount { attempt } => return self.recount(attempt, acts),
             Verb::Steps { name, lost } => return self.write_steps(name, lost, acts),
             Verb::Succeed {} => return self.succeed(acts),
             Verb::Join { batch } => return self.join_batch(batch, acts),
@@ -397,12 +397,13 @@ impl<S: Storage> Player<S> {
         Ok(Ok(said.join("\n")))
     }
 
-    fn restart(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+    fn recount(&mut self, attempt: u16, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
         let end = Finished::failed(&job, b"busy", Some(DELAY));
         let effects = Effects { attempts: Some(Attempt(0)), ..Effects::default() };
         let claimed_at = self.identity(&job).claimed_at;
         let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
+        self.open.retain(|open| open.receipt != job.receipt);
         finish.next().map_or_else(nothing, |close| self.answer(close, acts))
     }
 

@@ -1,6 +1,8 @@
 //! Operations of operators and of maintenance.
 
-use awa_core::ask::{KeepDeadLetters, ObserveRing, ReadPauses, ResumeQueue, SetTrust};
+use awa_core::ask::{
+    ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
+};
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
     DiscardFailed, FindRollups, KeepCompleted, Prune, PruneOutcome, Rebuild, Reschedule,
@@ -8,7 +10,7 @@ use awa_core::ops::{
     Summarize,
 };
 use awa_core::rules::Floor;
-use awa_core::{JobFilter, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
+use awa_core::{JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
 
 use super::op::{Scope, Which};
 use super::play::{Player, Said, Wrong, listed, numbered, queue_name};
@@ -56,6 +58,15 @@ impl<S: Storage> Player<S> {
             RescheduleOutcome::Rescheduled(_) => {
                 self.owe(|ledger| ledger.reschedule(job.0 as u64, owed_at))?;
                 return Ok(Ok(format!("job {job} has another time")));
+            }
+            // An older program moves a suspended job too.
+            RescheduleOutcome::NotDeferred(JobState::WaitingExternal) => {
+                let promote = run_at.is_none().then_some(PromoteJob { job });
+                let change = run_at.map(|_| ChangeDeferred { job, run_at, to: None });
+                format!(
+                    "job {job} is waiting_external: {:?}",
+                    heard!(self.ask((promote, change), acts))
+                )
             }
             RescheduleOutcome::NotDeferred(state) => format!("job {job} is {state}"),
             RescheduleOutcome::NotFound => format!("job {job} is not found"),

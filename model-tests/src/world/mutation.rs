@@ -218,6 +218,10 @@ mutations! {
     ParkedWithoutActivation,
     /// A prune doesn't notice that a job which it has copied is claimed.
     EvidenceUncounted,
+    /// A retry doesn't lock its job's strict batch while that is open.
+    RetrySkipsOpenBatch,
+    /// A sender and a job that takes the address don't wait for each other.
+    AddressUnlocked,
 }
 
 impl Mutation {

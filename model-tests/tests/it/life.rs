@@ -38,6 +38,8 @@ fn event(op: &Op) -> Option<Event> {
         Op::Action(action) => match action.to_string().split(' ').next() {
             Some("work") => Some(Event::Claimed),
             Some("record" | "throttle") => Some(Event::Snoozed),
+            Some("recount") => Some(Event::Failed),
+            Some("repair" | "rewind") => Some(Event::Retried),
             Some("wake") => Some(Event::Due),
             Some("carry") => Some(Event::Pruned),
             Some(_) | None => None,
@@ -80,7 +82,10 @@ fn event(op: &Op) -> Option<Event> {
 fn cause(op: &Op, from: Option<JobState>, to: Option<JobState>) -> Option<Event> {
     match (from, to, op) {
         (_, _, Op::Crash(_, op)) => cause(op, from, to),
-        (None, Some(JobState::Available), Op::Action(_)) => Some(Event::Enqueued),
+        // A pruned dependant that is retried counts as a new job.
+        (None, Some(JobState::Available), Op::Action(_) | Op::Retry(_) | Op::RunRequests) => {
+            Some(Event::Enqueued)
+        }
         (
             None,
             _,
@@ -97,11 +102,6 @@ fn cause(op: &Op, from: Option<JobState>, to: Option<JobState>) -> Option<Event>
             Some(JobState::Cancelled),
             Op::Action(_) | Op::Finish(..) | Op::RunRequests | Op::Rescue | Op::RescueSilent,
         ) => Some(Event::Cancelled),
-        (Some(JobState::Failed | JobState::Cancelled), _, Op::Action(action))
-            if action.to_string().starts_with("rewind") =>
-        {
-            Some(Event::Retried)
-        }
         _ => event(op),
     }
 }

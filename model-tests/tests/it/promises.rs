@@ -245,6 +245,31 @@ fn hook_against_a_quick_retry(mut stage: Stage) -> Race {
     })
 }
 
+/// A member is retried while its strict batch is being failed.
+fn retry_against_the_end_of_a_strict_batch(mut stage: Stage) -> Race {
+    let batch = stage.track(|t| (t.opens_batch, t.is_strict) = (true, true)).id();
+    stage.serve();
+    let member = stage.claim();
+    stage.run(fail(member));
+    let retry = stage.retry(member.receipt.job);
+    stage.race([retry, Act::Serve], move |end| {
+        ensure(end.outcome(batch, "") == Some(None), "RetriesReopenBatches")
+    })
+}
+
+fn sender_against_the_taking_of_its_address(mut stage: Stage) -> Race {
+    let job = stage.track(|_| {}).id();
+    let (address, mut entry) = ("order/1".to_owned(), Entry::new("paid", PromiseKind::Signal));
+    entry.address = Some(address.clone());
+    let take = Act::Record(Record::new(stage.claim(), entry));
+    let send = Act::Step(Step::SignalAddress { address, value: "1".to_owned() });
+    stage.race([take, send], move |end| {
+        // A handler repeats a write that was refused.
+        let is_waiting = end.outcome(job, "paid") == Some(None);
+        ensure(end.said("Accepted") == 1 && !is_waiting, "NoLostSignal")
+    })
+}
+
 type Case = (fn(Stage) -> Race, Mutation, &'static str);
 
 /// Each race with a mutant, and the guarantee that the mutant breaks.
@@ -276,6 +301,12 @@ pub(crate) const CASES: &[Case] = &[
     (sweep_against_a_retry, Mutation::SweepIgnoresRetries, "NeededPromisesStay"),
     (trigger_against_prune, Mutation::CarriedFailureSettles, "WriteOnce"),
     (hook_against_a_quick_retry, Mutation::HookKept, "HookRunsOnce"),
+    (
+        retry_against_the_end_of_a_strict_batch,
+        Mutation::RetrySkipsOpenBatch,
+        "RetriesReopenBatches",
+    ),
+    (sender_against_the_taking_of_its_address, Mutation::AddressUnlocked, "NoLostSignal"),
     (older::activation_against_a_claim, Mutation::MarkerReadBeforeClaim, "OlderWorkerExcluded"),
     (older::carry_against_an_outcome, Mutation::OlderClaimCarried, "OlderOutcomeAccepted"),
 ];

@@ -71,20 +71,14 @@ async fn retry(
             Forget::From(step) => Some(client.retry_from_step(job, step)),
             Forget::Everything => Some(client.retry_fresh(job)),
         };
-        let mut roots = vec![job];
         if let Some(rewind) = rewind {
-            let covered = client.downstream(&roots).await.map_err(message)?;
             check_retried(&rewind.await.map_err(message)?.retry)?;
             count.store(1, Ordering::Relaxed);
             if !is_downstream {
                 return Ok(());
             }
-            // An untracked job no longer records that its children were cancelled with it.
-            let tree = client.tree(job).await.map_err(message)?.into_iter();
-            let children = tree.filter(|child| child.depth == 1 && !child.is_detached);
-            roots.extend(children.map(|child| child.id).filter(|id| covered.contains(id)));
         }
-        let done = client.retry_downstream(&roots).await.map_err(|error| {
+        let done = client.retry_downstream(&[job]).await.map_err(|error| {
             format!("{error:#}. Some jobs may have been retried: retry downstream for the rest.")
         })?;
         count.fetch_add(done.retried.len() as u64, Ordering::Relaxed);

@@ -59,6 +59,9 @@ const PROMISES: &[Case] = cases! { |s|
     "Client::track", Promises, Atomic => s.client.track(job(1).after([s.batch()]).on_failure(job(2)));
     "Client::batch", Promises, Atomic => s.client.batch([job(1), job(2)]).then(job(3));
     "Client::signal Client::signal_json", Promises, Atomic => s.client.signal(&s.token, &1);
+    "Client::signal_at Client::signal_json_at", Promises, Atomic => s.client.signal_at(&s.fresh(), &1);
+    "Client::tree", Promises, Nothing => s.client.tree(s.batch().handle().id());
+    "Client::downstream", Promises, Nothing => s.client.downstream(&[s.batch().handle().id()]);
     "Client::workflow", Promises, Nothing => s.client.workflow(s.batch().handle().id());
     "Tracked::wait Tracked::result Batch::wait", Promises, Nothing => s.client.tracked(s.batch().handle()).wait(Duration::ZERO);
     "Batch::progress Batch::status Tracked::status", Promises, Nothing => s.batch().progress();
@@ -117,6 +120,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
     "Client::retry", Failed, Atomic => s.client.retry(s.job);
     "Client::retry_fresh Client::retry_from_step", Failed, Atomic => s.client.retry_fresh(s.job);
+    "Client::retry_downstream", Failed, Atomic => s.client.retry_downstream(&[s.job]);
     "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
     "Client::retry_failed Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic
         => s.client.retry_failed_by_queue("q");

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use awa::{Client, Descendant, JobId, PromiseKind, PromiseOutcome};
+use awa::{Client, Descendant, JobId, PromiseKind, PromiseOutcome, Workflow};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
@@ -54,9 +54,13 @@ impl Node {
 
 pub(super) async fn tree(place: &Place, job: JobId) -> Done {
     let client = place.client().await?;
-    let own = client.workflow(job).await?.own;
+    let Workflow { own, batch, .. } = client.workflow(job).await?;
     let is_batch = own.as_ref().is_some_and(|own| own.kind == PromiseKind::Batch);
-    let root = Node::read(&client, job, is_batch, own.as_ref().and_then(|own| own.outcome)).await?;
+    // A failed batch keeps its outcome while its members are retried.
+    let is_open = is_batch && batch.is_some_and(|(_, members)| members.pending > 0);
+    let outcome = own.as_ref().and_then(|own| own.outcome);
+    let outcome = outcome.filter(|outcome| !is_open || *outcome != PromiseOutcome::Failed);
+    let root = Node::read(&client, job, is_batch, outcome).await?;
     if root.kind.is_none() && own.is_none() {
         return not_found(place, job);
     }

@@ -92,6 +92,7 @@ fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     let last = track(&bench, "true", &["--after", &batch[0]]);
     let shown = bench.run(&["batch", "show", &batch[0], "--members", "2", "--json"]).done().json();
     assert_eq!(json!([shown["pending"], shown["members"][1]["error"]]), json!([1, null]));
+    assert_eq!(bench.run(&["tree", id(&batch[0]), "--json"]).json()[0]["state"], "pending");
     drain(&bench, "true", &[]);
     for handle in [&batch[0], &batch[1], &last] {
         assert_eq!(result(&bench, handle).0, Some(0));
@@ -161,6 +162,17 @@ async fn a_tree_is_listed_and_retried_from_its_root() {
     work(&bench).await;
     let said = bench.run(&["retry", root, "--fresh", "--downstream"]).done().out;
     assert!(said.contains("Abandoned") && said.contains("Retried 2 "), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_args_do_not_leave_the_children_of_a_cancelled_job_behind() {
+    let bench = Bench::new();
+    let root = bench.enqueue(&line("waiter"))[0].to_string();
+    work(&bench).await;
+    bench.run(&["cancel", &root]).done();
+    work(&bench).await;
+    assert_eq!(bench.count("cancelled"), 2);
+    assert_eq!(retry(&bench, &[&root, "--args", "7", "--downstream"])["retried"], 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -208,12 +208,12 @@ impl World {
         Ok((job, lane))
     }
 
-    /// With an error, the job counts as due now.
+    /// A `dependant` comes with its error and its position, and counts as due now.
     pub(crate) fn cancel_deferred(
         &mut self,
         s: SessionId,
         job: JobId,
-        error: Option<&str>,
+        dependant: Option<(&str, LaneSeq)>,
     ) -> Done<Reply> {
         self.lock(s, Key::Deferred(job))?;
         let view = self.view(s);
@@ -225,9 +225,9 @@ impl World {
         let by = self.xid(s);
         let mut moved = Vec::new();
         for d in self.tables.deferred.take(&view, by, |d| d.job == job) {
-            let seq = self.draw_position();
+            let seq = dependant.map_or_else(|| self.draw_position(), |(_, seq)| seq);
             let mut body = Body { run_at: d.due_at(), ..(*d.body).clone() };
-            if let Some(error) = error {
+            if let Some((error, _)) = dependant {
                 let payload =
                     with_error(body.payload.as_deref(), d.attempt, (None, self.now), error);
                 (body.payload, body.run_at) = (Some(payload), self.now);

@@ -8,12 +8,14 @@ use crate::world::job::PLACES;
 use crate::world::lane::stored;
 use crate::world::lock::{Key, SessionId};
 use crate::world::rows::{Link, PromiseRow};
-use crate::world::{Done, World};
+use crate::world::{Done, Mutation, World};
 
 impl World {
     /// Locks an address, and the promise that has it.
     fn addressed(&mut self, s: SessionId, address: &str) -> Done<Option<PromiseRow>> {
-        self.lock(s, Key::Promise(JobId(0), address.to_owned()))?;
+        if self.mutation != Mutation::AddressUnlocked {
+            self.lock(s, Key::Promise(JobId(0), address.to_owned()))?;
+        }
         let row =
             self.tables.promises.one(&self.view(s), |row| row.address.as_deref() == Some(address));
         if let Some(PromiseRow { promise, .. }) = &row {

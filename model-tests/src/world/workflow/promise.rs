@@ -21,10 +21,10 @@ use crate::world::rows::{Done as DoneRow, Link, PromiseRow};
 use crate::world::table::View;
 use crate::world::{Done, Mutation, Stop, World};
 
-/// A job that is being retried is reported with its earlier outcome.
+/// A tracked job that is being retried is reported with its earlier outcome.
 fn reported(row: &PromiseRow) -> Promise {
     let mut promise = row.promise.clone();
-    promise.outcome = promise.outcome.or(row.earlier);
+    promise.outcome = promise.outcome.or(row.earlier.filter(|_| promise.handle.is_some()));
     promise
 }
 

@@ -12,7 +12,7 @@ use crate::world::json;
 use crate::world::lock::{Key, Mode, Rel, SessionId};
 use crate::world::rows::{Body, Deferred, Done as DoneRow, PromiseRow};
 use crate::world::table::View;
-use crate::world::{Done, Stop, World};
+use crate::world::{Done, Mutation, Stop, World};
 
 pub(super) fn is_failure(outcome: Option<PromiseOutcome>) -> bool {
     matches!(outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
@@ -47,7 +47,7 @@ impl World {
         s: SessionId,
         jobs: &[(JobId, RunLease, JobId)],
     ) -> Done<Reply> {
-        let mut moved = Vec::new();
+        let (mut stopped, mut moved) = (Vec::new(), Vec::new());
         for &(job, lease, parent) in jobs {
             if self.locks.held_by_other(s, &Key::Deferred(job))
                 || !self.is_deferred_with(&self.view(s), job, Some(lease))
@@ -61,7 +61,11 @@ impl World {
                 continue;
             };
             let error = format!("it depends on {} {parent}, which is {outcome}", row.promise.kind);
-            if let Reply::Moved(cancelled) = self.cancel_deferred(s, job, Some(&error))? {
+            stopped.push((job, error, self.draw_position()));
+        }
+        // The trigger runs after the statement, so the ids of hooks follow all these positions.
+        for (job, error, seq) in stopped {
+            if let Reply::Moved(cancelled) = self.cancel_deferred(s, job, Some((&error, seq)))? {
                 moved.extend(cancelled);
             }
         }
@@ -118,13 +122,15 @@ impl World {
             let done = DoneRow::new((at, lane, seq), (JobState::Cancelled, self.now), job);
             let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });
             self.put_done(s, DoneRow { run_lease, kind, body: Some(Arc::new(body)), ..done })?;
+            // Its pruned cancellation stays counted.
+            self.txn(s).enqueued += 1;
             moved.push((job, lane));
         }
         Ok(Reply::Moved(moved))
     }
 
     fn reopen(&mut self, s: SessionId, mut row: PromiseRow) {
-        let earlier = row.promise.outcome.take().filter(|_| row.promise.handle.is_some());
+        let earlier = row.promise.outcome.take();
         self.put_promise(s, PromiseRow { earlier, settled_at: None, ..row });
     }
 
@@ -141,7 +147,7 @@ impl World {
             self.reopen(s, row);
             reopened.push(job);
         }
-        self.reopen_batches(s, &reopened, true)
+        self.reopen_batches(s, &reopened, self.mutation != Mutation::RetrySkipsOpenBatch)
     }
 
     /// Reopens the failed strict batches of these members.
