@@ -52,6 +52,10 @@ impl Calls {
         self.open.len()
     }
 
+    pub(super) const fn last(&self) -> CallId {
+        CallId(self.begun)
+    }
+
     /// Whether every call is parked, contains one that is, or has yielded.
     pub(super) fn may_suspend(&self) -> bool {
         let parked = self.open.values().filter(|call| call.parked.is_some());

@@ -25,6 +25,8 @@ pub(super) struct Failures {
 struct Unstored {
     step: String,
     enclosing: Vec<CallId>,
+    /// The last call that had begun. It and its predecessors cannot depend on the failure.
+    after: CallId,
     entry: Entry,
 }
 
@@ -45,6 +47,7 @@ impl Failures {
         &mut self,
         step: &str,
         call: &Call<'_>,
+        after: CallId,
         error: &str,
     ) -> Result<(), UserError> {
         let value = Some(encode(Field::Value, error)?);
@@ -55,15 +58,16 @@ impl Failures {
         self.unstored.push(Unstored {
             step: step.to_owned(),
             enclosing: call.enclosing.clone(),
+            after,
             entry,
         });
         Ok(())
     }
 
     /// Treats a race that a failure won as a failure: its winner is stored only if the handler goes on.
-    pub(super) fn add_winner(&mut self, call: &Call<'_>, entry: Entry) {
+    pub(super) fn add_winner(&mut self, call: &Call<'_>, after: CallId, entry: Entry) {
         let (step, enclosing) = (entry.name.clone(), call.enclosing.clone());
-        self.unstored.push(Unstored { step, enclosing, entry });
+        self.unstored.push(Unstored { step, enclosing, after, entry });
     }
 
     /// Forgets the failures inside a step that has ended. A replay sees only the outcome of that step.
@@ -73,8 +77,10 @@ impl Failures {
         }
     }
 
-    pub(super) fn first_unstored(&self) -> Option<Entry> {
-        self.unstored.first().map(|failure| failure.entry.clone())
+    /// The first failure that is not stored, of those that `call` began after, or else of all.
+    pub(super) fn first_unstored(&self, call: Option<CallId>) -> Option<Entry> {
+        let first = self.unstored.first()?;
+        call.is_none_or(|call| call > first.after).then(|| first.entry.clone())
     }
 
     pub(super) fn mark_stored(&mut self, name: &str) {

@@ -62,7 +62,7 @@ impl Attempt {
         let entry = step_entry(name, &winner)?;
         match &output {
             Ok(_) => {
-                self.store_failures().await?;
+                self.store_failures(None).await?;
                 // A child may have lost, and a downstream retry must not run it again.
                 if self.journal().with(|state| state.has_children) {
                     self.record(self.record_of(Entry::handled(name))).await?;
@@ -71,7 +71,9 @@ impl Attempt {
                 reserved.keep();
             }
             Err(error) if error.failure().is_permanent() => {
-                self.journal().with(|state| state.failures.add_winner(&reserved.call, entry));
+                self.journal().with(|state| {
+                    state.failures.add_winner(&reserved.call, state.calls.last(), entry)
+                });
                 reserved.keep();
             }
             Err(_) => {}

@@ -12,7 +12,7 @@ use awa_driver::core::{Field, Refusal, UserError, check_name, in_range, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::calls::Call;
+use super::calls::{Call, CallId};
 use super::journal::State;
 use super::values::reads_back;
 use super::writes::Turn;
@@ -65,7 +65,7 @@ impl Reserved<'_> {
             return error;
         }
         let add = |state: &mut State| {
-            state.failures.add(self.name, &self.call, error.failure().message())
+            state.failures.add(self.name, &self.call, state.calls.last(), error.failure().message())
         };
         self.call.journal.with(add).map_or_else(named(PromiseKind::Step, self.name), |()| error)
     }
@@ -241,7 +241,7 @@ impl Attempt {
         check_name(name, Field::Step, limits::NAME_BYTES_MAX).map_err(named(kind, name))?;
         let call = Call::begin(self.journal());
         self.register().await.map_err(named(kind, name))?;
-        self.proceed().await?;
+        self.proceed(&call).await?;
         let stored = self.journal().with(|state| {
             #[cfg(feature = "testing")]
             if let Some(trace) = &mut state.trace {
@@ -304,14 +304,14 @@ impl Attempt {
         Ok(())
     }
 
-    /// Stores the failures that the handler has caught, before it goes on.
-    pub(super) async fn proceed(&self) -> Result<(), StepError> {
+    /// Stores the failures that the handler has caught, before it goes on to `call`.
+    pub(super) async fn proceed(&self, call: &Call<'_>) -> Result<(), StepError> {
         self.check_running()?;
-        self.store_failures().await
+        self.store_failures(Some(call.id)).await
     }
 
-    pub(super) async fn store_failures(&self) -> Result<(), StepError> {
-        while let Some(entry) = self.journal().with(|state| state.failures.first_unstored()) {
+    pub(super) async fn store_failures(&self, before: Option<CallId>) -> Result<(), StepError> {
+        while let Some(entry) = self.journal().with(|state| state.failures.first_unstored(before)) {
             let failure = self.record(self.record_of(entry)).await?.promise;
             self.journal().with(|state| {
                 state.failures.mark_stored(&failure.name);

@@ -219,7 +219,7 @@ impl Signal {
             return received(&self.promise);
         }
         let call = Call::begin(self.attempt.journal());
-        self.attempt.proceed().await?;
+        self.attempt.proceed(&call).await?;
         let on = Some((self.promise.job, self.promise.name.clone()));
         received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?)
     }
@@ -240,8 +240,8 @@ impl Signal {
     ) -> Result<Option<T>, StepError> {
         let (attempt, client) = (&self.attempt, self.attempt.client());
         let token = self.promise.handle.ok_or(UserError::NotAHandle)?;
-        let _call = Call::begin(attempt.journal());
-        attempt.proceed().await?;
+        let call = Call::begin(attempt.journal());
+        attempt.proceed(&call).await?;
         let left = attempt
             .deadline()
             .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));

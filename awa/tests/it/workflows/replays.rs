@@ -165,3 +165,22 @@ async fn disturb_repeats_steps_and_reports_another_path() {
     let errors: Vec<_> = fickle.await.into_iter().filter_map(|(_, error)| error).collect();
     assert!(!errors.is_empty() && errors.iter().all(|error| error.contains(r#"left out "heads""#)));
 }
+
+#[tokio::test]
+async fn a_sibling_that_had_already_begun_does_not_store_a_failure() {
+    async fn both(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let ship = || async {
+            seen.push("ship");
+            if seen.count("ship") == 1 { Err(Failure::permanent("outage")) } else { Ok(()) }
+        };
+        let pack = || seen.effect("pack");
+        let (shipped, packed) =
+            tokio::join!(attempt.step("ship", ship), attempt.step("pack", pack));
+        Ok(shipped.and(packed)?)
+    }
+    let (bench, seen) = (Bench::new().await, Seen::default());
+    let job = bench.client.enqueue(job("k")).await.unwrap();
+    drain_seen(&bench.client, &seen, both).await;
+    bench.client.retry(job).await.unwrap();
+    assert_eq!(states(&drain_seen(&bench.client, &seen, both).await), [("k", JobState::Completed)]);
+}
