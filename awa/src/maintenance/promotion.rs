@@ -31,14 +31,16 @@ impl Shared {
     /// Returns how much was done, and whether work is left. A failure does not stop promotion.
     async fn tend_promises(&self) -> (u64, bool) {
         let tended = async {
-            let (resumed, left) = wake_ups::serve(&self.client, &mut Vec::new()).await?;
+            let mut cancelled = Vec::new();
+            let (resumed, left) = wake_ups::serve(&self.client, &mut cancelled).await?;
+            let served = resumed + cancelled.len() as u64;
             let swept = self.client.run(SweepPromises::default()).await?;
             let has_reviews = swept.unwrap_or_else(|refusal| {
                 tracing::debug!(%refusal, "the sweep of promises is postponed");
                 false
             });
             // A full page counts as progress, or the next one would wait for the next tick.
-            Ok::<_, Error>((resumed + u64::from(has_reviews), left == Left::More || has_reviews))
+            Ok::<_, Error>((served + u64::from(has_reviews), left == Left::More || has_reviews))
         };
         tended.await.unwrap_or_else(|error| {
             if !error.is_not_leading() {
