@@ -72,6 +72,7 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "TrackJobs",
             "TrackJobs",
             "SendSignal",
+            "SignalAddress",
             "FindOpenLanes"
         ]
     );

@@ -83,6 +83,10 @@ fn limit_of(running: u32, rate: u32) -> Limit {
     Limit::new((running > 0).then_some(running), rate)
 }
 
+fn post(address: u8, value: u32) -> Step {
+    Step::SignalAddress { address: format!("order/{address}"), value: value.to_string() }
+}
+
 fn nothing() -> Said {
     Ok(Ok("nothing to act on".to_owned()))
 }
@@ -109,20 +113,11 @@ impl<S: Storage> Player<S> {
                 return self.track(batch, acts);
             }
             Verb::Spawn { attempt, members, detached, keyed } => {
-                let bond = if detached { Bond::Detached } else { Bond::Attached };
-                return self.spawn(attempt, members, bond, keyed, acts);
+                return self.spawn(attempt, members, detached, keyed, acts);
             }
             Verb::Repair { handle, downstream } => return self.repair(handle, downstream, acts),
-            Verb::Listen { attempt, address } => {
-                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-                let mut entry = Entry::new("signal", PromiseKind::Signal);
-                entry.address = Some(format!("order/{address}"));
-                return self.write(&job, |attempt| Record::new(attempt, entry), acts);
-            }
-            Verb::Post { address, value } => Step::SignalAddress {
-                address: format!("order/{address}"),
-                value: value.to_string(),
-            },
+            Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
+            Verb::Post { address, value } => post(address, value),
             Verb::Recount { attempt } => return self.recount(attempt, acts),
             Verb::Steps { name, lost } => return self.write_steps(name, lost, acts),
             Verb::Succeed {} => return self.succeed(acts),
@@ -131,14 +126,9 @@ impl<S: Storage> Player<S> {
             Verb::Record { attempt, kind, on, suspends, lost } => {
                 return self.record((attempt, lost), kind, on, suspends, acts);
             }
-            Verb::Signal { token, value } => match recent(&self.memory.signals, token) {
-                Some(token) => Step::SendSignal { token, value: value.to_string() },
-                None => return nothing(),
-            },
+            Verb::Signal { token, value } => return self.signal(token, value, acts),
             Verb::Rewind { attempt, from, fresh } => {
-                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-                let rewind = Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?;
-                return self.answer(rewind, acts);
+                return self.rewind(attempt, from, fresh, acts);
             }
             Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
@@ -159,9 +149,7 @@ impl<S: Storage> Player<S> {
             Verb::ResumeGroup { queue, group } => {
                 Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
             }
-            Verb::Throttle {} => {
-                return self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts);
-            }
+            Verb::Throttle {} => return self.throttle(acts),
             Verb::Work { queue, rows, checks_all } => {
                 return self.work(queue, rows, checks_all, acts);
             }
@@ -358,11 +346,12 @@ impl<S: Storage> Player<S> {
         &mut self,
         attempt: u16,
         members: u32,
-        bond: Bond,
+        detached: bool,
         keyed: bool,
         acts: &mut Acts,
     ) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let bond = if detached { Bond::Detached } else { Bond::Attached };
         let mut entry = Entry::new("spawn", PromiseKind::Step);
         entry.value = Some("0".to_owned());
         let written = heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?);
@@ -382,6 +371,27 @@ impl<S: Storage> Player<S> {
         let adopted =
             heard!(self.send(adopt.into_iter().chain([Step::ReadActivation]).collect(), acts)?);
         Ok(Ok(format!("{written}\n{tracked}\n{adopted}")))
+    }
+
+    fn signal(&mut self, token: u16, value: u32, acts: &mut Acts) -> Said {
+        let Some(token) = recent(&self.memory.signals, token) else { return nothing() };
+        self.send(vec![Step::SendSignal { token, value: value.to_string() }], acts)
+    }
+
+    fn listen(&mut self, attempt: u16, address: u8, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut entry = Entry::new("signal", PromiseKind::Signal);
+        entry.address = Some(format!("order/{address}"));
+        self.write(&job, |attempt| Record::new(attempt, entry), acts)
+    }
+
+    fn rewind(&mut self, attempt: u16, from: PromiseKind, fresh: bool, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        self.answer(Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?, acts)
+    }
+
+    fn throttle(&mut self, acts: &mut Acts) -> Said {
+        self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts)
     }
 
     fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {

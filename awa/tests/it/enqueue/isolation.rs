@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 35] = [
+const CALLS: [&str; 37] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -14,6 +14,7 @@ const CALLS: [&str; 35] = [
     "batch(jsonb_build_array(JOB::jsonb), JOB)",
     "signal(TOKEN)",
     "signal('signal_#_' || md5('#'))",
+    "signal_at(ADDRESS)",
     "result(TRACKED)",
     "cancel(#)",
     "retry(#)",
@@ -21,6 +22,7 @@ const CALLS: [&str; 35] = [
     "set_schedule('new#', '@daily', JOB)",
     "set_schedule('old#', '@hourly', JOB)",
     "remove_schedule('old#')",
+    "signal_at('early#')",
     "batch_progress(BATCH)",
     "request_outcome(#)",
     "list_schedules()",
@@ -42,9 +44,9 @@ const CALLS: [&str; 35] = [
     "delete_finished(#)",
     "remove_queue('plain#')",
 ];
-const OF_JOBS: usize = 15;
+const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 27;
+const OF_ANY_LEVEL: usize = 29;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 
@@ -95,6 +97,12 @@ impl Pairs {
                 "insert into S.promises (job_id, name, kind, secret)
                  values (split_part(S.track(JOB), '_', 2)::bigint, 'paid', 'signal', gen_random_uuid())
                  returning 'signal_' || job_id || '_' || replace(secret::text, '-', '')",
+            ),
+            (
+                "ADDRESS",
+                "insert into S.promises (job_id, name, kind, secret, address)
+                 values (split_part(S.track(JOB), '_', 2)::bigint, 'paid', 'signal', gen_random_uuid(), 'order/#')
+                 returning address",
             ),
             ("'old#'", "select 'old#', S.set_schedule('old#', '@daily', JOB)"),
             ("'plain#'", "select 'plain#', S.declare_queue('plain#')"),
