@@ -2,8 +2,8 @@
 
 use std::future::IntoFuture;
 
-use awa_driver::core::ops::{self, Rewound};
-use awa_driver::core::{Field, JobId, UserError};
+use awa_driver::core::ops::{self, End, Ended, FindDownstream, Lost, RetryTogether, Rewound, Stop};
+use awa_driver::core::{Field, JobId, Operation, Reply, Step, Transaction, UserError};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
@@ -20,12 +20,12 @@ impl Client {
     /// # Errors
     /// Fails, changing nothing, if the job has stored nothing under this name.
     pub fn retry_from_step<'a>(&'a self, job: JobId, step: &'a str) -> Rewind<'a> {
-        Rewind { client: self, job, step: Some(step), args: Ok(None) }
+        Rewind { client: self, job, step: Some(step), args: Ok(None), is_downstream: false }
     }
 
     /// Like [`Client::retry_from_step`], but forgets all the job's steps, waits and signals.
     pub fn retry_fresh(&self, job: JobId) -> Rewind<'_> {
-        Rewind { client: self, job, step: None, args: Ok(None) }
+        Rewind { client: self, job, step: None, args: Ok(None), is_downstream: false }
     }
 }
 
@@ -37,6 +37,7 @@ pub struct Rewind<'a> {
     job: JobId,
     step: Option<&'a str>,
     args: Result<Option<String>, UserError>,
+    is_downstream: bool,
 }
 
 impl Rewind<'_> {
@@ -46,6 +47,12 @@ impl Rewind<'_> {
             .map_err(|error| UserError::NotJson { field: Field::Args, why: error.to_string() });
         Self { args: args.map(Some), ..self }
     }
+
+    /// Also retries what [`Client::retry_downstream`] would, in the same transaction, so that the job cannot see a child's
+    /// old failure again.
+    pub fn downstream(self) -> Self {
+        Self { is_downstream: true, ..self }
+    }
 }
 
 impl<'a> IntoFuture for Rewind<'a> {
@@ -53,12 +60,57 @@ impl<'a> IntoFuture for Rewind<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { client, job, step, args } = self;
+        let Self { client, job, step, args, is_downstream } = self;
         Box::pin(async move {
-            let (rewound, lanes) =
-                client.run_settled(ops::Rewind::new(job, step, args?)?).await??;
+            let rewind = ops::Rewind::new(job, step, args?)?;
+            let (rewound, lanes) = if is_downstream {
+                client.run_settled(WithDownstream(rewind, job)).await??
+            } else {
+                client.run_settled(rewind).await??
+            };
             client.wake(lanes);
             Ok(rewound)
         })
+    }
+}
+
+/// Rewinds a job, and retries everything downstream of it.
+#[derive(Clone)]
+struct WithDownstream(ops::Rewind, JobId);
+
+impl Operation for WithDownstream {
+    type Outcome = <ops::Rewind as Operation>::Outcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let (Self(rewind, job), tx) = (self, &mut Uncommitted(tx));
+        let (mut rewound, mut lanes) =
+            rewind.run(tx).await?.map_err(|error| End::With(Err(error)))?;
+        let found = FindDownstream::new(vec![job]).run(tx).await.or_else(finished)?;
+        for page in RetryTogether::pages(&found) {
+            let (done, woken) = page.run(tx).await.or_else(finished)?;
+            let all = &mut rewound.retry;
+            (all.matched, all.lost) = (all.matched + done.matched, all.lost + done.lost);
+            all.retried.extend(done.retried);
+            all.conflicts.extend(done.conflicts);
+            lanes.extend(woken);
+        }
+        Ok(Ok((rewound, lanes)))
+    }
+}
+
+/// The outcome of a part that ended early, and so changed nothing.
+fn finished<T>(end: End<T>) -> Result<T, Stop> {
+    match end {
+        End::With(outcome) => Ok(outcome),
+        End::Stop(stop) => Err(stop),
+    }
+}
+
+/// A transaction that stays open after each operation that runs in it.
+struct Uncommitted<'a, T>(&'a mut T);
+
+impl<T: Transaction> Transaction for Uncommitted<'_, T> {
+    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
+        self.0.flush(steps, false).await
     }
 }

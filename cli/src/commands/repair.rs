@@ -77,7 +77,9 @@ async fn one(
     args: Option<&RawValue>,
 ) -> Done {
     let (done, rewound) = if options.from_step.is_some() || options.fresh {
-        let rewound = steps::rewind(client, job, options.from_step.as_deref(), args).await?;
+        let rewound =
+            steps::rewind(client, job, options.from_step.as_deref(), args, options.downstream)
+                .await?;
         (rewound.retry.clone(), Some(rewound))
     } else {
         (steps::keep(client, job, args).await?, None)
@@ -94,10 +96,12 @@ async fn one(
     } else {
         let all = downstream::run(place, client, &[job]).await;
         let mut all = all.map_err(|error| error.with(&text))?;
-        // The job is among them only if it has already failed again.
-        if !all.retried.contains(&job) {
-            all.retried.push(job);
-            all.matched += 1;
+        // A job is in both lists if it has already failed again.
+        for job in done.retried {
+            if !all.retried.contains(&job) {
+                all.retried.push(job);
+                all.matched += 1;
+            }
         }
         let (total, counts) = downstream::report(client, &all).await?;
         text += &format!("\nIncluding downstream: {total}");

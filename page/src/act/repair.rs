@@ -72,8 +72,10 @@ async fn retry(
             Forget::Everything => Some(client.retry_fresh(job)),
         };
         if let Some(rewind) = rewind {
-            check_retried(&rewind.await.map_err(message)?.retry)?;
-            count.store(1, Ordering::Relaxed);
+            let rewind = if is_downstream { rewind.downstream() } else { rewind };
+            let done = rewind.await.map_err(message)?.retry;
+            check_retried(&done)?;
+            count.store(done.retried.len() as u64, Ordering::Relaxed);
             if !is_downstream {
                 return Ok(());
             }

@@ -139,6 +139,12 @@ async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
         assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, [root]);
         assert_eq!(states(&drain_seen(client, &seen, order).await), [("order", Failed)]);
         assert_eq!(seen.all(), ["ship", "refund"]);
+
+        // Forgetting the compensation includes the child, before the order can run.
+        let child = client.tree(root).await.unwrap()[0].id;
+        let rewound = client.retry_from_step(root, "ship result").downstream().await.unwrap();
+        assert_eq!(rewound.retry.retried, [root, child]);
+        assert_eq!(states(&drain_seen(client, &seen, order).await)[0], ("order", WaitingExternal));
     })
     .await;
 }

@@ -39,13 +39,14 @@ pub(super) async fn rewind(
     job: JobId,
     step: Option<&str>,
     args: Option<&RawValue>,
+    is_downstream: bool,
 ) -> Result<Rewound, awa::Error> {
     let mut rewind =
         step.map_or_else(|| client.retry_fresh(job), |step| client.retry_from_step(job, step));
     if let Some(args) = args {
         rewind = rewind.args(args);
     }
-    rewind.await
+    if is_downstream { rewind.downstream().await } else { rewind.await }
 }
 
 /// Adds what a rewind has forgotten and abandoned to the report of its retry.
