@@ -15,7 +15,7 @@ use crate::limits::{KEY_BYTES_MAX, PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PRO
 use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
-use crate::words::words;
+use crate::words::{texts, words};
 
 words! {
     /// What a promise stands for.
@@ -51,7 +51,7 @@ words! {
     }
 }
 
-words! {
+texts! {
     /// The response to a signal. Only an accepted value is stored.
     #[must_use = "the signal may have been rejected"]
     #[non_exhaustive]
@@ -68,6 +68,19 @@ words! {
         JobCancelled = "job_cancelled",
         /// The job that holds the address completed without the signal.
         JobCompleted = "job_completed",
+    }
+}
+
+impl SignalOutcome {
+    /// The responses to a signal that is sent with a token.
+    pub const ALL: [Self; 4] =
+        [Self::Accepted, Self::Duplicate, Self::TimedOut, Self::UnknownToken];
+
+    /// The response that `word` names.
+    #[must_use]
+    pub fn from_word(word: &str) -> Option<Self> {
+        let mut all = Self::ALL.into_iter().chain([Self::JobCancelled, Self::JobCompleted]);
+        all.find(|outcome| outcome.as_str() == word)
     }
 }
 
