@@ -68,9 +68,7 @@ struct ResultView<'a> {
 impl<'a> ResultView<'a> {
     fn of(result: &'a JobResult) -> Result<Self, Failed> {
         let (job, state) = (result.id().0, state_of(result.outcome()));
-        // A job that is being retried still has its earlier error.
-        let error = result.outcome().and_then(|_| result.error());
-        Ok(Self { job, state, value: raw(result.json())?, error })
+        Ok(Self { job, state, value: raw(result.json())?, error: result.error() })
     }
 }
 
@@ -180,9 +178,7 @@ async fn show_batch(
     };
     for member in members.iter().flatten() {
         let value = member.json().map(|json| json_shown(json, Style::of_stdout()));
-        let detail = value
-            .or_else(|| member.outcome().and(member.error()).as_deref().map(shown))
-            .unwrap_or_default();
+        let detail = value.or_else(|| member.error().as_deref().map(shown)).unwrap_or_default();
         let line = format!("\n{:>12}  {:<10} {detail}", member.id().0, state_of(member.outcome()));
         text += line.trim_end();
     }
