@@ -307,7 +307,8 @@ async fn list(place: &Place, list: List) -> Done {
         after: list.after.map(JobId),
         ..ListFilter::newest(state, list.limit)
     };
-    let rows = any_state::list(&client, list.state, list.limit.into(), filter).await?;
+    let content = list.conditions.content();
+    let rows = any_state::list(&client, list.state, list.limit.into(), filter, &content).await?;
     let retention = list.retention.or_stored(client.retention().await?);
     let style = Style::of_stdout();
     let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, retention, style)).collect();

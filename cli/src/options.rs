@@ -22,7 +22,7 @@ use awa::parse::When;
 use awa::{Access, ClientOptions, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
-pub(crate) use jobs::{Cancel, Discard, List, Retry, Which};
+pub(crate) use jobs::{Cancel, Discard, List, Retry, Which, content};
 pub(crate) use work::Work;
 
 use crate::commands::doctor::Doctor;
@@ -309,6 +309,9 @@ pub(crate) struct Move {
     /// Move all waiting jobs in this queue.
     #[arg(long, value_name = "QUEUE", group = "jobs")]
     pub(crate) all_of: Option<String>,
+    /// With --all-of, move only the jobs in this group (see `awa limit`).
+    #[arg(long, value_name = "NAME", conflicts_with = "job", allow_negative_numbers = true)]
+    pub(crate) group: Option<String>,
     /// Target queue. Default: unchanged.
     #[arg(long, value_name = "QUEUE", group = "goal")]
     pub(crate) to: Option<String>,

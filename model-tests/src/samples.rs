@@ -447,7 +447,10 @@ fn schedules_and_removals() -> Result<[Step; 7], UserError> {
 fn searches() -> impl IntoIterator<Item = Step> {
     JobState::ALL.map(|state| Step::SearchJobs {
         filter: ListFilter::newest(state, 50),
-        content: awa_core::ContentFilter::default().args_contain("ada").tagged("red"),
+        content: awa_core::ContentFilter::default()
+            .args_contain("ada")
+            .tagged("red")
+            .in_group("acme"),
     })
 }
 

@@ -160,6 +160,7 @@ impl Template {
             ("with_args", &false),
             ("wanted_args", &"null::text"),
             ("wanted_tag", &"null::text"),
+            ("wanted_group", &"null::text"),
         ];
         self.spell_with(schema, words)
     }

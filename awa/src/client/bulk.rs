@@ -1,5 +1,6 @@
 //! Changes many jobs: retries, discards or cancels those that match a filter, a piece a transaction.
 
+mod content;
 mod run_now;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,8 @@ use awa_driver::core::ops::{
     CancelOutcome, DiscardFailed, DiscardOutcome, RetryFailed, RetryFailedOutcome,
 };
 use awa_driver::core::{
-    Field, JobFilter, JobId, JobState, ListFilter, TerminalFilter, UserError, in_range,
+    ContentFilter, Field, JobFilter, JobId, JobRow, JobState, ListFilter, TerminalFilter,
+    UnreadableJob, UserError, in_range,
 };
 
 use super::Client;
@@ -32,8 +34,8 @@ const OPEN: [JobState; 5] = [
     JobState::WaitingExternal,
 ];
 
-/// A bulk operation on all jobs that match a filter. Await it to run it; you can first set a limit
-/// or a progress callback, or only count the matches.
+/// A bulk operation on all jobs that match a filter. Await it to run it; you can first
+/// [narrow it](Bulk::matching), set a limit or a progress callback, or only count the matches.
 ///
 /// Jobs that fail or are enqueued after the operation starts are not affected: unless
 /// [`JobFilter::until`] is set, the database time at the start is used as the cutoff. To retry or
@@ -45,25 +47,37 @@ const OPEN: [JobState; 5] = [
 #[must_use = "nothing is changed until this is awaited"]
 pub struct Bulk<'a, Out> {
     extent: Extent<'a>,
-    count: Answer<'a, u64>,
+    count: Box<dyn FnOnce(ContentFilter) -> Answer<'a, u64> + Send + 'a>,
     run: Box<dyn FnOnce(Extent<'a>) -> Answer<'a, Out> + Send + 'a>,
 }
 
 type Answer<'a, Out> = Pin<Box<dyn Future<Output = Result<Out, Error>> + Send + 'a>>;
 
-/// How many jobs a change may take, and the listener that hears how many it has taken.
+/// Which and how many jobs a change may take, and the listener that hears how many it has taken.
 pub(super) struct Extent<'a> {
+    pub(super) content: ContentFilter,
     pub(super) limit: u64,
     pub(super) on_progress: Box<dyn FnMut(u64) + Send + 'a>,
 }
 
 impl<'a, Out> Bulk<'a, Out> {
     pub(super) fn new(
-        count: impl Future<Output = Result<u64, Error>> + Send + 'a,
+        count: impl FnOnce(ContentFilter) -> Answer<'a, u64> + Send + 'a,
         run: impl FnOnce(Extent<'a>) -> Answer<'a, Out> + Send + 'a,
     ) -> Self {
-        let extent = Extent { limit: i64::MAX as u64, on_progress: Box::new(|_| ()) };
-        Self { extent, count: Box::pin(count), run: Box::new(run) }
+        let content = ContentFilter::default();
+        let extent = Extent { content, limit: i64::MAX as u64, on_progress: Box::new(|_| ()) };
+        Self { extent, count: Box::new(count), run: Box::new(run) }
+    }
+
+    /// Processes only the jobs that also match `content`, such as the jobs of one group:
+    /// `.matching(ContentFilter::default().in_group("acme"))`.
+    ///
+    /// The operation then has the errors of [`Client::list_matching`], and rejects
+    /// [`TerminalFilter::Jobs`]. A retry does not report the queue's pruned failures.
+    pub fn matching(mut self, content: ContentFilter) -> Self {
+        self.extent.content = content;
+        self
     }
 
     /// Processes at most `limit` jobs, lowest ids first. Cancellation processes waiting jobs before
@@ -84,7 +98,7 @@ impl<'a, Out> Bulk<'a, Out> {
     /// # Errors
     /// Fails if the queue is not declared.
     pub async fn count(self) -> Result<u64, Error> {
-        Ok(self.count.await?.min(self.extent.limit))
+        Ok((self.count)(self.extent.content).await?.min(self.extent.limit))
     }
 }
 
@@ -109,7 +123,10 @@ impl Client {
         filter: TerminalFilter,
         extent: Extent<'_>,
     ) -> Result<RetryFailedOutcome, Error> {
-        let Extent { limit, mut on_progress } = extent;
+        if extent.has_content() {
+            return self.retry_matching(filter, extent).await;
+        }
+        let Extent { limit, mut on_progress, .. } = extent;
         let scan = RetryFailed::new(self.until_now(filter).await?, rows(limit)?)?;
         self.run_retry(scan, &mut *on_progress).await
     }
@@ -119,8 +136,19 @@ impl Client {
         filter: TerminalFilter,
         extent: Extent<'_>,
     ) -> Result<DiscardOutcome, Error> {
-        let Extent { limit, mut on_progress } = extent;
-        let mut scan = DiscardFailed::new(self.until_now(filter).await?, rows(limit)?)?;
+        if extent.has_content() {
+            return self.discard_matching(filter, extent).await;
+        }
+        let Extent { limit, mut on_progress, .. } = extent;
+        let scan = DiscardFailed::new(self.until_now(filter).await?, rows(limit)?)?;
+        self.run_discard(scan, &mut *on_progress).await
+    }
+
+    async fn run_discard(
+        &self,
+        mut scan: DiscardFailed,
+        on_progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<DiscardOutcome, Error> {
         while let Some(piece) = scan.next() {
             let did = self.run_settled(piece).await?;
             scan.take(did)?;
@@ -136,7 +164,7 @@ impl Client {
         grace: Duration,
         extent: Extent<'_>,
     ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
-        let Extent { limit, mut on_progress } = extent;
+        let Extent { content, limit, mut on_progress } = extent;
         rows(limit)?;
         let jobs = self.jobs_until_now(jobs).await?;
         // Jobs change their state and their last error all the time. If these select them, a second look would find others.
@@ -146,7 +174,7 @@ impl Client {
         let (mut taken, mut outcomes) = (BTreeSet::new(), BTreeMap::new());
         loop {
             let (mut waiting, mut running) =
-                self.open_jobs(state, &jobs, limit, &mut taken).await?;
+                self.open_jobs(state, (&jobs, &content), limit, &mut taken).await?;
             let is_last = is_once || (waiting.is_empty() && running.is_empty());
             // Workers take the oldest jobs first. A cancel that began there, too, could stay behind them to the end.
             for piece in waiting.chunks(READY_AT_ONCE).rev() {
@@ -177,14 +205,14 @@ impl Client {
     async fn open_jobs(
         &self,
         state: Option<JobState>,
-        jobs: &JobFilter,
+        (jobs, content): (&JobFilter, &ContentFilter),
         limit: u64,
         taken: &mut BTreeSet<JobId>,
     ) -> Result<(Vec<JobId>, Vec<JobId>), Error> {
         let (mut waiting, mut running) = (Vec::new(), Vec::new());
         for filter in open(state, jobs) {
             let runs = filter.state == JobState::Running;
-            let mut pages = Pages::of(filter);
+            let mut pages = Pages::of(filter, content.clone());
             while let Some(page) = pages.next(self).await? {
                 for job in page {
                     if taken.len() as u64 == limit {
@@ -199,7 +227,14 @@ impl Client {
         Ok((waiting, running))
     }
 
-    pub(super) async fn count_terminal(&self, filter: TerminalFilter) -> Result<u64, Error> {
+    pub(super) async fn count_terminal(
+        &self,
+        filter: TerminalFilter,
+        content: ContentFilter,
+    ) -> Result<u64, Error> {
+        if content != ContentFilter::default() {
+            return Ok(self.ended_jobs(filter, content, u64::MAX, |_| true).await?.len() as u64);
+        }
         let filter = self.until_now(filter).await?;
         if let Some(jobs) = filter.conditions() {
             self.check(jobs).await?;
@@ -217,7 +252,14 @@ impl Client {
         }
     }
 
-    pub(super) async fn count_failed(&self, filter: JobFilter) -> Result<u64, Error> {
+    pub(super) async fn count_failed(
+        &self,
+        filter: JobFilter,
+        content: ContentFilter,
+    ) -> Result<u64, Error> {
+        if content != ContentFilter::default() {
+            return Ok(self.failed_in_ring(filter, content, u64::MAX).await?.len() as u64);
+        }
         self.check(&filter).await?;
         let filter = self.jobs_until_now(filter).await?;
         let (mut after, mut all, limit) = (None, 0, MOVE_ROWS_MAX);
@@ -233,11 +275,12 @@ impl Client {
         &self,
         state: Option<JobState>,
         jobs: JobFilter,
+        content: ContentFilter,
     ) -> Result<u64, Error> {
         let jobs = self.jobs_until_now(jobs).await?;
         let mut all = 0;
         for filter in open(state, &jobs) {
-            let mut pages = Pages::of(filter);
+            let mut pages = Pages::of(filter, content.clone());
             while let Some(page) = pages.next(self).await? {
                 all += page.len() as u64;
             }
@@ -281,26 +324,35 @@ fn open(state: Option<JobState>, jobs: &JobFilter) -> impl Iterator<Item = ListF
     })
 }
 
-/// The pages of a list, as ids.
-struct Pages(Option<ListFilter>);
+/// The pages of a list.
+struct Pages {
+    rest: Option<ListFilter>,
+    content: ContentFilter,
+}
+
+type Listed = Result<JobRow, UnreadableJob>;
+
+fn id_of(listed: &Listed) -> JobId {
+    listed.as_ref().map_or_else(|bad| bad.job, |row| row.job)
+}
 
 impl Pages {
-    fn of(filter: ListFilter) -> Self {
-        Self(Some(filter))
+    const fn of(filter: ListFilter, content: ContentFilter) -> Self {
+        Self { rest: Some(filter), content }
     }
 
-    /// The next page; `None`: there are no more.
+    /// The ids of the next page; `None`: there are no more.
     async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
-        let Some(filter) = &mut self.0 else { return Ok(None) };
-        let page = client.list(filter.clone()).await?;
-        let id = |listed: Result<_, awa_driver::core::UnreadableJob>| {
-            listed.map_or_else(|bad| bad.job, |row: awa_driver::core::JobRow| row.job)
-        };
-        let jobs: Vec<JobId> = page.into_iter().map(id).collect();
-        filter.after = jobs.last().copied();
-        if jobs.len() < usize::from(filter.limit) {
-            self.0 = None;
+        Ok(self.next_rows(client).await?.map(|page| page.iter().map(id_of).collect()))
+    }
+
+    async fn next_rows(&mut self, client: &Client) -> Result<Option<Vec<Listed>>, Error> {
+        let Some(filter) = &mut self.rest else { return Ok(None) };
+        let page = client.list_matching(filter.clone(), &self.content).await?;
+        filter.after = page.last().map(id_of);
+        if page.len() < usize::from(filter.limit) {
+            self.rest = None;
         }
-        Ok((!jobs.is_empty()).then_some(jobs))
+        Ok((!page.is_empty()).then_some(page))
     }
 }

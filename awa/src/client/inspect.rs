@@ -71,6 +71,43 @@ impl Client {
         self.run_settled(ListJobs { filter }).await
     }
 
+    /// Like [`Client::list`], for jobs that also match `content`, such as the jobs of one group. Args
+    /// and tags are not indexed, so this reads those of the jobs that match `filter` until the page is
+    /// full. [`Client::search_content`] does that in short steps.
+    ///
+    /// # Errors
+    /// See [`Client::list`] and [`ContentFilter::check`]. A group needs a filter by a queue that has
+    /// groups.
+    pub async fn list_matching(
+        &self,
+        filter: ListFilter,
+        content: &ContentFilter,
+    ) -> Result<Vec<Result<JobRow, UnreadableJob>>, Error> {
+        if *content == ContentFilter::default() {
+            return self.list(filter).await;
+        }
+        self.check_list(&filter).await?;
+        self.check_content(&filter.jobs, content).await?;
+        let found = self.run_settled(SearchJobs { filter, content: content.clone() }).await?;
+        Ok(found.into_iter().map(|listed| listed.map(|job| job.row)).collect())
+    }
+
+    /// Checks that the content can be searched for, and that a group is sought in a queue that has groups.
+    async fn check_content(&self, jobs: &JobFilter, content: &ContentFilter) -> Result<(), Error> {
+        content.check()?;
+        if content.group.is_none() {
+            return Ok(());
+        }
+        let why = "a group belongs to one queue: also select that queue";
+        let queue = jobs.queue.as_ref().ok_or(UserError::Unsupported { why })?;
+        let limited = self.limited_queues().await?;
+        let limits = limited.iter().find(|of| of.queue == *queue).and_then(|of| of.limits.as_ref());
+        if limits.and_then(|limits| limits.group_arg()).is_none() {
+            return Err(UserError::NotGrouped { queue: queue.to_string() }.into());
+        }
+        Ok(())
+    }
+
     pub(super) async fn check_list(&self, filter: &ListFilter) -> Result<(), Error> {
         in_range(Field::Limit, filter.limit.into(), 1, u16::MAX.into())?;
         self.check(&filter.jobs).await
@@ -130,15 +167,15 @@ impl Client {
     /// so the search reads them for every job that matches `filter`.
     ///
     /// # Errors
-    /// See [`Client::list`] and [`ContentFilter::check`].
+    /// See [`Client::list_matching`].
     pub async fn search_content(
         &self,
         filter: ListFilter,
         content: ContentFilter,
         turn: Duration,
     ) -> Result<ContentSearch, Error> {
-        content.check()?;
-        let ranges = self.search_ranges(filter, turn).await?;
+        let ranges = self.search_ranges(filter.clone(), turn).await?;
+        self.check_content(&filter.jobs, &content).await?;
         Ok(ContentSearch { client: self.clone(), ranges, content, found: Vec::new() })
     }
 

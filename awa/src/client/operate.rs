@@ -12,8 +12,8 @@ use awa_driver::core::ops::{
     RetryFailed, RetryFailedOutcome,
 };
 use awa_driver::core::{
-    Asked, BelowZero, Field, JobFilter, JobId, JobState, Kind, Lane, QueueName, TerminalFilter,
-    UserError,
+    Asked, BelowZero, ContentFilter, Field, JobFilter, JobId, JobState, Kind, Lane, QueueName,
+    TerminalFilter, UserError,
 };
 use serde::Serialize;
 
@@ -282,14 +282,49 @@ impl Client {
         Ok(moved)
     }
 
+    /// Like [`Client::move_jobs`], for the jobs that match `content`, such as the jobs of one group.
+    ///
+    /// # Errors
+    /// See [`Client::move_jobs`] and [`Client::list_matching`].
+    pub async fn move_matching(
+        &self,
+        from: &str,
+        content: &ContentFilter,
+        queue: Option<&str>,
+        priority: Option<i64>,
+    ) -> Result<u64, Error> {
+        if *content == ContentFilter::default() {
+            return self.move_jobs(from, queue, priority).await;
+        }
+        let from = QueueName::existing(from)?;
+        let queue = queue.map_or_else(|| Ok(from.clone()), QueueName::existing)?;
+        let (lanes, mut targets) = (self.find_open_lanes(&queue).await?, BTreeMap::new());
+        for lane in self.find_lanes(&from).await?.iter() {
+            let at = (lane.priority, lane.shard);
+            let to = destination(&queue, &lanes, at, priority)?;
+            targets.extend((to != lane.lane).then_some((at, to)));
+        }
+        let mut moved = 0;
+        for (job, at) in self.waiting_jobs(&from, content, |row| (row.priority, row.shard)).await? {
+            let Some(&to) = targets.get(&at) else { continue };
+            moved +=
+                u64::from(self.run_settled(MoveJob::new(job, to)).await? == MoveOutcome::Moved);
+            self.wake(vec![to]);
+        }
+        Ok(moved)
+    }
+
     /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts
     /// for every matching job as retried, in conflict, lost or raced.
     ///
     /// # Errors
     /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
-        let counted = self.count_terminal(filter.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.retry_within(filter, extent)))
+        let counted = filter.clone();
+        Bulk::new(
+            move |content| Box::pin(self.count_terminal(counted, content)),
+            move |extent| Box::pin(self.retry_within(filter, extent)),
+        )
     }
 
     /// Discards failed or cancelled jobs, so that they can no longer be listed, loaded or retried.
@@ -300,8 +335,11 @@ impl Client {
     /// # Errors
     /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
-        let counted = self.count_terminal(filter.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.discard_within(filter, extent)))
+        let counted = filter.clone();
+        Bulk::new(
+            move |content| Box::pin(self.count_terminal(counted, content)),
+            move |extent| Box::pin(self.discard_within(filter, extent)),
+        )
     }
 
     /// Moves the failed jobs that match `filter` to the dead letters. See [`Client::dead_letter`].
@@ -310,15 +348,22 @@ impl Client {
     /// # Errors
     /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
     pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
-        Bulk::new(self.count_failed(filter.clone()), move |extent| {
-            Box::pin(async move {
-                let Extent { limit, mut on_progress } = extent;
-                self.check(&filter).await?;
-                let filter = self.jobs_until_now(filter).await?;
-                let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
-                self.run_dead_letter(first, &mut *on_progress).await
-            })
-        })
+        let counted = filter.clone();
+        Bulk::new(
+            move |content| Box::pin(self.count_failed(counted, content)),
+            move |extent| {
+                Box::pin(async move {
+                    if extent.has_content() {
+                        return self.dead_letter_matching(filter, extent).await;
+                    }
+                    let Extent { limit, mut on_progress, .. } = extent;
+                    self.check(&filter).await?;
+                    let filter = self.jobs_until_now(filter).await?;
+                    let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
+                    self.run_dead_letter(first, &mut *on_progress).await
+                })
+            },
+        )
     }
 
     /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
@@ -340,8 +385,11 @@ impl Client {
         jobs: JobFilter,
         grace: Duration,
     ) -> Bulk<'_, BTreeMap<JobId, CancelOutcome>> {
-        let counted = self.count_open(state, jobs.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.cancel_within(state, jobs, grace, extent)))
+        let counted = jobs.clone();
+        Bulk::new(
+            move |content| Box::pin(self.count_open(state, counted, content)),
+            move |extent| Box::pin(self.cancel_within(state, jobs, grace, extent)),
+        )
     }
 
     /// Makes the `retryable` jobs that match `filter` available without waiting for their backoff,

@@ -5,6 +5,7 @@ pub mod killed;
 mod operating;
 mod ordering;
 mod running;
+mod selecting;
 mod serving;
 mod sql;
 

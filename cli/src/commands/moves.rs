@@ -6,12 +6,12 @@ use awa::{JobId, MoveOutcome};
 use serde_json::json;
 
 use super::{Done, Place, not_found};
-use crate::options::Move;
+use crate::options::{Move, content};
 use crate::output::{Failed, NOT_ALLOWED};
 use crate::wording::counted;
 
 pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
-    let Move { job, all_of, to, priority } = options;
+    let Move { job, all_of, group, to, priority } = options;
     let client = place.client().await?;
     let (text, moved, code) = match (job, all_of) {
         (Some(job), _) => {
@@ -31,7 +31,8 @@ pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
             }
         }
         (None, Some(queue)) => {
-            let moved = client.move_jobs(queue, to.as_deref(), *priority).await?;
+            let content = content(group.as_deref());
+            let moved = client.move_matching(queue, &content, to.as_deref(), *priority).await?;
             (format!("Moved {}.", counted(moved, "job")), moved, 0)
         }
         // clap asks for one of them.

@@ -201,8 +201,9 @@ fn in_state(state: JobState, jobs: JobFilter) -> TerminalFilter {
 /// Jobs that a later retry or discard with the same --until doesn't take.
 pub(super) const LATER: &str = "match later";
 
-/// The change, with the limit of the options.
+/// The change, with the group and the limit of the options.
 pub(super) fn limited<'a, Out: 'a>(which: &Which, change: Bulk<'a, Out>) -> Bulk<'a, Out> {
+    let change = change.matching(which.conditions.content());
     match which.limit {
         Some(limit) => change.limit(limit),
         None => change,

@@ -1,7 +1,7 @@
 //! Options that select jobs: for lists, cancels, retries and discards.
 
 use awa::parse::When;
-use awa::{Client, Instant, JobFilter, JobId, JobState, Kind, QueueName};
+use awa::{Client, ContentFilter, Instant, JobFilter, JobId, JobState, Kind, QueueName};
 use clap::{ArgGroup, Args};
 
 use super::{Retention, state, times};
@@ -13,6 +13,9 @@ pub(crate) struct Conditions {
     /// Only jobs in this queue.
     #[arg(long)]
     pub(crate) queue: Option<String>,
+    /// Only jobs in this group of the queue (see `awa limit`). Requires --queue.
+    #[arg(long, value_name = "NAME", requires = "queue", allow_negative_numbers = true)]
+    pub(crate) group: Option<String>,
     /// Only jobs of this kind.
     #[arg(long)]
     pub(crate) kind: Option<String>,
@@ -28,10 +31,19 @@ pub(crate) struct Conditions {
     pub(crate) until: Option<When>,
 }
 
+/// The conditions on args that --group stands for.
+pub(crate) fn content(group: Option<&str>) -> ContentFilter {
+    group.into_iter().fold(ContentFilter::default(), ContentFilter::in_group)
+}
+
 impl Conditions {
+    pub(crate) fn content(&self) -> ContentFilter {
+        content(self.group.as_deref())
+    }
+
     /// The filter. Times that are given as ages are counted from the database's clock.
     pub(crate) async fn filter(&self, client: &Client) -> Result<JobFilter, Failed> {
-        let Self { queue, kind, error, since, until } = self;
+        let Self { queue, kind, error, since, until, group: _ } = self;
         let has_ages = [since, until].into_iter().flatten().any(|when| when.absolute().is_none());
         let now = if has_ages { client.database_time().await? } else { Instant::FIRST };
         let [since, until] = [since, until].map(|when| when.map(|when| when.resolve(now)));
@@ -81,7 +93,7 @@ pub(crate) struct List {
 #[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "error", "all"]))]
 pub(crate) struct Which {
     /// Job ids.
-    #[arg(conflicts_with_all = ["queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["queue", "group", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     #[arg(value_parser = super::installations::job_id)]
     pub(crate) jobs: Vec<i64>,
     #[command(flatten)]
@@ -113,7 +125,7 @@ impl Which {
 pub(crate) struct JobFlag {
     /// Deprecated: pass the job id as an argument.
     #[arg(long, hide = true, group = "selected")]
-    #[arg(conflicts_with_all = ["jobs", "queue", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) job: Option<i64>,
 }
 
@@ -177,7 +189,7 @@ pub(crate) struct Cancel {
     #[arg(long, value_parser = open)]
     pub(crate) state: Option<JobState>,
     /// Cancel the job that holds this unique key. Requires --kind.
-    #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "group", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) key: Option<String>,
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]

@@ -98,3 +98,35 @@ fn only_the_command_that_activates_says_so() {
     run(&bench, "deactivate").done();
     assert!(activates(bench.feed(&["track", "--queue=q", "-"], r#"{"kind":"k"}"#)));
 }
+
+#[test]
+fn commands_on_jobs_select_one_group() {
+    let bench = Bench::new();
+    let line = |tenant| format!("{}\n", json!({ "kind": "k", "args": { "tenant": tenant } }));
+    let jobs = bench.enqueue(&[json!(-7), json!("b"), json!("-7"), json!(null)].map(line).concat());
+    let on_queue = ["list --queue q", "cancel --queue q", "retry --queue q"];
+    for command in on_queue.into_iter().chain(["move --all-of q --priority 1"]) {
+        run(&bench, &format!("{command} --group b")).fails(65, &["no groups"]);
+    }
+    for command in ["list", "cancel --all", "cancel 1", "retry 1", "retry --job 1", "move 1 --to q"]
+    {
+        run(&bench, &format!("{command} --group b")).fails(2, &[]);
+    }
+
+    run(&bench, "limit set q --group-by tenant").done();
+    let listed = |options: &str| {
+        let rows = answer(&bench, &format!("list --oldest {options}"));
+        Vec::from_iter(rows.as_array().unwrap().iter().map(|row| row["job"].as_i64().unwrap()))
+    };
+    assert_eq!(listed("--queue q --group -7"), [jobs[0], jobs[2]]);
+    assert_eq!(listed("--queue q --group="), [jobs[3]]);
+    assert_eq!(answer(&bench, "cancel --queue q --group -7 --dry-run")["matched"], 2);
+    assert_eq!(answer(&bench, "cancel --queue q --group -7")["cancelled"], 2);
+    assert_eq!(answer(&bench, "cancel --queue q --group b")["cancelled"], 1);
+    let retry = "retry --queue q --state cancelled";
+    assert_eq!(answer(&bench, &format!("{retry} --group b --downstream --dry-run"))["roots"], 1);
+    assert_eq!(answer(&bench, &format!("{retry} --group -7"))["retried"], 2);
+    assert_eq!(listed("--state cancelled"), [jobs[1]]);
+    assert_eq!(answer(&bench, "move --all-of q --group -7 --to default")["moved"], 2);
+    assert_eq!(listed("--queue default"), [jobs[0], jobs[2]]);
+}

@@ -4,6 +4,7 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::fault::{Field, UserError};
+use crate::flow::check_group;
 use crate::job::JobRow;
 use crate::limits::{ARGS_BYTES_MAX, NAME_BYTES_MAX};
 use crate::names::check_storable;
@@ -19,6 +20,9 @@ pub struct ContentFilter {
     pub args: Option<String>,
     /// Only jobs with this tag.
     pub tag: Option<String>,
+    /// Only jobs in this group, by the argument that their queue is grouped by now. The empty name
+    /// selects jobs in which it is missing or `null`. Needs a filter by a queue that has groups.
+    pub group: Option<String>,
 }
 
 impl ContentFilter {
@@ -34,21 +38,29 @@ impl ContentFilter {
         Self { tag: Some(tag.into()), ..self }
     }
 
+    /// Sets [`ContentFilter::group`].
+    #[must_use]
+    pub fn in_group(self, group: &str) -> Self {
+        Self { group: Some(group.into()), ..self }
+    }
+
     /// Validates the filter.
     ///
     /// # Errors
-    /// Fails if a text is empty, is too long or contains NUL.
+    /// Fails if a text is too long or contains NUL, or is empty and not a group's name.
     pub fn check(&self) -> Result<(), UserError> {
         self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
+        self.group.iter().try_for_each(|name| check_group(name))?;
         self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))
     }
 }
 
-/// Omits the text that args must contain, since steps are logged.
+/// Omits the values of args, since steps are logged.
 impl fmt::Display for ContentFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let args = if self.args.is_some() { " by their args" } else { "" };
-        write!(f, "{args}{}", If(" with tag ", self.tag.as_ref()))
+        let group = if self.group.is_some() { " of one group" } else { "" };
+        write!(f, "{group}{args}{}", If(" with tag ", self.tag.as_ref()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::{MoveSleeps, PromoteJob, WaitBriefly};
-use awa_driver::core::{JobFilter, JobState, ListFilter};
+use awa_driver::core::{ContentFilter, JobFilter, JobState, ListFilter};
 
 use super::{Bulk, Extent, Pages, rows};
 use crate::client::Client;
@@ -24,17 +24,33 @@ pub struct RunNowOutcome {
 
 impl Client {
     pub(crate) fn run_now(&self, state: JobState, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
-        let counted = self.count_deferred(state, filter.clone());
-        Bulk::new(counted, move |extent| Box::pin(self.run_now_within(state, filter, extent)))
+        let counted = filter.clone();
+        Bulk::new(
+            move |content| Box::pin(self.count_deferred(state, counted, content)),
+            move |extent| Box::pin(self.run_now_within(state, filter, extent)),
+        )
     }
 
-    async fn deferred_pages(&self, state: JobState, jobs: JobFilter) -> Result<Pages, Error> {
+    async fn deferred_pages(
+        &self,
+        state: JobState,
+        jobs: JobFilter,
+        content: ContentFilter,
+    ) -> Result<Pages, Error> {
         let jobs = self.jobs_until_now(jobs).await?;
-        Ok(Pages::of(ListFilter { jobs, oldest_first: true, ..ListFilter::newest(state, PAGE) }))
+        Ok(Pages::of(
+            ListFilter { jobs, oldest_first: true, ..ListFilter::newest(state, PAGE) },
+            content,
+        ))
     }
 
-    async fn count_deferred(&self, state: JobState, jobs: JobFilter) -> Result<u64, Error> {
-        let (mut pages, mut all) = (self.deferred_pages(state, jobs).await?, 0);
+    async fn count_deferred(
+        &self,
+        state: JobState,
+        jobs: JobFilter,
+        content: ContentFilter,
+    ) -> Result<u64, Error> {
+        let (mut pages, mut all) = (self.deferred_pages(state, jobs, content).await?, 0);
         while let Some(page) = pages.next(self).await? {
             all += page.len() as u64;
         }
@@ -47,9 +63,9 @@ impl Client {
         jobs: JobFilter,
         extent: Extent<'_>,
     ) -> Result<RunNowOutcome, Error> {
-        let Extent { limit, mut on_progress } = extent;
+        let Extent { content, limit, mut on_progress } = extent;
         rows(limit)?;
-        let mut pages = self.deferred_pages(state, jobs).await?;
+        let mut pages = self.deferred_pages(state, jobs, content).await?;
         let mut done = RunNowOutcome::default();
         while done.matched < limit
             && let Some(mut page) = pages.next(self).await?

@@ -89,6 +89,7 @@ const READS: &[Case] = cases! { |s|
     "Client::load", Waiting, Nothing => s.client.load(s.job);
     "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);
     "Client::list", Waiting, Nothing => s.client.list(available());
+    "Client::list_matching", Waiting, Nothing => s.client.list_matching(available(), &first_job());
     "Client::search Search::advance", Waiting, Nothing => search(s);
     "Client::search_content ContentSearch::advance", Waiting, Nothing => search_content(s);
     "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
@@ -115,6 +116,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::cancel_all", Waiting, Stepwise => s.client.cancel_all(None, of_queue(), HOUR);
     "Client::move_job", Waiting, Atomic => s.client.move_job(s.job, Some("other"), None);
     "Client::move_jobs", Waiting, Stepwise => s.client.move_jobs("q", Some("other"), None);
+    "Client::move_matching", Waiting, Stepwise => s.client.move_matching("q", &first_job(), Some("other"), None);
     "Client::reschedule", Scheduled, Atomic => s.client.reschedule(s.job, None);
     "Client::run_scheduled_now Client::run_retryable_now", Scheduled, Stepwise => s.client.run_scheduled_now(of_queue());
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
@@ -214,6 +216,10 @@ fn failed() -> TerminalFilter {
 
 async fn search(stage: &Stage) -> Result<(), awa::Error> {
     stage.client.search(available(), HOUR).await?.advance().await
+}
+
+fn first_job() -> awa::ContentFilter {
+    awa::ContentFilter::default().args_contain("0")
 }
 
 async fn search_content(stage: &Stage) -> Result<(), awa::Error> {

@@ -47,7 +47,7 @@ pub(super) async fn matching(
     state: JobState,
 ) -> Done {
     let jobs = selected(which, client).await?;
-    let roots = ids(client, state, &jobs, which.limit.unwrap_or(u64::MAX)).await?;
+    let roots = ids(client, state, &jobs, which).await?;
     let (text, json) = if which.dry_run {
         let (matched, until) = (count(client, &roots).await?, jobs.until.map(instant));
         let mut text = format!(
@@ -66,20 +66,21 @@ pub(super) async fn matching(
     Ok(ExitCode::SUCCESS)
 }
 
-/// The lowest `limit` ids of the jobs that match.
+/// The lowest ids of the jobs that match, within the group and the limit of the options.
 async fn ids(
     client: &Client,
     state: JobState,
     jobs: &JobFilter,
-    limit: u64,
+    which: &Which,
 ) -> Result<Vec<JobId>, awa::Error> {
+    let (limit, content) = (which.limit.unwrap_or(u64::MAX), which.conditions.content());
     let mut ids = Vec::new();
     loop {
         let rows = (limit - ids.len() as u64).min(PAGE.into()) as u16;
         let (jobs, after) = (jobs.clone(), ids.last().copied());
         let filter =
             ListFilter { jobs, after, oldest_first: true, ..ListFilter::newest(state, rows) };
-        let page = client.list(filter).await?;
+        let page = client.list_matching(filter, &content).await?;
         ids.extend(page.iter().map(|row| row.as_ref().map_or_else(|bad| bad.job, |row| row.job)));
         if page.len() < rows.into() || ids.len() as u64 >= limit {
             return Ok(ids);

@@ -2,6 +2,7 @@
 
 use awa_core::{ContentFilter, FoundJob, JobRow, ListFilter, Reply};
 
+use crate::world::flow::parking::keys_of;
 use crate::world::json::{has_tag, member_text, printed};
 use crate::world::lock::SessionId;
 use crate::world::{Done, World};
@@ -46,7 +47,16 @@ impl World {
             let turn = row.payload.take().and_then(|payload| member_text(&payload, "turn"));
             FoundJob::new(row, start, carries_key || turn.is_some())
         };
-        let page = self.page(s, filter, |row| fits(content, row))?;
+        let view = self.view(s);
+        let limits = filter.jobs.queue.as_ref().and_then(|queue| self.limits(&view, queue));
+        let limits = limits.filter(|limits| limits.group_arg().is_some());
+        let in_group = |row: &JobRow, name: &String| {
+            let keys = row.args.as_ref().zip(limits.as_ref()).map(|(args, of)| keys_of(args, of));
+            keys.is_some_and(|(group, _)| group == *name)
+        };
+        let page = self.page(s, filter, |row| {
+            fits(content, row) && content.group.as_ref().is_none_or(|name| in_group(row, name))
+        })?;
         Ok(Reply::JobsSearched(page.into_iter().map(|listed| listed.map(found)).collect()))
     }
 }
