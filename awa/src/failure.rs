@@ -27,6 +27,7 @@ pub struct Failure {
     pub(crate) how: Again,
     pub(crate) by: By,
     pub(crate) pauses_group: bool,
+    pub(crate) pauses_queue: bool,
 }
 
 impl Failure {
@@ -112,6 +113,17 @@ impl Failure {
         Self { pauses_group: true, ..self }
     }
 
+    /// Also [pauses](crate::Client::pause) the job's queue for the delay of this retry or snooze, for example after an HTTP
+    /// 429. The pause commits with the outcome. Until then this worker claims nothing from the queue, and it releases the
+    /// jobs that it has prefetched; other workers still start the jobs that they have claimed.
+    ///
+    /// A pause that is already in force keeps its author and reason, and lasts until the later of the two ends.
+    /// [`Client::resume`](crate::Client::resume) ends it. There is no pause without a delay, as for a permanent failure.
+    #[must_use]
+    pub fn for_queue(self) -> Self {
+        Self { pauses_queue: true, ..self }
+    }
+
     /// Converts the failure into a standard error that keeps its meaning inside an `anyhow::Error`
     /// or a `Box<dyn Error + Send + Sync>`, even with added context:
     ///
@@ -135,6 +147,7 @@ impl Failure {
             (Again::Backoff, Some(delay)) => Self {
                 by: self.by,
                 pauses_group: self.pauses_group,
+                pauses_queue: self.pauses_queue,
                 ..Self::retry_after(self.error, delay)
             },
             (
@@ -155,6 +168,7 @@ impl Failure {
             how,
             by: By::Handler,
             pauses_group: false,
+            pauses_queue: false,
         }
     }
 
@@ -168,8 +182,8 @@ impl Failure {
     }
 
     pub(crate) fn into_handler_error(self) -> HandlerError {
-        let Self { error, how, by, pauses_group } = self;
-        HandlerError { error, how, by, pauses_group }
+        let Self { error, how, by, pauses_group, pauses_queue } = self;
+        HandlerError { error, how, by, pauses_group, pauses_queue }
     }
 }
 
@@ -238,6 +252,7 @@ fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
         how: Again::Elsewhere,
         by: By::Handler,
         pauses_group: false,
+        pauses_queue: false,
     };
     successors(Some(error), |&error| error.source()).find_map(|cause| {
         // The job can run once the deploy is complete.

@@ -753,4 +753,10 @@ steps! {
     /// Store new steps of open attempts, skipping those whose locks are taken or whose receipts were carried. Returns the steps
     /// that it stored. Only for jobs that are registered.
     WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead: "write {} steps", steps.len();
+
+    // --- Pauses that handlers request ---
+    /// Pause distinct queues, locked in this order, each for a time and with a reason. A pause that is in force keeps its
+    /// author and reason, and the later end.
+    PauseQueuesFor { by: String, pauses: Vec<(QueueName, Span, String)> } -> Executed [waits]:
+        "pause {} queues for {by}", pauses.len();
 }

@@ -38,6 +38,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(limits::all()?);
     steps.extend(activity());
     steps.extend(searches());
+    steps.push(handlers_pause()?);
     Ok(steps)
 }
 
@@ -452,6 +453,11 @@ fn searches() -> impl IntoIterator<Item = Step> {
             .tagged("red")
             .in_group("acme"),
     })
+}
+
+fn handlers_pause() -> Result<Step, UserError> {
+    let pause = (QueueName::new("mail")?, Span::from_secs(30), "job 7 requested a delay".into());
+    Ok(Step::PauseQueuesFor { by: "a handler".to_owned(), pauses: vec![pause] })
 }
 
 fn activity() -> [Step; 2] {

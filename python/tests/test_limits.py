@@ -34,6 +34,15 @@ def test_retry_after_delays_the_job_and_can_pause_its_group(connection, queue):
     assert [group["group"] for group in groups if group["paused"]] == ["acme"]
 
 
+def test_retry_after_can_pause_the_queue(connection, queue):
+    awa.enqueue(connection, queue, "call", {"tenant": "acme"})
+    program = PROGRAM.replace("pause_group", "pause_queue")
+    awa_command("work", queue, "--reuse", "--drain", "--exec", shlex.join([sys.executable, "-c", program]))
+    query = "select paused_by, until > now() + interval '50 min' from awa.pauses where queue = %s"
+    assert connection.execute(query, [queue]).fetchall() == [("a handler", True)]
+    awa_command("resume", queue)
+
+
 def test_retry_after_is_validated_and_survives_a_process_pool():
     with pytest.raises(ValueError, match="negative"):
         awa.RetryAfter(timedelta(seconds=-1))

@@ -286,6 +286,13 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let values = values![paused(queue.as_ref()), *until, by.as_str(), reason.as_str()];
             sql.bind(sql!(admin, "PauseQueue"), values)
         }
+        Step::PauseQueuesFor { by, pauses } => {
+            let values = values![by.as_str()]
+                .many(pauses.iter().map(|(queue, ..)| queue.as_str()))
+                .many(pauses.iter().map(|(_, span, _)| span.us()))
+                .many(pauses.iter().map(|(.., reason)| reason.as_str()));
+            sql.plan_and_bind(sql!(admin, "PauseQueuesFor"), values)
+        }
         Step::ResumeQueue { queue } => {
             sql.bind(sql!(admin, "ResumeQueue"), values![paused(queue.as_ref())])
         }

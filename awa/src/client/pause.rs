@@ -30,7 +30,8 @@ impl<Out> OnQueue<'_, Out> {
     /// [`Enqueue::tx`](crate::Enqueue::tx) for the accepted types.
     ///
     /// The change takes effect at commit; workers notice a resume within 2 s. Until the transaction
-    /// ends, it blocks only other pauses and resumes of the same queue.
+    /// ends, it blocks only other pauses and resumes of the same queue, including outcomes that
+    /// [pause it](crate::Failure::for_queue).
     ///
     /// # Errors
     /// Same as without a transaction, except that an end time in the past is accepted and the pause

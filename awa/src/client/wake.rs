@@ -102,6 +102,12 @@ impl Client {
         }
     }
 
+    /// Notifies workers, in the background, that a pause has ended.
+    pub(crate) fn wake_resumed(&self) {
+        let client = Self { patience: Duration::ZERO, ..self.led_by(None) };
+        self.process().spawn(async move { client.send(Wake::ALL).await });
+    }
+
     pub(super) async fn send(&self, wake: Wake) {
         match self.run(wake).await {
             Ok(Ok(())) => {}

@@ -1,11 +1,12 @@
 //! Jobs that wait for too long, or for a worker that can run them.
 
+use awa_driver::core::Instant;
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::limits::Throttle;
 use super::scene::Scene;
-use super::words::{Command, counted, one_line};
+use super::words::{self, Command, counted, one_line};
 
 /// A database with a copy of an installation.
 #[derive(Debug, Deserialize)]
@@ -34,6 +35,7 @@ pub(super) struct Queue {
     paused_by: Option<String>,
     reason: Option<String>,
     paused_us: Option<i64>,
+    paused_until_us: Option<i64>,
     all_paused: Option<bool>,
     throttle: Option<Throttle>,
 }
@@ -58,8 +60,13 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         };
         let why = format!("{paused} by {by:?} {} ({reason:?})", scene.since(us));
         // A late `awa resume` would end somebody's newer pause.
-        let sentence =
-            format!("{waits}, because {why}. Use `awa resume` once that no longer applies.");
+        let end = match of.paused_until_us.map(Instant::from_unix_us) {
+            Some(until) => {
+                format!("The pause ends at {}, or with `awa resume`", words::time(until))
+            }
+            None => "Use `awa resume` once that no longer applies".to_owned(),
+        };
+        let sentence = format!("{waits}, because {why}. {end}.");
         return found(Severity::Note, sentence).mended_by(Command::new(scene.schema, "queues"));
     }
     if *workers == 0 {

@@ -35,7 +35,7 @@ use crate::worker::copies::Copies;
 use crate::worker::heartbeat::HeldLease;
 use crate::worker::listen::Woken;
 use crate::worker::places::Member;
-use crate::worker::run::{PlaceFreed, Runner};
+use crate::worker::run::{Event, PlaceFreed, Runner};
 use crate::worker::{WorkerStats, measure};
 use eras::{Era, KnownHistory};
 use limited::{Limited, LimitedDone};
@@ -77,7 +77,7 @@ type LanesFound = Vec<(QueueNo, Arc<[Lane]>)>;
 
 pub(crate) async fn start(
     plan: Plan,
-    inbox: mpsc::UnboundedReceiver<PlaceFreed>,
+    inbox: mpsc::UnboundedReceiver<Event>,
     wakes: mpsc::Receiver<Woken>,
     draining: watch::Receiver<Option<tokio::time::Instant>>,
 ) -> Result<JoinHandle<()>, Error> {
@@ -142,12 +142,13 @@ struct Claimer {
 impl Claimer {
     async fn run(
         mut self,
-        mut inbox: mpsc::UnboundedReceiver<PlaceFreed>,
+        mut inbox: mpsc::UnboundedReceiver<Event>,
         mut wakes: mpsc::Receiver<Woken>,
         mut draining: watch::Receiver<Option<tokio::time::Instant>>,
     ) {
         let (mut drains, holdings) = (false, self.plan.lease.holdings().clone());
         loop {
+            self.end_pauses();
             self.share_places(self.clock.now());
             if self.act() {
                 break;
@@ -160,6 +161,7 @@ impl Claimer {
                 None,
                 self.limited_wake(),
                 self.demand_changes_at(now),
+                self.scheduler.next_pause_end(),
             ];
             if !drains {
                 self.look();
@@ -228,7 +230,25 @@ impl Claimer {
         }
     }
 
-    fn hear(&mut self, PlaceFreed { queue, ran, is_released }: PlaceFreed) {
+    fn hear(&mut self, event: Event) {
+        match event {
+            Event::Freed(freed) => self.free_place(freed),
+            Event::Pausing(queue) => self.scheduler.handle_pausing(queue),
+            Event::PauseSettled(queue, span) => {
+                self.scheduler.handle_pause_settled(queue, span, self.clock.now());
+            }
+        }
+    }
+
+    /// When a pause that a handler of this worker requested has ended, wakes all workers as a resume does.
+    fn end_pauses(&mut self) {
+        if self.scheduler.poll_pause_ends(self.clock.now()) {
+            self.tell_limited(None, LimitedClaims::handle_wake);
+            self.plan.client.wake_resumed();
+        }
+    }
+
+    fn free_place(&mut self, PlaceFreed { queue, ran, is_released }: PlaceFreed) {
         if is_released && let Some(lane) = self.lanes_of[queue.0].first() {
             self.scheduler.handle_throttled(*lane, self.clock.now());
         }

@@ -10,6 +10,7 @@ use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{AttemptId, ClaimId, Receipt, ReceiptId, Refusal, WorkerId};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -17,6 +18,7 @@ use crate::attempt::Attempt;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
+use crate::worker::run::Event;
 use awa_driver::core::attempt::OwnEnd;
 
 /// The most attempts released in one transaction, which takes a lock for each claim.
@@ -33,10 +35,14 @@ struct Shared {
     rescheduled: Notify,
     /// Held claims that the server does not have.
     lost: watch::Sender<BTreeSet<ClaimId>>,
+    /// Events to send once the outcomes of these attempts are no longer kept.
+    reports: Mutex<Reports>,
     limited: Mutex<LimitedAttempts>,
     /// Notified when an attempt of a limited queue closes.
     closed: Notify,
 }
+
+type Reports = BTreeMap<AttemptId, (UnboundedSender<Event>, Event)>;
 
 /// The attempts of limited queues, whose capacity the worker's next claim releases.
 #[derive(Default)]
@@ -86,6 +92,7 @@ impl Holdings {
             clock: HostClock::start(),
             rescheduled: Notify::new(),
             lost: watch::Sender::default(),
+            reports: Mutex::default(),
             limited: Mutex::default(),
             closed: Notify::new(),
         }))
@@ -116,12 +123,30 @@ impl Holdings {
         PendingClaim { holdings: self.clone(), ticket: Some(self.update(Reconciler::begin_claim)) }
     }
 
+    /// Sends an event once the attempt's outcome is committed, stale or rejected.
+    pub(crate) fn report_when_settled(
+        &self,
+        id: AttemptId,
+        to: UnboundedSender<Event>,
+        event: Event,
+    ) {
+        self.reports().insert(id, (to, event));
+    }
+
+    fn reports(&self) -> MutexGuard<'_, Reports> {
+        self.0.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The outcomes of these attempts are committed or stale.
     pub(crate) fn settle(&self, attempts: impl IntoIterator<Item = AttemptId>) {
+        let mut reports = self.reports();
         let limited = &mut *self.limited();
         self.update(|reconciler| {
             for id in attempts {
                 reconciler.handle_settled(&id);
+                if let Some((to, event)) = reports.remove(&id) {
+                    drop(to.send(event));
+                }
                 limited
                     .closed
                     .extend(limited.open.remove(&id).map(|queue| (queue, id.receipt.id())));
@@ -134,6 +159,10 @@ impl Holdings {
 
     /// The server rejects the outcome for this receipt.
     pub(crate) fn reject(&self, receipt: Receipt) {
+        let id = self.reports().keys().find(|id| id.receipt == receipt).copied();
+        if let Some((to, event)) = id.and_then(|id| self.reports().remove(&id)) {
+            drop(to.send(event));
+        }
         self.limited().open.retain(|id, _| id.receipt != receipt);
         self.update(|reconciler| reconciler.handle_rejected(receipt));
     }

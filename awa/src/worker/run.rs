@@ -35,6 +35,16 @@ use crate::worker::{WorkerStats, blocking};
 /// the event had passed from task to task.
 const RETURN_WITHIN: Duration = Duration::from_millis(500);
 
+/// What attempts report to the claimer.
+#[derive(Debug)]
+pub(crate) enum Event {
+    Freed(PlaceFreed),
+    /// An outcome that is not stored yet pauses the queue.
+    Pausing(QueueNo),
+    /// That outcome, whose pause has this length, is no longer kept.
+    PauseSettled(QueueNo, Span),
+}
+
 /// Reports that an attempt's end is with the batcher, and that its place is free.
 #[derive(Debug)]
 pub(crate) struct PlaceFreed {
@@ -50,7 +60,7 @@ pub(crate) struct Runner {
     pub(crate) context: Arc<WorkerContext>,
     pub(crate) handlers: Handlers,
     pub(crate) ends: Ends,
-    pub(crate) events: mpsc::UnboundedSender<PlaceFreed>,
+    pub(crate) events: mpsc::UnboundedSender<Event>,
     pub(crate) deadlines: Deadlines,
     /// How long jobs that nobody can run are put off.
     pub(crate) unsupported_limit: Span,
@@ -104,7 +114,8 @@ impl Runner {
         let (is_released, unstored) = {
             let ran = began.map(|at| at.elapsed());
             self.reporter.time(queue_name, attempt.kind(), &run, ran);
-            let decision = decide(&job, job.claimed_at, self.facts(&attempt, &payload, run));
+            let decision =
+                decide(&job, queue_name, job.claimed_at, self.facts(&attempt, &payload, run));
             self.reporter.report(&self.handlers, &attempt, queue_name, &decision, ran);
             (decision.state() == JobState::Available, self.unstored(&job, decision))
         };
@@ -113,9 +124,14 @@ impl Runner {
         // need a shared place, so their worker stops claiming by itself.
         let free = || {
             let ran = began.map(|at| at.elapsed());
-            drop(self.events.send(PlaceFreed { queue, ran, is_released }));
+            drop(self.events.send(Event::Freed(PlaceFreed { queue, ran, is_released })));
         };
         let Some(outcome) = unstored else { return free() };
+        if let Some(span) = outcome.queue_pause() {
+            drop(self.events.send(Event::Pausing(queue)));
+            let settled = Event::PauseSettled(queue, span);
+            self.holdings.report_when_settled(job.attempt_id(), self.events.clone(), settled);
+        }
         if self.shares_places {
             free();
         }

@@ -1,4 +1,4 @@
-//! Concurrency limits, rate limits, fairness, ordering and group pauses.
+//! Concurrency limits, rate limits, fairness, ordering, and the pauses that handlers request.
 
 mod changes;
 pub mod killed;
@@ -8,6 +8,7 @@ mod running;
 mod selecting;
 mod serving;
 mod sql;
+mod throttled;
 
 use std::time::Duration;
 

@@ -215,7 +215,7 @@ fn direct_url(options: &Work) -> Result<Option<String>, Failed> {
     Ok(Some(url).filter(|url| !url.is_empty()))
 }
 
-/// Number of jobs that a drain waits for: not those that wait in paused queues. Other counts may be wrong meanwhile.
+/// Number of jobs that a drain waits for: not those that wait in queues that an operator has paused. Other counts may be wrong meanwhile.
 async fn left(client: &Client, queues: &BTreeSet<String>) -> Result<u64, awa::Error> {
     let mut left = 0;
     let pauses = client.pauses().await?;
@@ -235,7 +235,7 @@ async fn left(client: &Client, queues: &BTreeSet<String>) -> Result<u64, awa::Er
                 }
             }
         };
-        let is_paused = pauses.iter().any(|pause| pause.covers(queue));
+        let is_paused = pauses.iter().any(|pause| pause.covers(queue) && !pause.is_by_handler());
         left += (if is_paused { running } else { available + running }).unsigned_abs();
     }
     Ok(left)

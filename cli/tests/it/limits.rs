@@ -89,6 +89,26 @@ fn a_reused_command_pauses_its_group_and_the_waits_are_explained() {
 }
 
 #[test]
+fn a_reused_command_pauses_its_queue_and_a_drain_waits_for_the_end() {
+    let bench = Bench::new();
+    let jobs = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
+    let response = r#"{"exit":1,"error":"429","retry_after_s":3600,"pause_queue":true}"#;
+    let script = format!(
+        r#"read -r job; echo '{response}'; while read -r job; do echo '{{"exit":0}}'; done"#
+    );
+    let mut worker =
+        bench.start(&["work", "q", "--reuse", "--drain", "--concurrency=1", "--exec", &script]);
+    until("the first job is retryable", || bench.count("retryable") == 1);
+    let out = run(&bench, "queues").done().out;
+    let reason = format!(": job {} requested a delay", jobs[0]);
+    assert!(out.contains("Queue q: paused by a handler since ") && out.contains(&reason), "{out}");
+    assert_eq!((bench.count("available"), worker.try_wait().unwrap()), (2, None));
+    run(&bench, "resume q").done();
+    ended(worker).done();
+    assert_eq!(bench.count("completed"), 2);
+}
+
+#[test]
 fn only_the_command_that_activates_says_so() {
     let bench = Bench::new();
     let activates = |ended: Ended| ended.done().err.contains("activates the installation");

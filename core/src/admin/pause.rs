@@ -5,6 +5,9 @@ use alloc::string::String;
 use crate::names::QueueName;
 use crate::time::Instant;
 
+/// The author of the pauses that handlers request. It is part of the stored format.
+pub(crate) const HANDLER: &str = "a handler";
+
 /// A pause of one queue or of all queues. Workers do not claim jobs from a paused queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Pause {
@@ -25,5 +28,11 @@ impl Pause {
     #[must_use]
     pub fn covers(&self, queue: &str) -> bool {
         self.queue.as_ref().is_none_or(|paused| paused.as_str() == queue)
+    }
+
+    /// Whether a handler began the pause, with `Failure::for_queue`.
+    #[must_use]
+    pub fn is_by_handler(&self) -> bool {
+        self.by == HANDLER && self.until.is_some()
     }
 }

@@ -1,13 +1,18 @@
 //! Pauses a queue.
 
-use crate::admin::pause::Pause;
+use alloc::format;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::admin::pause::{HANDLER, Pause};
 use crate::fault::{Field, UserError};
+use crate::ids::JobId;
 use crate::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use crate::names::{QueueName, check_name};
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::ring::Ring;
-use crate::step::ask::{ObserveRing, PauseQueue, ReadPauses, WaitBriefly};
-use crate::time::Instant;
+use crate::step::ask::{ObserveRing, PauseQueue, PauseQueuesFor, ReadPauses, WaitBriefly};
+use crate::time::{Instant, Span};
 
 /// Pauses a queue, or all queues. Of two pauses of the same the longer one holds: a program that pauses a queue for a
 /// moment must not end the pause of an operator.
@@ -72,4 +77,15 @@ impl Operation for BeginPause {
             (pause.until, &pause.by, &pause.reason) == (asked.until, &asked.by, &asked.reason);
         Ok(Some(if is_own { PauseOutcome::Paused(pause) } else { PauseOutcome::Longer(pause) }))
     }
+}
+
+/// The step that stores the longest pause that these jobs' handlers request for each queue.
+pub(crate) fn requested_by_handlers(
+    mut asked: Vec<(JobId, QueueName, Span)>,
+) -> Option<PauseQueuesFor> {
+    asked.sort_by_key(|(job, queue, span)| (queue.clone(), Reverse(*span), *job));
+    asked.dedup_by(|later, first| later.1 == first.1);
+    let pause = |(job, queue, span)| (queue, span, format!("job {job} requested a delay"));
+    let pauses: Vec<_> = asked.into_iter().map(pause).collect();
+    (!pauses.is_empty()).then(|| PauseQueuesFor { by: HANDLER.into(), pauses })
 }

@@ -12,11 +12,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
+use crate::admin::pause_queue::requested_by_handlers;
 use crate::attempt::identity::ClaimId;
 use crate::ids::{Attempt, BatchId, JobId, ReceiptId};
 use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
 use crate::limits::ATTEMPTS_MAX;
+use crate::names::QueueName;
 use crate::operation::books::{balance, len};
 use crate::operation::{Ended, Operation, Transaction, exchange};
 use crate::rules::{
@@ -54,7 +56,7 @@ pub struct Outcome {
     pub end: Finished,
     /// The time of its claim, which identifies the attempt across a failover.
     pub claimed_at: Instant,
-    /// `None` for a job that uses neither promises nor group pauses.
+    /// `None` for a job that uses neither promises nor pauses.
     pub effects: Option<Box<Effects>>,
 }
 
@@ -69,11 +71,19 @@ pub struct Effects {
     pub settles_failure: bool,
     /// How long the job's group is paused.
     pub pause: Option<Span>,
+    /// The job's queue, and how long it is paused.
+    pub queue_pause: Option<(QueueName, Span)>,
     /// The number of attempts that a deferred job has used, if that starts over.
     pub attempts: Option<Attempt>,
 }
 
 impl Outcome {
+    /// How long the outcome pauses its job's queue.
+    #[must_use]
+    pub fn queue_pause(&self) -> Option<Span> {
+        Some(self.effects.as_ref()?.queue_pause.as_ref()?.1)
+    }
+
     /// The plan that stores this outcome alone.
     #[must_use]
     pub fn into_finish(self) -> Finish {
@@ -218,6 +228,7 @@ pub struct Close {
     settlements: Vec<(Receipt, Settlement)>,
     watches: Vec<(Receipt, Watch)>,
     pauses: Vec<(Receipt, Span)>,
+    queue_pauses: Vec<(Receipt, (JobId, QueueName, Span))>,
     counts: Vec<(Receipt, (JobId, Attempt))>,
 }
 
@@ -255,8 +266,20 @@ impl Close {
     }
 
     fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
-        let (progress, claims, settlements, watches, pauses, counts) = Default::default();
-        Self { path, exits, receipts, progress, claims, settlements, watches, pauses, counts }
+        let (progress, claims, settlements, watches, counts) = Default::default();
+        let (pauses, queue_pauses) = Default::default();
+        Self {
+            path,
+            exits,
+            receipts,
+            progress,
+            claims,
+            settlements,
+            watches,
+            pauses,
+            queue_pauses,
+            counts,
+        }
     }
 
     /// Whether this closes the attempt.
@@ -280,6 +303,21 @@ impl Close {
     #[must_use]
     pub fn pausing_groups(self, pauses: Vec<(Receipt, Span)>) -> Self {
         Self { pauses, ..self }
+    }
+
+    /// Also stores these effects of an attempt, if it closes that attempt.
+    #[doc(hidden)]
+    pub fn add_effects(&mut self, receipt: Receipt, effects: &Effects) {
+        if !self.names(&receipt) {
+            return;
+        }
+        self.settlements.extend(effects.settlement.clone().map(|it| (receipt, it)));
+        self.watches.extend(effects.watch.clone().map(|it| (receipt, it)));
+        self.pauses.extend(effects.pause.map(|it| (receipt, it)));
+        let of_queue = effects.queue_pause.clone();
+        self.queue_pauses
+            .extend(of_queue.map(|(queue, span)| (receipt, (receipt.job, queue, span))));
+        self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 
     /// The path that these attempts take.
@@ -314,8 +352,18 @@ impl Operation for Close {
     type Outcome = Closed;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
-        let Self { path, exits, receipts, progress, claims, settlements, watches, pauses, counts } =
-            self;
+        let Self {
+            path,
+            exits,
+            receipts,
+            progress,
+            claims,
+            settlements,
+            watches,
+            pauses,
+            queue_pauses,
+            counts,
+        } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
@@ -327,8 +375,11 @@ impl Operation for Close {
             (None, Some(FenceClaims { batches, claims }))
         };
         let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
-        let commits =
-            settlements.is_empty() && watches.is_empty() && pauses.is_empty() && counts.is_empty();
+        let commits = settlements.is_empty()
+            && watches.is_empty()
+            && pauses.is_empty()
+            && queue_pauses.is_empty()
+            && counts.is_empty();
         let closed = match path {
             Path::Compact => {
                 let complete = CompleteCompact { receipts: receipts.clone() };
@@ -354,7 +405,9 @@ impl Operation for Close {
             let count = (!jobs.is_empty()).then_some(SetAttempts { jobs });
             let (settle, watch) =
                 (settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)));
-            tx.last((settle, watch, pause, count)).await?;
+            // Last, because other outcomes of these queues wait from here until the commit.
+            let pause_queues = requested_by_handlers(of_closed(&ids, queue_pauses));
+            tx.last(((settle, watch, pause, count), pause_queues)).await?;
         }
         Ok(Closed { path, closed, left })
     }
@@ -442,12 +495,7 @@ impl Finish {
     pub fn next(&self) -> Option<Close> {
         let mut close = Close { claims: self.claims.clone(), ..self.next_path()? };
         for (receipt, effects) in &self.effects {
-            if close.names(receipt) {
-                close.settlements.extend(effects.settlement.clone().map(|it| (*receipt, it)));
-                close.watches.extend(effects.watch.clone().map(|it| (*receipt, it)));
-                close.pauses.extend(effects.pause.map(|it| (*receipt, it)));
-                close.counts.extend(effects.attempts.map(|it| (*receipt, (receipt.job, it))));
-            }
+            close.add_effects(*receipt, effects);
         }
         Some(close)
     }

@@ -8,6 +8,7 @@ use crate::attempt::close::{Effects, Finished, Outcome};
 use crate::ids::Attempt;
 use crate::job::{ClaimedJob, Ending};
 use crate::limits::DELAY_MAX;
+use crate::names::QueueName;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::workflow::promise::Watch;
@@ -84,7 +85,7 @@ pub enum OutcomeKind {
 ///
 /// If the attempt has advanced, it counts as the first.
 #[must_use]
-pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
+pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: Facts) -> Decision {
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
     let restarts = facts.has_advanced && job.attempt.0 > 1;
@@ -128,8 +129,8 @@ pub fn decide(job: &ClaimedJob, claimed_at: Instant, facts: Facts) -> Decision {
     });
     let was_admitted = !matches!(run, Run::Denied(_));
     let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
-    let pause = failure.as_ref().and_then(|failure| group_pause(failure, &end.ending));
-    let mut effects = Effects { pause, ..Effects::default() };
+    let mut effects =
+        failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
     match end.ending {
         Ending::Completed => effects.settlement = facts.settlement,
         Ending::Snooze { .. } => {
@@ -161,6 +162,7 @@ fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
         how: Again::Backoff,
         by: By::Worker,
         pauses_group: false,
+        pauses_queue: false,
     })
 }
 
@@ -213,13 +215,18 @@ fn failed(
     }
 }
 
-/// A group pauses until the job's next attempt or, if there is none, for the delay that the handler chose.
-fn group_pause(failure: &HandlerError, ending: &Ending) -> Option<Span> {
+/// A group or queue pauses until the job's next attempt or, if there is none, for the delay that the handler chose.
+fn pauses(failure: &HandlerError, queue: &QueueName, ending: &Ending) -> Effects {
     let delay = match ending {
         Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } => Some(*delay),
         Ending::Completed | Ending::Failed { .. } | Ending::Cancelled { .. } => {
             failure.how.delay().map(Into::into)
         }
     };
-    delay.filter(|_| failure.pauses_group)
+    let of_queue = delay.filter(|delay| failure.pauses_queue && !delay.is_zero());
+    Effects {
+        pause: delay.filter(|_| failure.pauses_group),
+        queue_pause: of_queue.map(|delay| (queue.clone(), delay)),
+        ..Effects::default()
+    }
 }

@@ -112,6 +112,8 @@ pub struct HandlerError {
     pub by: By,
     /// Whether the job's group is paused for the delay too.
     pub pauses_group: bool,
+    /// Whether the job's queue is paused for the delay too.
+    pub pauses_queue: bool,
 }
 
 /// The side that reports the failure.

@@ -392,8 +392,12 @@ impl Batcher {
             Some(FlushFailure::Transient) => queue.retry_at = now.after(queue.backoff.failed()),
             Some(FlushFailure::Blocked(claims)) => {
                 queue.retry_at = now.after(BLOCKED_PAUSE);
-                let own = open.iter().map(|item| item.end.receipt.batch);
-                self.apart.extend(own.filter(|claim| claims.contains(claim)));
+                // A caller's transaction that pauses or resumes the same queue may stay open for long.
+                let waits = |item: &&Item| {
+                    claims.contains(&item.end.receipt.batch)
+                        || item.effects.as_ref().is_some_and(|it| it.queue_pause.is_some())
+                };
+                self.apart.extend(open.iter().filter(waits).map(|item| item.end.receipt.batch));
             }
             Some(FlushFailure::Content) if open.len() > 1 => queue.limit = open.len() / 2,
             Some(FlushFailure::Content) => {

@@ -12,6 +12,7 @@
 //! Jobs that get no place in time are handed back. A queue of a single place is for jobs that must
 //! follow one another, and nothing is claimed ahead there.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
@@ -27,6 +28,7 @@ mod choice;
 mod contention;
 mod inputs;
 mod limited;
+mod pauses;
 mod shared;
 
 /// A queue by its place in the list that the scheduler was made with.
@@ -192,6 +194,8 @@ struct Queue {
     limited_asked_at: Option<Tick>,
     /// Whether `limit` is the queue's current part of a shared concurrency.
     is_shared: bool,
+    /// While outcomes pause the queue: how many of them are not stored yet. Nothing is claimed or begun meanwhile.
+    pausing: Option<u32>,
     running: u32,
     /// Claimed jobs without a place yet.
     waiting: u32,
@@ -338,6 +342,8 @@ pub struct Scheduler {
     limited_in_flight: u32,
     polling: Polling,
     drain: Option<Drain>,
+    /// When the pauses end that this worker's outcomes have stored.
+    pause_ends: BTreeSet<(Tick, QueueNo)>,
 }
 
 impl Scheduler {
@@ -365,6 +371,7 @@ impl Scheduler {
                 backoff: backoff(0),
             },
             drain: None,
+            pause_ends: BTreeSet::new(),
         };
         for spec in queues {
             let queue = QueueNo(scheduler.queues.len());
@@ -373,6 +380,7 @@ impl Scheduler {
                 is_limited: false,
                 limited_asked_at: None,
                 is_shared: false,
+                pausing: None,
                 running: 0,
                 waiting: 0,
                 waits_since: None,

@@ -7,14 +7,20 @@ use awa_core::attempt::{
 };
 use awa_core::promise::{Settlement, Watch};
 use awa_core::rules::UNSUPPORTED_LIMIT;
-use awa_core::{Ending, Instant, JobId, JobState, RunLease};
+use awa_core::{Ending, Instant, JobId, JobState, QueueName, RunLease};
 
 use crate::admission::jobs;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn error(how: Again, pauses_group: bool) -> HandlerError {
-    HandlerError { error: "no".into(), how, by: By::Handler, pauses_group }
+fn error(how: Again, pauses: bool) -> HandlerError {
+    HandlerError {
+        error: "no".into(),
+        how,
+        by: By::Handler,
+        pauses_group: pauses,
+        pauses_queue: pauses,
+    }
 }
 
 fn facts(run: Run) -> Facts {
@@ -33,7 +39,7 @@ fn facts(run: Run) -> Facts {
 }
 
 fn decided(facts: Facts) -> Decision {
-    decide(&jobs()[0], Instant::FIRST, facts)
+    decide(&jobs()[0], &QueueName::new("q").unwrap(), Instant::FIRST, facts)
 }
 
 /// Calls `check` for every way in which a started handler can end.
@@ -110,6 +116,7 @@ fn effects_match_the_ending_and_are_stored_once() {
                 "{facts:?}"
             );
         }
+        assert_eq!(decision.outcome.queue_pause(), effects.pause, "{facts:?}");
     });
 }
 

@@ -150,6 +150,10 @@ actions! {
     ResumeGroup "resume-group" { queue: char = QUEUES, group: usize = GROUPS }
     /// Snoozes all open attempts and pauses their groups, some for a third of the time.
     Throttle "throttle" {}
+    /// Snoozes one attempt, which may be stale, or `all` open attempts, and pauses queues in the same way.
+    ThrottleQueues "throttle-queues" { all: bool = [true, true, false] }
+    /// Lists a group's jobs in every state. The last group's name is a digest.
+    ListGroup "list-group" { queue: char = QUEUES, group: usize = [0, 0, 1, 2, 3] }
     /// Enqueues jobs with groups and ordering keys.
     Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }
     /// Claims from a queue, whether or not it is limited.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveClaimedProgress, SaveProgress};
+use awa_core::attempt::Effects;
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::ops::{
     Claim, ClaimOutcome, Close, Closed, ExtendAttempt, Finish, Finished, Path, Rescue,
@@ -14,8 +15,8 @@ use awa_core::ops::{
 use awa_core::promise::{Settlement, Watch};
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, LeaseState, ReceiptId,
-    Span, WorkerId, WorkerProcess,
+    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, LeaseState, QueueName,
+    ReceiptId, Span, WorkerId, WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -28,10 +29,13 @@ pub(super) enum Also {
     Nothing,
     Watch(Watch),
     Pause(Span),
+    /// Each attempt pauses one of these queues, which need not be its own.
+    PauseQueues([QueueName; 2], Span),
 }
 
 impl Also {
     fn attach(&self, close: Close, jobs: &[ClaimedJob], how: How) -> Close {
+        let mut effects = Vec::new();
         let (mut results, mut watches, mut pauses) = (Vec::new(), Vec::new(), Vec::new());
         for job in jobs.iter().filter(|job| close.names(&job.receipt)) {
             let receipt = job.receipt;
@@ -41,16 +45,22 @@ impl Also {
                 results
                     .push((receipt, Settlement::completed(receipt.job, receipt.run_lease, value)));
             }
+            let divisor = if receipt.job.0 % 2 == 0 { 1 } else { 3 };
+            let varied = |span: &Span| Span::from_secs(span.whole_secs() as u64 / divisor);
             match self {
                 Self::Nothing => {}
                 Self::Watch(watch) => watches.push((receipt, watch.clone())),
-                Self::Pause(span) if receipt.job.0 % 2 == 0 => pauses.push((receipt, *span)),
-                Self::Pause(span) => {
-                    pauses.push((receipt, Span::from_secs(span.whole_secs() as u64 / 3)))
+                Self::Pause(span) => pauses.push((receipt, varied(span))),
+                Self::PauseQueues(queues, span) => {
+                    let queue = queues[usize::from(receipt.job.0 % 3 == 0)].clone();
+                    let queue_pause = Some((queue, varied(span)));
+                    effects.push((receipt, Effects { queue_pause, ..Effects::default() }));
                 }
             }
         }
-        close.with_promises(results, watches).pausing_groups(pauses)
+        let mut close = close.with_promises(results, watches).pausing_groups(pauses);
+        effects.iter().for_each(|(receipt, effects)| close.add_effects(*receipt, effects));
+        close
     }
 }
 

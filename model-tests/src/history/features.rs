@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
+use awa_core::ask::{ReadHandles, ReadPauses, ReadScheduleStatuses, SearchJobs, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::flow::{Limit, Limits, Rate};
 use awa_core::graph::Bond;
@@ -17,8 +17,9 @@ use awa_core::ops::{
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
 use awa_core::{
-    Attempt, AttemptId, ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob,
-    Operation, Reply, Ring, Span, Step, UniqueEnqueue, Until, Window, WorkerId,
+    Attempt, AttemptId, ClaimedJob, ContentFilter, JobFilter, JobId, JobKey, JobState, JobsDigest,
+    KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Ring, Span, Step, UniqueEnqueue,
+    Until, Window, WorkerId,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -35,6 +36,8 @@ const DELAY: Span = Span::from_secs(DELAY_S);
 /// The JSON values of the argument that names a group. Some jobs get a long name instead.
 const GROUPS: [&str; 3] = [r#""x""#, "7", "null"];
 const GROUP_NAMES: [&str; 3] = ["x", "7", ""];
+/// The group of the jobs with the longer of the long names.
+const DIGEST: &str = "sha256:96cbf977549895b3277e0ab79c97a946e15d971c737e0e6b175090601c0d94b1";
 
 /// What the clients of a history remember between actions.
 #[derive(Clone, Debug, Default)]
@@ -74,6 +77,10 @@ fn recent<T: Clone>(items: &[T], back: u16) -> Option<T> {
     items.iter().rev().cycle().nth(back.into()).cloned()
 }
 
+fn named(group: usize) -> String {
+    GROUP_NAMES[group].to_owned()
+}
+
 fn key_of(mode: Until) -> JobKey {
     JobKey([KEYS.iter().take_while(|other| **other != mode).count() as u8; 32])
 }
@@ -94,7 +101,6 @@ fn nothing() -> Said {
 impl<S: Storage> Player<S> {
     pub(super) fn perform(&mut self, Action(verb): Action, acts: &mut Acts) -> Said {
         self.is_beyond_ledger = true;
-        let named = |group: usize| GROUP_NAMES[group].to_owned();
         let step = match verb {
             Verb::Unique { queue, key, jobs, later, mixed, token } => {
                 let jobs = self.keyed_jobs(queue, key, jobs, later, mixed)?;
@@ -150,6 +156,8 @@ impl<S: Storage> Player<S> {
                 Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
             }
             Verb::Throttle {} => return self.throttle(acts),
+            Verb::ThrottleQueues { all } => return self.throttle_queues(all, acts),
+            Verb::ListGroup { queue, group } => return self.list_group(queue, group, acts),
             Verb::Work { queue, rows, checks_all } => {
                 return self.work(queue, rows, checks_all, acts);
             }
@@ -392,6 +400,29 @@ impl<S: Storage> Player<S> {
 
     fn throttle(&mut self, acts: &mut Acts) -> Said {
         self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts)
+    }
+
+    fn throttle_queues(&mut self, all: bool, acts: &mut Acts) -> Said {
+        let whose = if all { Whose::All } else { Whose::Old(self.vary(1_000) as u16) };
+        let also = Also::PauseQueues([queue_name('a')?, queue_name('b')?], DELAY);
+        let closed = heard!(self.finish(&whose, How::Snooze(0), &also, acts)?);
+        let pauses = heard!(self.ask(ReadPauses, acts));
+        let now = self.storage.now();
+        let left = pauses.iter().map(|pause| (&pause.queue, pause.until.map(|at| at.since(now))));
+        Ok(Ok(format!("{closed}; paused: {:?}", Vec::from_iter(left))))
+    }
+
+    fn list_group(&mut self, queue: char, group: usize, acts: &mut Acts) -> Said {
+        let content = ContentFilter::default().in_group(GROUP_NAMES.get(group).unwrap_or(&DIGEST));
+        let jobs = JobFilter::of_queue(queue_name(queue)?);
+        let searches = JobState::ALL.map(|state| SearchJobs {
+            filter: ListFilter { jobs: jobs.clone(), ..ListFilter::newest(state, 4) },
+            content: content.clone(),
+        });
+        let pages = heard!(self.ask(Vec::from(searches), acts));
+        let found =
+            pages.into_iter().flatten().map(|job| job.map(|job| (job.row.job, job.row.state)));
+        Ok(Ok(shown(&Vec::from_iter(found))))
     }
 
     fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {

@@ -146,6 +146,7 @@ impl World {
             Step::PauseQueue { queue, until, by, reason } => {
                 self.pause(s, (queue, *until), (by, reason))
             }
+            Step::PauseQueuesFor { by, pauses } => self.pause_for(s, by, pauses),
             Step::ResumeQueue { queue } => self.resume(s, queue),
             Step::ReadPauses => Ok(self.read_pauses(s)),
             Step::ListQueues { silent_after } => self.list_queues(s, *silent_after),

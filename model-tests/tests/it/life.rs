@@ -37,7 +37,7 @@ fn event(op: &Op) -> Option<Event> {
         Op::Prune { .. } => Some(Event::Pruned),
         Op::Action(action) => match action.to_string().split(' ').next() {
             Some("work") => Some(Event::Claimed),
-            Some("record" | "throttle") => Some(Event::Snoozed),
+            Some("record" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
             Some("recount") => Some(Event::Failed),
             Some("repair" | "rewind") => Some(Event::Retried),
             Some("wake") => Some(Event::Due),

@@ -63,15 +63,18 @@ class RetryAfter(Exception):
     """Raise from a handler to retry the job after ``delay``, if it has attempts left.
 
     With ``pause_group``, no other job of its group starts during the delay, as an HTTP 429 may require.
+    ``pause_queue`` pauses its whole queue in the same way.
     """
 
-    def __init__(self, delay: timedelta, message: str = "the handler requested a retry", *, pause_group: bool = False) -> None:
+    def __init__(
+        self, delay: timedelta, message: str = "the handler requested a retry", *, pause_group: bool = False, pause_queue: bool = False
+    ) -> None:
         if not isinstance(delay, timedelta):
             raise TypeError(f"the delay must be a timedelta, such as timedelta(seconds=30), not {delay!r}")
         if delay < timedelta(0):
             raise ValueError(f"the delay must not be negative: {delay!r}")
         super().__init__(delay, message)
-        self.delay, self.message, self.pause_group = delay, message, pause_group
+        self.delay, self.message, self.pause_group, self.pause_queue = delay, message, pause_group, pause_queue
 
     def __str__(self) -> str:
         return str(self.message)
@@ -148,7 +151,8 @@ def _run(
     except GiveUp as error:
         return 198, str(error), {}
     except RetryAfter as error:
-        return 1, str(error), {"retry_after_s": error.delay.total_seconds(), "pause_group": bool(error.pause_group)}
+        pauses = {"pause_group": bool(error.pause_group), "pause_queue": bool(error.pause_queue)}
+        return 1, str(error), {"retry_after_s": error.delay.total_seconds(), **pauses}
     except (Exception, asyncio.CancelledError) as error:
         _print_traceback()
         return 1, "".join(traceback.format_exception_only(error)).strip(), {}

@@ -110,6 +110,24 @@ async fn a_filter_that_matches_nothing_is_an_error() {
     assert!(error.to_string().contains("wrokers"), "{error}");
 }
 
+/// Handlers' pauses meet no pause, and shorter, longer, endless and expired ones; groups are listed in between.
+#[test]
+fn handlers_pauses_and_lists_of_groups_agree() {
+    let mut lines = vec!["beat 1"];
+    for limits in ["unlimit", "limit grouped=true running=0"] {
+        for pause in ["resume a", "pause a for 20s", "pause a for 400s", "pause a"] {
+            lines.extend([limits, "fill jobs=9", "work rows=2", "complete any 0", "fail all"]);
+            lines.extend(["work", "list-group", pause, "throttle-queues all=false"]);
+            lines.extend(["throttle-queues", "work", "advance 100s", "work", "advance 100s"]);
+            lines.extend(["list-group group=1", "list-group group=2", "list-group group=3"]);
+            lines.extend(["promote 20", "work", "throttle-queues", "resume a"]);
+        }
+    }
+    let ops = Vec::from_iter(lines.iter().map(|line| line.parse().unwrap()));
+    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
+    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+}
+
 /// The comparison detects a defect: in the answers, and in the tables alone.
 #[test]
 fn a_broken_world_is_told_from_postgres() {

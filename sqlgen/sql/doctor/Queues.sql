@@ -3,15 +3,16 @@
 -- would have drained from its bucket, so that the moment between an empty bucket and the next claim is no stall.
 select l.queue, l.oldest_job as job, l.workers, (extract(epoch from l.due_since) * 1000000)::bigint as due_us,
        p.paused_by, left(p.reason, 200) as reason, (extract(epoch from p.paused_at) * 1000000)::bigint as paused_us,
+       case when isfinite(p.until) then (extract(epoch from p.until) * 1000000)::bigint end as paused_until_us,
        p.queue = '' as all_paused, t.throttle
   from (
 {queues}
 ) as l
   left join lateral (
-    select p.queue, p.paused_by, p.reason, p.paused_at
+    select p.queue, p.paused_by, p.reason, p.paused_at, p.until
       from {schema}.pauses p
      where p.queue in (l.queue, '') and p.until > statement_timestamp()
-     order by p.paused_at
+     order by p.until desc, p.paused_at
      limit 1) as p on true
   left join lateral (
     select case when j.flow_priority is null then 'behind'

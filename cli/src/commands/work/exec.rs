@@ -40,8 +40,8 @@ pub(super) enum Verdict {
     Completed,
     /// The job must be tried again, for this reason.
     TryAgain(String),
-    /// The job must be retried after `delay`, or else its backoff, and its group may be paused for as long.
-    RetryLater { why: String, delay: Option<Duration>, pauses_group: bool },
+    /// The job must be retried after `delay`, or else its backoff, and its group or queue may be paused for as long.
+    RetryLater { why: String, delay: Option<Duration>, pauses_group: bool, pauses_queue: bool },
     /// The job must be tried again: a signal from outside ended the command.
     Signalled(String),
     /// The command was not run, for this reason.

@@ -59,12 +59,13 @@ impl ExecPool {
             None => self.hand_back(&attempt, AT_ONCE).await,
             Some(Verdict::Completed) => Ok(()),
             Some(Verdict::TryAgain(why)) => Err(Failure::retry(why)),
-            Some(Verdict::RetryLater { why, delay, pauses_group }) => {
+            Some(Verdict::RetryLater { why, delay, pauses_group, pauses_queue }) => {
                 let failure = match delay {
                     Some(delay) => Failure::retry_after(why, delay),
                     None => Failure::retry(why),
                 };
-                Err(if pauses_group { failure.for_group() } else { failure })
+                let failure = if pauses_group { failure.for_group() } else { failure };
+                Err(if pauses_queue { failure.for_queue() } else { failure })
             }
             Some(Verdict::Signalled(why)) => {
                 if !attempt.is_cancelled() && self.is_stopping(&attempt).await {

@@ -12,7 +12,8 @@ impl Scheduler {
         if self.drain.is_some() {
             return self.poll_drain(now);
         }
-        let placed = self.poll_begin(now).or_else(|| self.poll_patience(now));
+        let placed = self.poll_pausing().or_else(|| self.poll_begin(now));
+        let placed = placed.or_else(|| self.poll_patience(now));
         placed.or_else(|| self.poll_claim(now)).or_else(|| self.poll_lanes(now))
     }
 
@@ -25,7 +26,7 @@ impl Scheduler {
             let stop = (self.in_hand() > 0 && !drain.stopped).then_some(drain.deadline);
             return if waiting || done { Some(Tick::default()) } else { stop };
         }
-        if self.queues.iter().any(|queue| queue.can_begin() > 0) {
+        if self.queues.iter().any(|queue| queue.can_begin() > 0 || queue.pausing_is_due()) {
             return Some(Tick::default());
         }
         let patience = self.queues.iter().filter_map(|queue| queue.waits_since).min();
@@ -79,12 +80,16 @@ impl Scheduler {
 
     fn poll_hand_back(&mut self, is_due: impl Fn(Tick) -> bool) -> Option<SchedulerAction> {
         let no = self.queues.iter().position(|queue| queue.waits_since.is_some_and(&is_due))?;
+        Some(self.hand_back(no))
+    }
+
+    pub(super) fn hand_back(&mut self, no: usize) -> SchedulerAction {
         let queue = &mut self.queues[no];
         let jobs = mem::take(&mut queue.waiting);
         queue.running += jobs;
         queue.waits_since = None;
         queue.run_times = RunTimes::default();
-        Some(SchedulerAction::HandBack { queue: QueueNo(no), jobs })
+        SchedulerAction::HandBack { queue: QueueNo(no), jobs }
     }
 
     /// How long prefetched jobs may be expected to wait for a place: three claims' time, within bounds.
@@ -120,6 +125,9 @@ impl Scheduler {
 
     /// Rows that a claim of the queue could ask for.
     pub(super) fn rows(&self, queue: usize) -> u32 {
+        if self.queues[queue].pausing.is_some() {
+            return 0;
+        }
         let taken = self.queues[queue].in_hand().saturating_add(self.queues[queue].asked);
         self.room(queue).saturating_sub(taken).min(u32::from(self.config.claim_rows))
     }

@@ -16,12 +16,15 @@ impl Scheduler {
     /// What the queue holds and needs. `is_due`: whether a limited claim would begin now if there were a place.
     #[must_use]
     pub fn demand(&self, queue: QueueNo, is_due: bool, now: Tick) -> Demand {
-        let Queue { limit, running, waiting, asked, .. } = self.queues[queue.0];
+        let Queue { limit, running, waiting, asked, pausing, .. } = self.queues[queue.0];
         let could_claim = self.claims_in_flight < self.config.claims_in_flight_max
             && self.ready_lanes(queue.0).any(|(_, lane)| lane.is_eligible(now));
         let is_due = is_due && self.limited_room(queue).is_some();
         let is_stalled = self.stalls_at(queue).is_some_and(|at| at <= now);
-        let claims = (asked > 0 || could_claim || is_due) && !is_stalled && self.drain.is_none();
+        let claims = (asked > 0 || could_claim || is_due)
+            && !is_stalled
+            && self.drain.is_none()
+            && pausing.is_none();
         Demand { running, spare: limit.saturating_sub(running), waiting, claims }
     }
 

@@ -1,6 +1,6 @@
 //! Pauses of queues.
 
-use awa_core::{Instant, LaneId, Pause, QueueName, Reply};
+use awa_core::{Instant, LaneId, Pause, QueueName, Reply, Span};
 
 use crate::world::lock::{Key, SessionId};
 use crate::world::rows::FlowRow;
@@ -44,6 +44,35 @@ impl World {
             self.tables.pauses.insert(xid, Pause { queue, paused_at, until, by, reason });
         }
         Ok(Reply::Marked)
+    }
+
+    pub(crate) fn pause_for(
+        &mut self,
+        s: SessionId,
+        by: &str,
+        pauses: &[(QueueName, Span, String)],
+    ) -> Done<Reply> {
+        let (view, paused_at) = (self.view(s), self.now);
+        let mut longer = Vec::new();
+        for (queue, span, reason) in pauses {
+            let (queue, end) = (Some(queue.clone()), paused_at.after(*span));
+            let known = self.tables.pauses.one(&view, |p| p.queue == queue);
+            if known.as_ref().is_none_or(|p| p.until.is_some_and(|until| until < end)) {
+                let (until, by, reason) = (Some(end), by.to_owned(), reason.clone());
+                let new = Pause { queue, paused_at, until, by, reason };
+                longer.push(known.filter(|p| self.holds(p)).map_or(new, |p| Pause { until, ..p }));
+            }
+        }
+        // A step that waits runs again from its start, so it takes all its locks before it writes.
+        for pause in &longer {
+            self.lock(s, Key::Pause(pause.queue.clone()))?;
+        }
+        for pause in longer {
+            let xid = self.xid(s);
+            self.tables.pauses.take(&view, xid, |p| p.queue == pause.queue);
+            self.tables.pauses.insert(xid, pause);
+        }
+        Ok(Reply::Executed)
     }
 
     pub(crate) fn resume(&mut self, s: SessionId, queue: &Option<QueueName>) -> Done<Reply> {

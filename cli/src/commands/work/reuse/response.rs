@@ -19,6 +19,7 @@ pub(super) struct Response {
     #[serde(default, rename = "retry_after_s", deserialize_with = "seconds")]
     delay: Option<Duration>,
     pause_group: Option<bool>,
+    pause_queue: Option<bool>,
 }
 
 fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
@@ -46,9 +47,12 @@ impl Response {
     /// Without an error text, the end of standard error is stored, as for any other command.
     pub(super) fn verdict(self, stderr: &Said) -> Verdict {
         let (delay, pauses_group) = (self.delay, self.pause_group == Some(true));
+        let pauses_queue = self.pause_queue == Some(true);
         let why = self.error.map_or_else(|| stderr.text(), |error| error.0);
         match exec::verdict_of(self.exit, why) {
-            Verdict::TryAgain(why) => Verdict::RetryLater { why, delay, pauses_group },
+            Verdict::TryAgain(why) => {
+                Verdict::RetryLater { why, delay, pauses_group, pauses_queue }
+            }
             verdict => verdict,
         }
     }
@@ -87,13 +91,14 @@ mod tests {
             let response = Response::parse(format!("{{{fields}}}").as_bytes());
             response.map(|response| response.verdict(&Said::default()))
         };
-        let later = |delay, pauses_group| {
-            Ok(Verdict::RetryLater { why: String::new(), delay, pauses_group })
+        let later = |delay, [pauses_group, pauses_queue]: [bool; 2]| {
+            Ok(Verdict::RetryLater { why: String::new(), delay, pauses_group, pauses_queue })
         };
         let delay = Some(Duration::from_millis(1_500));
-        assert_eq!(verdict(r#""exit":1,"retry_after_s":null"#), later(None, false));
-        assert_eq!(verdict(r#""exit":1,"retry_after_s":1.5"#), later(delay, false));
-        assert_eq!(verdict(r#""exit":1,"pause_group":true"#), later(None, true));
+        assert_eq!(verdict(r#""exit":1,"retry_after_s":null"#), later(None, [false; 2]));
+        assert_eq!(verdict(r#""exit":1,"retry_after_s":1.5"#), later(delay, [false; 2]));
+        assert_eq!(verdict(r#""exit":1,"pause_group":true"#), later(None, [true, false]));
+        assert_eq!(verdict(r#""exit":1,"pause_queue":true"#), later(None, [false, true]));
         assert_eq!(verdict(r#""exit":0,"retry_after_s":1"#), Ok(Verdict::Completed));
         assert!(verdict(r#""exit":1,"retry_after_s":-1"#).unwrap_err().contains("negative"));
     }
