@@ -73,6 +73,9 @@ enum Command {
     /// A worker process of the soak.
     #[command(hide = true)]
     SoakWorker {
+        /// Serves the queue of `soak --limits`.
+        #[arg(long)]
+        limits: bool,
         /// How it connects.
         url: String,
     },
@@ -198,7 +201,7 @@ async fn main() -> Result<ExitCode> {
         Some(Command::Soak(soak)) => {
             return Ok(if soak.run().await? { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
-        Some(Command::SoakWorker { url }) => soak::work(&url).await?,
+        Some(Command::SoakWorker { url, limits }) => soak::work(&url, limits).await?,
         Some(Command::WorkerProcess(work)) => work.run().await?,
         None => measure(options).await?,
     }

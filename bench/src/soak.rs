@@ -17,6 +17,7 @@ mod features;
 mod journal;
 mod limits;
 mod load;
+mod operated;
 mod patroni;
 mod pgoutput;
 mod plan;
@@ -82,12 +83,22 @@ pub(crate) struct Soak {
     /// How long load and faults go on. Then the queue drains.
     #[arg(long, default_value_t = 10)]
     minutes: u64,
+    /// The same in seconds, for a short trial.
+    #[arg(long, conflicts_with = "minutes")]
+    seconds: Option<u64>,
     /// PostgreSQL's major version; any that is there unless told.
     #[arg(long)]
     postgres: Option<u32>,
     /// Instead of random faults: a switchover and a killed primary, on Patroni and etcd in synchronous mode.
     #[arg(long)]
     patroni: bool,
+    /// Instead of random faults: one limited queue with four workers, kills and an operator action every second, judged from
+    /// the handlers' log.
+    #[arg(long, conflicts_with = "patroni")]
+    limits: bool,
+    /// With --limits: all connections lead through PgBouncer in transaction mode.
+    #[arg(long, requires = "limits")]
+    pgbouncer: bool,
     /// The file that keeps the changes of all jobs; deleted if nothing is wrong. So is the file
     /// beside it, with `.events` appended, that keeps what handlers observed.
     #[arg(long, default_value = "target/bench/soak.log")]
@@ -97,12 +108,15 @@ pub(crate) struct Soak {
 impl Soak {
     /// Runs the soak. Returns false if any promise was broken, and prints the violations.
     pub(crate) async fn run(self) -> Result<bool> {
-        let lasts = Duration::from_secs(self.minutes * 60);
+        let lasts = Duration::from_secs(self.seconds.unwrap_or(self.minutes * 60));
+        if self.limits {
+            return self.run_operated(lasts).await;
+        }
         if self.patroni {
             return self.run_on_patroni(lasts).await;
         }
         let plan = plan::draw(self.seed, lasts);
-        println!("seed {}, {} minutes, {} faults:", self.seed, self.minutes, plan.len());
+        println!("seed {}, {} s, {} faults:", self.seed, lasts.as_secs(), plan.len());
         for planned in &plan {
             println!("  {planned}");
         }
@@ -213,7 +227,7 @@ impl Run {
             client.declare_queue(queue, load::SHARDS).await?;
         }
         limits::install(&client).await?;
-        let crew = Arc::new(Crew::start(workers_url, WORKERS, events.file.try_clone()?)?);
+        let crew = Arc::new(Crew::start(&[workers_url], WORKERS, events.file.try_clone()?)?);
         Ok(Self { url: url.to_owned(), events, crew, audit, ended })
     }
 

@@ -16,17 +16,18 @@ const STOP_WITHIN: Duration = Duration::from_secs(60);
 
 /// Worker processes. Each has one fault at a time.
 pub(crate) struct Crew {
-    url: String,
+    args: Vec<String>,
     output: File,
     workers: Vec<Mutex<Child>>,
 }
 
 impl Crew {
-    /// Starts `workers` workers, which reach the server by `url` and append their events to `output`.
-    pub(crate) fn start(url: &str, workers: usize, output: File) -> Result<Self> {
-        let workers = (0..workers).map(|_| Ok(Mutex::new(spawn(url, &output)?)));
+    /// Starts `workers` workers, which get `args`, such as their URL, and append their events to `output`.
+    pub(crate) fn start(args: &[&str], workers: usize, output: File) -> Result<Self> {
+        let args = Vec::from_iter(args.iter().map(|arg| (*arg).to_owned()));
+        let workers = (0..workers).map(|_| Ok(Mutex::new(spawn(&args, &output)?)));
         let workers = workers.collect::<Result<_>>()?;
-        Ok(Self { url: url.to_owned(), output, workers })
+        Ok(Self { args, output, workers })
     }
 
     /// Restarts workers that a job has killed. Fails if a worker exits in any other way.
@@ -40,7 +41,7 @@ impl Crew {
                         status.signal() == Some(Signal::KILL.as_raw()),
                         "a worker ended: {status}"
                     );
-                    *worker = spawn(&self.url, &self.output)?;
+                    *worker = spawn(&self.args, &self.output)?;
                 }
             }
         }
@@ -54,7 +55,7 @@ impl Crew {
     pub(crate) async fn kill(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         worker.kill().await?;
-        *worker = spawn(&self.url, &self.output)?;
+        *worker = spawn(&self.args, &self.output)?;
         Ok(())
     }
 
@@ -70,7 +71,7 @@ impl Crew {
     pub(crate) async fn replace(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         end(&mut worker).await?;
-        *worker = spawn(&self.url, &self.output)?;
+        *worker = spawn(&self.args, &self.output)?;
         Ok(())
     }
 
@@ -83,9 +84,10 @@ impl Crew {
     }
 }
 
-fn spawn(url: &str, output: &File) -> Result<Child> {
+fn spawn(args: &[String], output: &File) -> Result<Child> {
     Command::new(std::env::current_exe()?)
-        .args(["soak-worker", url])
+        .arg("soak-worker")
+        .args(args)
         // Standard input stays open for as long as this process lives.
         .stdin(Stdio::piped())
         .stdout(output.try_clone()?)

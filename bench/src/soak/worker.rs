@@ -12,7 +12,9 @@ use tokio::sync::Mutex;
 
 use crate::soak::features::{self, Task};
 use crate::soak::limits::Keyed;
-use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA, workflows};
+use crate::soak::{
+    COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA, operated, workflows,
+};
 
 /// Jobs of a queue that a worker runs at a time.
 const PLACES: u32 = 24;
@@ -29,7 +31,7 @@ pub(crate) const KINDS: [&str; 6] =
     ["quick", "flaky", "fatal", "slow", "panics", super::auditor::TRASH];
 
 /// Works until SIGTERM comes or the process that started this one is gone, which closes standard input.
-pub(crate) async fn run(url: &str) -> Result<()> {
+pub(crate) async fn run(url: &str, is_operated: bool) -> Result<()> {
     // Panics of handlers are a part of the load, and not printed.
     std::panic::set_hook(Box::new(|_| {}));
     std::thread::spawn(|| {
@@ -38,7 +40,8 @@ pub(crate) async fn run(url: &str) -> Result<()> {
     });
     let mut told = signal(SignalKind::terminate())?;
     let working = loop {
-        match start(url).await {
+        let started = if is_operated { operated::work(url).await } else { start(url).await };
+        match started {
             Ok(working) => break working,
             // The server may be away just now.
             Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
