@@ -105,6 +105,8 @@ pub enum UserError {
     HolderLacksParent { job: JobId },
     /// This live job holds the signal's address.
     AddressHeld { job: JobId },
+    /// A job whose failure the handler has seen was retried before the handler acted on it.
+    FailureRetried,
 }
 
 texts! {
@@ -312,6 +314,7 @@ impl fmt::Display for UserError {
             Self::UntrackedHolder { job } => {
                 write!(f, "job {job} holds the unique key, and is not tracked or its outcome has expired: track every job with this key, and read its outcome within seven days")
             }
+            Self::FailureRetried => f.write_str("the awaited job was retried after its failure"),
             Self::AddressHeld { job } => {
                 write!(f, "job {job} holds this address and has not finished: use another address, or a unique key")
             }

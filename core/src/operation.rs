@@ -1,6 +1,7 @@
 //! What every operation is made of: a transaction, and questions with typed answers.
 
 pub(crate) mod books;
+pub(crate) mod part;
 pub(crate) mod replay;
 pub(crate) mod walk;
 

@@ -615,6 +615,8 @@ declare
   target   record;
   is_new   boolean;
   waits    text;
+  -- The handler is about to act on the failure of a job that it waited for.
+  is_marker constant boolean := right(write_promise.name, 8) = E'\thandled';
 begin
   if not {schema}.is_open(slot, receipt)
      or not exists (select from {schema}.lease_claim_batches b
@@ -639,20 +641,33 @@ begin
   waits := current_setting('lock_timeout');
   perform set_config('lock_timeout', case when write_promise.kind = 'signal' then '{LOCK_TIMEOUT_MS}ms' else waits end, true);
   is_new := not exists (select from {schema}.promises p where p.job_id = job and p.name = write_promise.name);
-  if is_new then
-    insert into {schema}.promises (job_id, name, kind, secret, outcome, value, settled_at, check_at)
-    values (job, write_promise.name, write_promise.kind, case when write_promise.kind = 'signal' then gen_random_uuid() end,
-            case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
-            case when write_promise.kind = 'step' then now end,
-            case when write_promise.kind = 'job' then now + interval '{PROMISE_CHECKED_AFTER_US} microseconds' end);
-  elsif write_promise.kind = 'job' then
-    -- A run begins. It waits again for a job that was retried, unless the handler has acted on that job's failure.
+  if is_marker then
+    -- A retry updates these rows and then looks for the marker, so it either sees the marker or is seen here.
+    perform from {schema}.promises t
+      where t.job_id = any (array(select w.awaited from {schema}.promises w
+                                   where w.job_id = job and w.kind = 'wait' and w.outcome in ('failed', 'cancelled')))
+        and t.name = ''
+      order by t.job_id
+        for share;
+  end if;
+  if is_marker or write_promise.kind = 'job' and not is_new then
+    -- The job waits again for one that was retried, unless its handler has acted on the failure.
     delete from {schema}.promises w
      where w.job_id = job and w.kind = 'wait' and w.outcome in ('failed', 'cancelled')
        and not exists (select from {schema}.promises t
                         where t.job_id = w.awaited and t.name = '' and (t.outcome, t.value) is not distinct from (w.outcome, w.value)
                        offset 0)
        and not exists (select from {schema}.promises s where s.job_id = job and s.kind = 'step' and s.settled_at > w.settled_at offset 0);
+    if is_marker and found then
+      return 'retried';
+    end if;
+  end if;
+  if is_new then
+    insert into {schema}.promises (job_id, name, kind, secret, outcome, value, settled_at, check_at)
+    values (job, write_promise.name, write_promise.kind, case when write_promise.kind = 'signal' then gen_random_uuid() end,
+            case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
+            case when write_promise.kind = 'step' then now end,
+            case when write_promise.kind = 'job' then now + interval '{PROMISE_CHECKED_AFTER_US} microseconds' end);
   end if;
   if wait_us is not null then
     update {schema}.promises p

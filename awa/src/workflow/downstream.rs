@@ -23,12 +23,12 @@ impl Client {
     pub async fn retry_downstream(&self, jobs: &[JobId]) -> Result<RetryFailedOutcome, Error> {
         let (mut all, mut tried) = (RetryFailedOutcome::default(), BTreeSet::<JobId>::new());
         // A failure may still be spreading, so search until nothing more is found.
-        loop {
+        'search: loop {
             let mut found = self.downstream(jobs).await?;
             found.retain(|job| !tried.contains(job));
             let before = tried.len();
-            for page in RetryTogether::pages(&found) {
-                let (done, lanes) = self.run_settled(page).await?;
+            for page in RetryTogether::pages(&found, jobs) {
+                let Some((done, lanes)) = self.run_settled(page).await? else { continue 'search };
                 self.wake(lanes);
                 tried.extend(done.retried.iter().chain(done.conflicts.iter().map(|of| &of.job)));
                 all.retried.extend(done.retried);

@@ -58,6 +58,12 @@ impl Journal {
         }))
     }
 
+    /// Ends the attempt so that the handler runs again, and sees the new state of what it waited for.
+    pub(super) fn restart(&self) -> Failure {
+        self.with(|state| state.suspension = Some((Duration::ZERO, None)));
+        Failure::snooze(Duration::ZERO)
+    }
+
     /// The error that ends a suspended attempt's further steps.
     pub(super) fn snooze(&self) -> Option<Failure> {
         Some(Failure::snooze(self.lock().as_ref()?.suspension.as_ref()?.0))

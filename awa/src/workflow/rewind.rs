@@ -2,8 +2,8 @@
 
 use std::future::IntoFuture;
 
-use awa_driver::core::ops::{self, End, Ended, FindDownstream, Lost, RetryTogether, Rewound, Stop};
-use awa_driver::core::{Field, JobId, Operation, Reply, Step, Transaction, UserError};
+use awa_driver::core::ops::{self, Rewound};
+use awa_driver::core::{Field, JobId, UserError};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
@@ -63,54 +63,10 @@ impl<'a> IntoFuture for Rewind<'a> {
         let Self { client, job, step, args, is_downstream } = self;
         Box::pin(async move {
             let rewind = ops::Rewind::new(job, step, args?)?;
-            let (rewound, lanes) = if is_downstream {
-                client.run_settled(WithDownstream(rewind, job)).await??
-            } else {
-                client.run_settled(rewind).await??
-            };
+            let rewind = if is_downstream { rewind.downstream() } else { rewind };
+            let (rewound, lanes) = client.run_settled(rewind).await??;
             client.wake(lanes);
             Ok(rewound)
         })
-    }
-}
-
-/// Rewinds a job, and retries everything downstream of it.
-#[derive(Clone)]
-struct WithDownstream(ops::Rewind, JobId);
-
-impl Operation for WithDownstream {
-    type Outcome = <ops::Rewind as Operation>::Outcome;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let (Self(rewind, job), tx) = (self, &mut Uncommitted(tx));
-        let (mut rewound, mut lanes) =
-            rewind.run(tx).await?.map_err(|error| End::With(Err(error)))?;
-        let found = FindDownstream::new(vec![job]).run(tx).await.or_else(finished)?;
-        for page in RetryTogether::pages(&found) {
-            let (done, woken) = page.run(tx).await.or_else(finished)?;
-            let all = &mut rewound.retry;
-            (all.matched, all.lost) = (all.matched + done.matched, all.lost + done.lost);
-            all.retried.extend(done.retried);
-            all.conflicts.extend(done.conflicts);
-            lanes.extend(woken);
-        }
-        Ok(Ok((rewound, lanes)))
-    }
-}
-
-/// The outcome of a part that ended early, and so changed nothing.
-fn finished<T>(end: End<T>) -> Result<T, Stop> {
-    match end {
-        End::With(outcome) => Ok(outcome),
-        End::Stop(stop) => Err(stop),
-    }
-}
-
-/// A transaction that stays open after each operation that runs in it.
-struct Uncommitted<'a, T>(&'a mut T);
-
-impl<T: Transaction> Transaction for Uncommitted<'_, T> {
-    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
-        self.0.flush(steps, false).await
     }
 }

@@ -352,6 +352,9 @@ impl Attempt {
         let (mut pause, Entry { kind, name, .. }) = (PAUSE_FIRST, record.entry());
         loop {
             match self.client().run(record.clone()).await {
+                Ok(Ok(Err(UserError::FailureRetried))) => {
+                    return Err(self.journal().restart().into_step());
+                }
                 Ok(Ok(recorded)) => return Ok(Ok(recorded.map_err(named(*kind, name))?)),
                 Ok(Err(refusal)) => return Ok(Err(refusal)),
                 Err(error) if error.is_connection() && self.stop_reason().is_none() => {

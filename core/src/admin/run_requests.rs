@@ -17,10 +17,9 @@ use crate::ids::{JobId, LaneId, RequestId};
 use crate::job::{Location, Receipt, in_range};
 use crate::limits::REQUESTS_AT_ONCE;
 use crate::operation::books::{len, within};
-use crate::operation::{End, Ended, Lost, Operation, Stop, Transaction};
-use crate::reply::Reply;
+use crate::operation::part::within_another;
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
-use crate::step::Step;
 use crate::step::ask::{
     CancelDeferred, FindCancels, FindRequests, LocateJob, SettleRequests, WaitBriefly,
 };
@@ -170,26 +169,6 @@ async fn cancel<T: Transaction>(
     let ended = |(request, _): (Request, Span)| Some((request, *ends.get(&request.job)?));
     outcomes.changed.extend(cancels.into_iter().filter_map(ended));
     Ok(())
-}
-
-/// Runs an operation as a part of another one's transaction, which commits later. One that ends early has changed nothing.
-async fn within_another<T: Transaction, O: Operation>(
-    tx: &mut T,
-    operation: O,
-) -> Result<O::Outcome, Stop> {
-    match operation.run(&mut Part(tx)).await {
-        Ok(outcome) | Err(End::With(outcome)) => Ok(outcome),
-        Err(End::Stop(stop)) => Err(stop),
-    }
-}
-
-/// A transaction that goes on after the operation that runs in it.
-struct Part<'a, T>(&'a mut T);
-
-impl<T: Transaction> Transaction for Part<'_, T> {
-    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
-        self.0.flush(steps, false).await
-    }
 }
 
 /// Ends those of a worker's new attempts whose jobs are to be cancelled, before their handlers begin. For a claim that found

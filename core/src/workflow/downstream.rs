@@ -8,7 +8,7 @@ use crate::admin::retry::{RetryFailedOutcome, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
-use crate::operation::{Ended, Operation, Transaction};
+use crate::operation::{End, Ended, Operation, Transaction};
 use crate::step::ask::ReadNeeds;
 use crate::workflow::graph::{Bond, Need, Node, Waited};
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
@@ -64,6 +64,11 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
             !is_cancelled(target) || target.is_stopped || with_owner
         }
     }
+}
+
+/// Whether the owner spawned the target and has gone on without it.
+fn has_given_up(need: &Need) -> bool {
+    need.child.is_some() && need.wait == Some(Waited::Handled)
 }
 
 /// A search of the graph.
@@ -140,9 +145,7 @@ impl Operation for FindDownstream {
             let (above, below) = tx.ask((read(above, true), read(below, false))).await?;
             let (above, below) = (above.unwrap_or_default(), below.unwrap_or_default());
             // However it was reached, a child stays as it is if the job that spawned it has gone on without it.
-            let given_up = above
-                .iter()
-                .filter(|need| need.child.is_some() && need.wait == Some(Waited::Handled));
+            let given_up = above.iter().filter(|need| has_given_up(need));
             let given_up: BTreeSet<_> =
                 given_up.map(|need| need.target.id).filter(|id| !roots.contains(id)).collect();
             given_up.iter().for_each(|job| _ = search.retried.remove(job));
@@ -162,23 +165,35 @@ impl Operation for FindDownstream {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RetryTogether {
     jobs: BTreeSet<JobId>,
+    /// Those of them that were not named by the caller, but found by a search.
+    found: Vec<JobId>,
 }
 
 impl RetryTogether {
-    /// The transactions that retry these jobs, in their order.
-    pub fn pages(jobs: &[JobId]) -> impl Iterator<Item = Self> {
-        jobs.chunks(RETRY_KEYED_MAX as usize)
-            .map(|page| Self { jobs: page.iter().copied().collect() })
+    /// The transactions that retry these jobs, in their order. [`FindDownstream`] has found them from `roots`.
+    pub fn pages(jobs: &[JobId], roots: &[JobId]) -> impl Iterator<Item = Self> {
+        let roots = BTreeSet::from_iter(roots.iter().copied());
+        jobs.chunks(RETRY_KEYED_MAX as usize).map(move |page| {
+            let jobs: BTreeSet<_> = page.iter().copied().collect();
+            Self { found: jobs.difference(&roots).copied().collect(), jobs }
+        })
     }
 }
 
 impl Operation for RetryTogether {
-    /// With the lanes to announce.
-    type Outcome = (RetryFailedOutcome, Vec<LaneId>);
+    /// With the lanes to announce. `None` if nothing was retried, because a parent has gone on without one of the jobs since
+    /// the search: search again.
+    type Outcome = Option<(RetryFailedOutcome, Vec<LaneId>)>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let taken = retry_jobs(tx, self.jobs.into_iter(), None).await?;
+        // A parent acts on a child's failure under the lock that the retry has taken, so one of the two sees the other.
+        let read = ReadNeeds { jobs: self.found, on_them: true, limit: i64::MAX };
+        let needs = tx.ask((!read.jobs.is_empty()).then_some(read)).await?;
+        if needs.iter().flatten().any(has_given_up) {
+            return Err(End::With(None));
+        }
         let lanes = lanes_of(&taken.moved);
-        Ok((RetryFailedOutcome::of(taken), lanes))
+        Ok(Some((RetryFailedOutcome::of(taken), lanes)))
     }
 }

@@ -8,8 +8,11 @@ use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
-use crate::operation::{End, Ended, Operation, Transaction};
+use crate::operation::part::within_another;
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::reply::Refusal;
 use crate::step::ask::{ForgetSteps, ReadJournal};
+use crate::workflow::downstream::{FindDownstream, RetryTogether};
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
 
 /// Retries a failed or cancelled job and forgets stored steps, in one transaction. No attempt can therefore see the journal
@@ -19,6 +22,7 @@ pub struct Rewind {
     job: JobId,
     step: Option<String>,
     args: Option<String>,
+    is_downstream: bool,
 }
 
 /// The result of retrying a job from a step or from the start.
@@ -40,7 +44,13 @@ impl Rewind {
     /// The args are not valid `jsonb`, or are too large.
     pub fn new(job: JobId, step: Option<&str>, args: Option<String>) -> Result<Self, UserError> {
         args.as_deref().map(json::check).transpose()?;
-        Ok(Self { job, step: step.map(String::from), args })
+        Ok(Self { job, step: step.map(String::from), args, is_downstream: false })
+    }
+
+    /// Also retries everything downstream of the job, in the same transaction.
+    #[must_use]
+    pub fn downstream(self) -> Self {
+        Self { is_downstream: true, ..self }
     }
 }
 
@@ -49,9 +59,9 @@ impl Operation for Rewind {
     type Outcome = Result<(Rewound, Vec<LaneId>), UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { job, step, args } = self;
+        let Self { job, step, args, is_downstream } = self;
         let taken = retry_jobs(tx, [job].into_iter(), args).await?;
-        let (lanes, retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
+        let (mut lanes, mut retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
         if retry.retried.is_empty() {
             return Err(End::With(Ok((
                 Rewound { retry, forgotten: Vec::new(), abandoned: Vec::new() },
@@ -67,7 +77,19 @@ impl Operation for Rewind {
         if let (Some(name), []) = (step, &from[..]) {
             return Err(End::With(Err(UserError::UnknownStep { job, name })));
         }
-        let ((), (_, after)) = tx.last((ForgetSteps { job, from }, read)).await?;
+        let ((), (_, after)) = tx.ask((ForgetSteps { job, from }, read)).await?;
+        if is_downstream {
+            let found = within_another(tx, FindDownstream::new(alloc::vec![job])).await?;
+            for page in RetryTogether::pages(&found, &[job]) {
+                let done = within_another(tx, page).await?;
+                let (done, woken) = done.ok_or(Stop::Refused(Refusal::Conflict))?;
+                (retry.matched, retry.lost) =
+                    (retry.matched + done.matched, retry.lost + done.lost);
+                retry.retried.extend(done.retried);
+                retry.conflicts.extend(done.conflicts);
+                lanes.extend(woken);
+            }
+        }
         let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
         let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
         let handles =

@@ -432,7 +432,7 @@ impl<S: Storage> Player<S> {
             jobs = heard!(self.ask(FindDownstream::new(jobs), acts));
         }
         let mut said = vec![format!("{jobs:?}")];
-        for page in RetryTogether::pages(&jobs) {
+        for page in RetryTogether::pages(&jobs, &[root.id()]) {
             said.push(heard!(self.answer(page, acts)?));
         }
         Ok(Ok(said.join("\n")))

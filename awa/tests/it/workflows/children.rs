@@ -298,3 +298,70 @@ async fn the_batch_of_a_cancelled_parent_accepts_no_more_members() {
     })
     .await;
 }
+
+/// Refunds unless its child ships. The child fails once, and `meanwhile` runs just before the refund.
+async fn ship_or_refund(
+    attempt: Attempt,
+    seen: Seen,
+    meanwhile: impl Future,
+) -> Result<(), Failure> {
+    if attempt.kind() == "ship" {
+        seen.push("ship");
+        return if seen.count("ship") == 1 { Err(Failure::permanent("outage")) } else { Ok(()) };
+    }
+    let child = attempt.spawn_job::<()>("ship", job("ship")).await?;
+    if let Err(error) = child.result().await {
+        if !error.failure().is_permanent() {
+            return Err(error.into());
+        }
+        meanwhile.await;
+        attempt.step("refund", || seen.effect("refund")).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_parent_does_not_compensate_for_a_child_that_was_retried_just_before() {
+    on_both(async |client| {
+        let (root, seen) = (client.track(job("order")).await.unwrap(), Seen::default());
+        let handler =
+            |attempt: Attempt, seen| async move {
+                let (client, id) = (attempt.client().clone(), attempt.job());
+                ship_or_refund(attempt, seen, async move {
+                    client.retry_downstream(&[id]).await.unwrap()
+                })
+                .await
+            };
+        drain_seen(client, &seen, handler).await;
+        testing::advance(client, HOUR).await.unwrap();
+        drain_seen(client, &seen, handler).await;
+        assert_eq!(row(client, root.id()).await.state, Completed);
+        assert_eq!((seen.count("ship"), seen.count("refund")), (2, 0));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_the_search() {
+    on_both(async |client| {
+        let (root, seen) = (client.track(job("order")).await.unwrap().id(), Seen::default());
+        let found = Arc::new(Mutex::new(Vec::new()));
+        let (searched, log) = (Arc::clone(&found), seen.clone());
+        let handler = move |attempt: Attempt| {
+            let (client, found) = (attempt.client().clone(), Arc::clone(&searched));
+            ship_or_refund(attempt, log.clone(), async move {
+                let jobs = client.downstream(&[root]).await.unwrap();
+                *found.lock().unwrap() = jobs;
+            })
+        };
+        drain(client, handler.clone()).await;
+        let found = found.lock().unwrap().clone();
+        assert_eq!(found.len(), 2);
+        for page in awa::engine::ops::RetryTogether::pages(&found, &[root]) {
+            assert_eq!(client.run(page).await.unwrap().unwrap(), None);
+        }
+        drain(client, handler).await;
+        assert_eq!((seen.count("ship"), seen.count("refund")), (1, 1));
+    })
+    .await;
+}

@@ -329,6 +329,11 @@ impl World {
         }
         if entry.kind == PromiseKind::Job {
             self.forget_retried_waits(s, job);
+        } else if entry.name.ends_with("\thandled") {
+            self.hold_failures(s, job)?;
+            if self.forget_retried_waits(s, job) {
+                return Ok(Err(UserError::FailureRetried));
+            }
         }
         let before = self.promise(&self.view(s), job, &entry.name);
         let is_signal = entry.kind == PromiseKind::Signal;

@@ -195,7 +195,7 @@ impl World {
     }
 
     /// Forgets the failures that a job's waits have copied from jobs that were retried since, unless a step followed.
-    pub(super) fn forget_retried_waits(&mut self, s: SessionId, job: JobId) {
+    pub(super) fn forget_retried_waits(&mut self, s: SessionId, job: JobId) -> bool {
         let view = self.view(s);
         let mut entries = self.entries(&view, job);
         let last_step = last_step(&entries);
@@ -213,6 +213,20 @@ impl World {
             let by = self.xid(s);
             self.tables.promises.take(&view, by, |row| entries.contains(row));
         }
+        !entries.is_empty()
+    }
+
+    /// Keeps the jobs whose failures a job has seen from being retried.
+    pub(super) fn hold_failures(&mut self, s: SessionId, job: JobId) -> Done<()> {
+        let entries = self.entries(&self.view(s), job);
+        let failed = entries
+            .iter()
+            .filter(|row| row.promise.kind == PromiseKind::Wait && is_failure(row.promise.outcome));
+        for awaited in BTreeSet::from_iter(failed.filter_map(|row| row.awaited)) {
+            let key = Key::Promise(awaited, String::new());
+            self.locks.take(s, key, Mode::Share).map_err(crate::world::Stop::Waits)?;
+        }
+        Ok(())
     }
 
     /// The state that keeps a stopped job or batch from expiring, while a retry can still reach it.

@@ -1,0 +1,27 @@
+//! Runs one operation inside the transaction of another.
+
+use alloc::vec::Vec;
+
+use super::{End, Lost, Operation, Stop, Transaction};
+use crate::reply::Reply;
+use crate::step::Step;
+
+/// Runs an operation as a part of another one's transaction, which commits later. One that ends early has changed nothing.
+pub(crate) async fn within_another<T: Transaction, O: Operation>(
+    tx: &mut T,
+    operation: O,
+) -> Result<O::Outcome, Stop> {
+    match operation.run(&mut Part(tx)).await {
+        Ok(outcome) | Err(End::With(outcome)) => Ok(outcome),
+        Err(End::Stop(stop)) => Err(stop),
+    }
+}
+
+/// A transaction that goes on after the operation that runs in it.
+struct Part<'a, T>(&'a mut T);
+
+impl<T: Transaction> Transaction for Part<'_, T> {
+    async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
+        self.0.flush(steps, false).await
+    }
+}
