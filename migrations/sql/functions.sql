@@ -486,6 +486,23 @@ begin
 end
 {quote};
 
+-- The same for many attempts, each with its claim and that claim's time, in one plan. A carried receipt counts as closed.
+create or replace function {schema}.are_open(slots int[], receipts bigint[], claims bigint[], claimed_at timestamptz[]) returns boolean[]
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+begin
+  return array(
+    select (select b.claimed_at = a.at from {schema}.lease_claim_batches b where b.claim_slot = a.slot and b.batch_id = a.claim limit 1)
+           and (select true from {schema}.lease_claim_closure_batches x
+                 where x.claim_slot = a.slot and x.batch_id = a.claim and x.receipts @> a.receipt limit 1) is null
+           and (select true from {schema}.lease_claim_closures x
+                 where x.claim_slot = a.slot and x.batch_id = a.claim and x.receipt_id = a.receipt limit 1) is null
+      from unnest($1, $2, $3, $4) with ordinality as a (slot, receipt, claim, at, place)
+     order by a.place);
+end
+{quote};
+
 -- Lets an attempt run, of a job that runs in turn with others of its unique key, unless the last one that ran is open or the
 -- newest job of the key replaces this one. The key is locked first, and each later statement has a snapshot of its own: with an older
 -- one, an attempt that began while this one waited for the lock would be taken for one that has ended.

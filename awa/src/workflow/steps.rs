@@ -293,12 +293,18 @@ impl Attempt {
         if self.journal().with(|state| state.stored.is_some()) {
             return Ok(());
         }
-        if self.claimed().payload().coalesces() {
+        let (job, payload) = (self.claimed(), self.claimed().payload());
+        if payload.coalesces() {
             let why =
                 "a job with Until::Started or Until::InTurn cannot use steps, signals or waits";
             return Err(UserError::Unsupported { why }.into());
         }
-        let others = self.record(self.record_of(Entry::new("", PromiseKind::Job))).await?.others;
+        // Tracking has done both, and nothing is stored before a job's first claim.
+        let others = if payload.is_tracked() && job.receipt.run_lease.0 == 1 {
+            Vec::new()
+        } else {
+            self.record(self.record_of(Entry::new("", PromiseKind::Job))).await?.others
+        };
         let by_name = others.into_iter().map(|promise| (promise.name.clone(), promise));
         self.journal().with(|state| _ = state.stored.get_or_insert_with(|| by_name.collect()));
         Ok(())
