@@ -1,4 +1,6 @@
 //! Concurrency limits, rate limits, groups and ordering. See
 //! [`Client::set_limits`](crate::Client::set_limits).
 
-pub use awa_driver::core::flow::{GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason};
+pub use awa_driver::core::flow::{
+    Fairness, GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason,
+};

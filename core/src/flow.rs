@@ -1,16 +1,19 @@
 //! Concurrency limits, rate limits, fairness between groups and ordering by key (docs/internals/limits.md).
 //!
 //! [`Limits`] are what a user asks for. A queue's [`Flow`] and its [`Group`]s and [`Order`]s are what limited claims
-//! derive from them; [`ClaimLimited`](crate::ops::ClaimLimited) is their only writer.
+//! derive from them; they change only under the queue's lock.
 
 mod bucket;
+mod chores;
 pub(crate) mod claim;
+pub(crate) mod moves;
 pub(crate) mod plan;
 mod records;
 mod settings;
 mod status;
 
 pub use bucket::*;
+pub use chores::DUE_AHEAD_US;
 pub use records::*;
 pub use settings::*;
 pub use status::*;

@@ -35,6 +35,7 @@ pub use crate::enqueue::append::*;
 pub use crate::enqueue::declare::*;
 pub use crate::enqueue::promote::*;
 pub use crate::flow::claim::*;
+pub use crate::flow::moves::*;
 pub use crate::keys::enqueue::*;
 pub use crate::keys::start::*;
 pub use crate::operation::replay::*;

@@ -333,6 +333,10 @@ replies! {
     EvidenceCounted { rows: i64 };
     /// Needs, by owner and target.
     NeedsRead(needs: Vec<crate::graph::Need>);
+    /// The jobs that were claimed where they waited.
+    ClaimedInPlace(jobs: Vec<ClaimedJob>);
+    /// For each line, how many jobs it has, up to the number requested.
+    LinesCounted(jobs: Vec<i64>);
 }
 
 /// The result of a poll.

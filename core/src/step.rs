@@ -641,7 +641,7 @@ steps! {
     LockLanes { queue: QueueName } -> LanesFound [waits]: "lock the lanes of queue {queue}";
     /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
     ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow of queue {queue}";
-    /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys.
+    /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys. Superseded by `FindWaiting`.
     FindArrivals { queue: QueueName, window: Window } -> ArrivalsFound [reads]: "find the new jobs of queue {queue} {window}";
     /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open.
     CheckAttempts { queue: QueueName, receipts: Vec<ReceiptId>, from: Option<ReceiptId> } -> AttemptsChecked [reads]:
@@ -680,7 +680,7 @@ steps! {
     ClearFlow { queue: QueueName, removed_at: Option<i64> } -> Executed [waits]: "clear the flow of queue {queue}";
 
     // --- Operators ---
-    /// Append parked jobs to other lanes, by arrival. One that is in its new lane already stays parked, and counts as moved.
+    /// Append parked jobs to other lanes, by arrival, but each head before its successors. One that is in its new lane already stays parked, and counts as moved.
     /// One that is behind a head of the same queue only changes its lane.
     MoveParked { jobs: Vec<(JobId, LaneId)> } -> Moved [waits]: "move {} parked jobs", jobs.len();
     /// Read the limits of all queues.
@@ -759,4 +759,22 @@ steps! {
     /// author and reason, and the later end.
     PauseQueuesFor { by: String, pauses: Vec<(QueueName, Span, String)> } -> Executed [waits]:
         "pause {} queues for {by}", pauses.len();
+
+    // --- Limited claims in place, and moves of ordered jobs ---
+    /// Find the first unclaimed jobs of a limited queue, by position: a page with their keys or, if it has no keys, up to
+    /// `rows` of each priority. If the window names a segment that is no longer the only one, find none.
+    FindWaiting { queue: QueueName, window: Window, rows: i64 } -> ArrivalsFound [reads]:
+        "find the waiting jobs of queue {queue} for {rows} rows, {window}";
+    /// Claim unclaimed jobs where they are, and return them in the given order. This transaction must spend all earlier
+    /// positions of their lanes too. The producers of all positions up to `settled` have finished.
+    ClaimInPlace { jobs: Vec<crate::ReadyRef>, settled: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
+        -> ClaimedInPlace: "claim {} jobs in place", jobs.len();
+    /// Count the parked jobs that `ServeJobs` would find for these requests.
+    CountLines { queue: QueueName, lines: Vec<Take> } -> LinesCounted [reads]: "count {} lines of queue {queue}", lines.len();
+    /// As `PollLanes`, for all lanes of limited queues. A queue's lowest lane also holds jobs if the queue has attempts,
+    /// heads, due or expired groups, or new settings.
+    PollLimited { lanes: Vec<(LaneId, Window)> } -> Polled [reads]: "poll {} lanes of limited queues", lanes.len();
+    /// Find the deferred heads and the successors of these ordering keys: by key, and then in their order.
+    FindOrdered { queue: QueueName, keys: Vec<OrderKey> } -> ParkedFound [reads]:
+        "find the jobs of {} ordering keys of queue {queue}", keys.len();
 }

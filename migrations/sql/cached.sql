@@ -838,5 +838,682 @@ $sql$,
     returns table (first bigint[], last bigint[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadFlow.sql
+  body := pg_catalog.format($sql$return query
+select statement_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end) as position,
+       exists (select from %2$s.pauses p where p.until > statement_timestamp() and p.queue in ('', $1) and p.ctid >= '(0,0)')
+         or (select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
+   from %2$s.schema_home h) is not true as paused,
+       exists (select from %2$s.requests where ctid >= '(0,0)') as asked,
+       q.epoch as settings_epoch, q.version as settings_version, q.is_removed, q.running, q.rate, q.period_us, q.burst, q.group_by, q.group_running, q.group_rate, q.group_period_us,
+       q.group_burst, q.order_by, q.fair_by,
+       f.revision, f.epoch, f.version, f.clock, f.read_at, f.checked_at, f.running as attempts, f.level, f.level_at, f.counter,
+       f.due_from, f.expires_from, f.attempts_from, f.rekey_after, f.review_from, f.sweep_group, f.sweep_order,
+       f.heads
+  from (select) as one
+  left join %2$s.queue_limits q on q.queue = $1
+  left join (select f.* from %2$s.flow_queues f where f.queue = $1 order by f.revision desc limit 1) as f on true;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_flow(text)
+    returns table (now timestamptz, "position" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
+      is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
+      group_period_us bigint, group_burst int, order_by text, fair_by text, revision bigint, epoch bigint, version bigint,
+      clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
+      due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
+      sweep_order text, heads bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- FindWaiting.sql
+  select 'case coalesce($12, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+with ready_first as materialized (
+  select from %2$s.ready_entries%7$s r
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
+   limit 1
+),
+keys as materialized (
+  select q.epoch, q.group_by, q.order_by, coalesce(q.group_by, q.order_by) is not null as are_set,
+         case when coalesce(q.group_by, q.order_by) is null then least($8::bigint, q.running, q.burst) else $6::bigint end as jobs
+    from %2$s.queue_limits q
+   where q.queue = $1 and not q.is_removed
+),
+lanes as materialized (
+  select l.lane_id, case when (select k.are_set from keys k) then 0 else l.priority end as line
+    from %2$s.queue_lanes l
+   where l.queue = $1
+),
+bounds as materialized (
+  select pg_current_snapshot() as seen, case when w.seen is null then 0
+     else least(w.frontier, coalesce(w.positions[width_bucket(
+            least(pg_snapshot_xmax(w.seen)::text::bigint,
+                  (select min(o.id::text::bigint) from pg_snapshot_xip(w.seen) as o (id)
+                    where pg_visible_in_snapshot(o.id, pg_current_snapshot()))), w.xids)], 0)) end as low,
+         coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass), 0) as open_segment,
+         coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass), 0) as strays
+    from (select $2::text::pg_snapshot as seen, $3::bigint as frontier, $4::bigint[] as positions, $5::bigint[] as xids) as w
+   where not exists (select from ready_first)
+),
+spent as materialized (
+  select null::int as ready_slot, l.lane_id,
+         case when l.has_older then (with near as materialized (
+   select e.last_seq, e.spent_to, e.ranges
+     from %2$s.ready_claim_attempt_batches%7$s e
+    where e.lane_id = l.lane_id and e.last_seq > l.low
+ ), spent_floor as materialized (
+   select greatest(l.low, (select max(n.spent_to) from near n)) as position
+ )
+ select coalesce(range_agg(e.range), '{}') + int8multirange(int8range(1, (select position from spent_floor) + 1))
+   from (select unnest(n.ranges) as range
+           from near n
+          where n.last_seq > (select position from spent_floor)) as e)
+              else coalesce(l.positions, '{}') + int8multirange(int8range(1, l.low + 1)) end as positions
+    from (select n.lane_id, greatest(b.low, e.spent_to) as low, e.positions,
+                 e.nth = 8 and e.last_seq > greatest(b.low, e.spent_to) as has_older
+            from lanes n
+           cross join bounds b
+           cross join lateral (
+             select max(e.spent_to) as spent_to, max(e.nth) as nth, min(e.last_seq) as last_seq, range_agg(e.range) as positions
+               from (select e.spent_to, e.last_seq, row_number() over () as nth, unnest(e.ranges) as range
+                       from (select e.* from %2$s.ready_claim_attempt_batches%7$s e
+                              where e.lane_id = n.lane_id and e.last_seq > b.low
+                              order by e.last_seq desc
+                              limit 8) as e) as e) as e
+           where exists (select from keys) and ($9::int is null or (b.open_segment, b.strays) = ($10::bigint * 1024 + $9, $11::bigint))
+          offset 0) as l
+),
+stretches as (
+  select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
+    from spent s
+   cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
+                             - (select coalesce(range_agg(r), '{}')
+                                  from unnest(s.positions) as r
+                                 where upper(r) - lower(r) > 32)) as g
+),
+found as materialized (
+  select r.*, r.nth <= (select k.jobs from keys k) and (r.bytes_so_far <= $7::bigint or r.nth = 1) as is_taken
+    from (select distinct n.line from lanes n) as x
+   cross join lateral (
+     select r.*, row_number() over w as nth, sum((pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+ + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0))) over w as bytes_so_far, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+ + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
+       from (select r.*
+               from stretches s
+              cross join lateral (
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload
+                  from %2$s.ready_entries%7$s r
+                 where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
+                   and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
+                 order by r.lane_seq
+                 limit (select k.jobs + 1 from keys k)) as r
+              where (select n.line from lanes n where n.lane_id = s.lane_id) = x.line
+              order by r.lane_seq
+              limit (select k.jobs + 1 from keys k)) as r
+     window w as (order by r.lane_seq rows unbounded preceding)) as r
+),
+taken as materialized (
+  select r.*, case when r.bytes > 1000 or r.attempt = 32767 or r.run_lease = 9223372036854775807
+                   then %2$s.claim_error(r.attempt, r.run_lease, r.args, r.payload) is not null end as is_unreadable
+    from found r
+   where r.is_taken
+)
+select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
+       (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
+       (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
+       null::text as group_name, null::text as order_name
+  from bounds b
+ union all
+select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name
+  from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
+ cross join keys k
+ cross join lateral (select coalesce(case when octet_length(v.of_group) > 200
+                              then 'sha256:' || encode(sha256(convert_to(v.of_group, 'UTF8')), 'hex') else v.of_group end, '')
+                  as group_name,
+                case when octet_length(v.of_order) > 200
+                     then 'sha256:' || encode(sha256(convert_to(v.of_order, 'UTF8')), 'hex') else v.of_order end as order_name
+           from (select case when strpos(k.group_by, chr(31)) = 0 then r.args ->> k.group_by
+                             else r.args #>> string_to_array(k.group_by, chr(31)) end as of_group,
+                        case when strpos(k.order_by, chr(31)) = 0 then r.args ->> k.order_by
+                             else r.args #>> string_to_array(k.order_by, chr(31)) end as of_order
+                 offset 0) as v) as f
+ order by lane_seq;
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(-1, 15) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)
+    returns table (seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckAttempts.sql
+  body := pg_catalog.format($sql$return query
+with asked as materialized (
+  select a.*
+    from unnest((select $2::bigint[])) as n (receipt_id)
+   cross join lateral (select a.* from %2$s.flow_attempts a where a.queue = $1 and a.receipt_id = n.receipt_id offset 0) as a
+   union all
+  select a.* from %2$s.flow_attempts a where a.queue = $1 and a.receipt_id >= $3::bigint
+),
+batches as materialized (select distinct c.receipt_id - c.receipt_id %% 4096 as batch_id from asked c),
+claims as materialized (
+  select b.claim_slot, b.batch_id, int8range(b.batch_id, b.batch_id + b.n) as receipts
+    from batches a
+   cross join lateral (select b.claim_slot, b.batch_id, b.n from %2$s.lease_claim_batches b
+                        where b.batch_id = a.batch_id offset 0) as b
+),
+carried as materialized (
+  select int8range(c.receipt_id, c.receipt_id, '[]') as receipts
+    from (select a.batch_id from batches a except select c.batch_id from claims c) as a
+   cross join lateral %2$s.carried_receipts(a.batch_id, a.batch_id + 4095) as c
+),
+closed as materialized (
+  select unnest(x.receipts) as receipts
+    from claims c
+   cross join lateral (select x.receipts from %2$s.lease_claim_closure_batches x
+                        where x.claim_slot = c.claim_slot and x.batch_id = c.batch_id offset 0) as x
+   union all
+  select int8range(x.receipt_id, x.receipt_id, '[]')
+    from claims c
+   cross join lateral (select x.receipt_id from %2$s.lease_claim_closures x
+                        where x.claim_slot = c.claim_slot and x.batch_id = c.batch_id offset 0) as x
+)
+select a.receipt_id, a.job_id, a.group_name, a.order_name,
+       (select coalesce((select range_agg(c.receipts) from (select receipts from claims union all table carried) as c), '{}')
+               - coalesce((select range_agg(x.receipts) from closed x), '{}')) @> a.receipt_id as is_open
+  from asked a
+ order by a.receipt_id;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_attempts(text, bigint[], bigint)
+    returns table (receipt_id bigint, job_id bigint, group_name text, order_name text, is_open boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadGroups.sql
+  body := pg_catalog.format($sql$return query
+with names as materialized (
+  select n.group_name, bool_or(n.is_listed) as is_listed
+    from ((select g.group_name, true as is_listed
+             from %2$s.flow_groups g
+            where g.queue = $1 and g.due between $3::bigint and $5::bigint
+            order by g.due, g.turn
+            limit (select $4::bigint))
+           union all
+          select unnest((select $2::text[])), false) as n
+   group by n.group_name
+)
+select statement_timestamp() as now, n.group_name, n.is_listed, g.running as attempts, g.level, g.level_at, g.due, g.turn,
+       g.expires, g.servings, g.lines, o.running, o.rate, o.period_us, o.burst, p.until as paused_until
+  from (select) as one
+  left join names n on true
+  left join lateral (select g.* from %2$s.flow_groups g
+                      where g.queue = $1 and g.group_name = n.group_name order by g.revision desc limit 1) as g on true
+  left join lateral (select o.* from %2$s.group_limits o
+                      where (select exists (select from %2$s.group_limits a where a.queue = $1))
+                        and o.queue = $1 and o.group_name = n.group_name offset 0) as o on true
+  left join lateral (select p.until from %2$s.group_pauses p
+                      where (select exists (select from %2$s.group_pauses a where a.queue = $1 and a.until > statement_timestamp()))
+                        and p.queue = $1 and p.group_name = n.group_name and p.until > statement_timestamp()
+                      order by p.until desc limit 1) as p on true
+ order by n.group_name;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_groups(text, text[], bigint, bigint, bigint)
+    returns table (now timestamptz, group_name text, is_listed boolean, attempts bigint, level bigint, level_at bigint, due bigint,
+      turn bigint, expires bigint, servings bigint, lines bigint[], running int, rate int, period_us bigint, burst int,
+      paused_until timestamptz)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadOrders.sql
+  body := pg_catalog.format($sql$return query
+with lanes as materialized (select array(select l.lane_id from %2$s.queue_lanes l where l.queue = $1) as ids),
+found as materialized (
+  select o.*,
+         case when not k.searches then false
+              when (select d.lane_id from %2$s.deferred_jobs d
+                     where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
+              then false
+              else not exists (
+                select from (select r.ready_slot, r.lane_id, r.lane_seq from %2$s.ready_entries r
+                              where r.moved_job_id = o.head offset 0) as r
+                 where r.lane_id = any ((select ids from lanes)::bigint[])
+                   and not exists (select from %2$s.ready_claim_attempt_batches e
+                                    where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
+                                      and e.ranges @> r.lane_seq
+                                   offset 0))
+         end as head_has_left
+    from unnest((select $2::text[]), $3::text[], $4::boolean[]) as k (group_name, order_name, searches)
+   cross join lateral (select o.* from %2$s.flow_orders o
+                        where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
+                        order by o.revision desc limit 1) as o
+)
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number
+  from found o
+  left join lateral (select d.job_id, d.lane_id, d.flow_number
+                       from %2$s.deferred_jobs d
+                      where o.head_has_left and d.flow_queue = $1 and d.flow_group = o.group_name and d.flow_order = o.order_name
+                        and d.flow_priority is null and d.flow_number > o.after_number
+                      order by d.flow_number limit 1) as s on true
+ order by o.group_name, o.order_name;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_orders(text, text[], text[], boolean[])
+    returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean,
+      job_id bigint, lane_id bigint, flow_number bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ClaimInPlace.sql
+  select 'case coalesce($8, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+with taken as materialized (
+  select r.*, a.nth, row_number() over (partition by r.ready_slot, r.ready_generation, r.lane_id order by r.lane_seq) as place
+    from unnest((select $1::int[]), $2::bigint[], $3::bigint[]) with ordinality as a (slot, lane_id, lane_seq, nth)
+   cross join lateral (select r.* from %2$s.ready_entries%7$s r
+                        where r.ready_slot = a.slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r
+),
+parts as materialized (
+  select p.*, (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+    from (select ready_slot, ready_generation, lane_id, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
+             case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
+             case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
+                  else array_agg(run_lease + 1) end as run_leases,
+             case when min(attempt) = max(attempt) then array[(min(attempt) + 1)::smallint]
+                  else array_agg((attempt + 1)::smallint) end as attempts, range_agg(int8range(lane_seq, lane_seq, '[]')) as ranges
+            from (select ready_slot, ready_generation, lane_id, lane_seq, job_id, run_lease, attempt
+                    from taken
+                   order by ready_slot, ready_generation, lane_id, lane_seq) as f
+           group by ready_slot, ready_generation, lane_id
+           order by ready_slot, ready_generation, lane_id) as p
+),
+evidence as (
+  insert into %2$s.ready_claim_attempt_batches%7$s
+         (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
+  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $5::timestamptz,
+         least(p.last_seq, $4::bigint), p.ranges
+    from parts p
+),
+receipts as (
+  insert into %2$s.lease_claim_batches
+         (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
+          attempts, worker_id, protocol)
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $5, $6::timestamptz, p.n, p.lane_seqs, p.job_ids,
+         p.run_leases, p.attempts, $7::bigint, 1
+    from parts p
+)
+select (select min(claim_slot) from parts) as claim_slot,
+       (select p.batch_id from parts p
+         where (p.ready_slot, p.ready_generation, p.lane_id) = (f.ready_slot, f.ready_generation, f.lane_id)) as batch_id,
+       f.place, f.job_id, f.run_lease + 1 as run_lease, (f.attempt + 1)::smallint as attempt, f.max_attempts, f.run_at, f.created_at,
+       case when f.payload is not null
+              then 2 * (f.payload ? 'tags')::int
+                   + 4 * (f.payload ? 'errors')::int
+                   + case when not f.payload ? 'metadata' then 0
+                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
+                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
+                          then 0
+                          else 8 end
+         end as traits, f.kind, f.args::text as args, f.payload::text as payload
+  from (select f.* from taken f order by f.nth offset 0) as f;
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(-1, 15) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_claim_in_place(int[], bigint[], bigint[], bigint, timestamptz, timestamptz, bigint, int)
+    returns table (claim_slot int, batch_id bigint, place bigint, job_id bigint, run_lease bigint, attempt smallint,
+      max_attempts smallint, run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ParkJobs.sql
+  body := pg_catalog.format($sql$return query
+with taken as materialized (
+  select r.*, a.group_name, a.order_name, a.priority, a.number
+    from unnest((select $3::int[]), $4::bigint[], $5::bigint[], $6::text[], $7::text[], $8::smallint[], $9::bigint[])
+         as a (slot, lane_id, lane_seq, group_name, order_name, priority, number)
+   cross join lateral (select r.* from %2$s.ready_entries r
+                        where r.ready_slot = a.slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r
+),
+tombstoned as (
+  insert into %2$s.ready_tombstones (ready_slot, ready_generation, lane_id, lane_seq, job_id, tombstoned_at)
+  select t.ready_slot, t.ready_generation, t.lane_id, t.lane_seq, t.job_id, statement_timestamp() from taken t
+),
+covered as (
+  insert into %2$s.ready_claim_attempt_batches
+         (ready_slot, n, ready_generation, lane_id, first_seq, last_seq, spent_at, spent_to, ranges)
+  select t.ready_slot, 0, t.ready_generation, t.lane_id, min(t.lane_seq), max(t.lane_seq), statement_timestamp(), $2::bigint,
+         range_agg(int8range(t.lane_seq, t.lane_seq, '[]'))
+    from taken t
+   group by t.ready_slot, t.ready_generation, t.lane_id
+),
+parked as (
+  insert into %2$s.deferred_jobs
+         (job_id, lane_id, run_at, created_at, run_lease, attempt, max_attempts, kind, args, payload, unique_key, unique_states,
+          due_at, flow_number, flow_priority, flow_queue, flow_group, flow_order)
+  select case when (select true from %2$s.deferred_jobs d where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
+                or lag(t.job_id) over (order by t.job_id) = t.job_id then nextval(%3$L::pg_catalog.regclass) else t.job_id end,
+         t.lane_id, '10000-01-01 00:00:00+00'::timestamptz, t.created_at, t.run_lease, t.attempt, t.max_attempts, t.kind, t.args, t.payload,
+         t.unique_key, t.unique_states, t.run_at, t.number, t.priority, $1::text, t.group_name, t.order_name
+    from taken t
+)
+select count(*) as jobs from taken;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_park(text, bigint, int[], bigint[], bigint[], text[], text[], smallint[], bigint[])
+    returns table (jobs bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReparkJobs.sql
+  body := pg_catalog.format($sql$return query
+with taken as (
+  delete from %2$s.deferred_jobs j
+   where j.ctid = any (array(select d.ctid
+                               from unnest((select $1::bigint[])) with ordinality as a (job_id, place)
+                              cross join lateral (select d.ctid, d.flow_queue, d.lane_id from %2$s.deferred_jobs d
+                                                   where d.job_id between a.job_id and a.job_id
+                                                   order by d.job_id limit 1) as d
+                              where d.flow_queue is not null and d.lane_id is distinct from ($2::bigint[])[a.place]))
+  returning j.*
+),
+placed as materialized (
+  select j.*, a.group_name, a.order_name, a.priority, a.number
+    from taken j
+    full join unnest((select $1::bigint[]), $3::text[], $4::text[], $5::smallint[], $6::bigint[])
+         as a (job_id, group_name, order_name, priority, number) on a.job_id = j.job_id
+),
+parked as (
+  insert into %2$s.deferred_jobs
+         (job_id, lane_id, run_at, created_at, run_lease, attempt, max_attempts, kind, args, payload, unique_key, unique_states,
+          due_at, flow_number, flow_priority, flow_queue, flow_group, flow_order)
+  select j.job_id, j.lane_id, j.run_at, j.created_at, j.run_lease, j.attempt, j.max_attempts, j.kind, j.args, j.payload,
+         j.unique_key, j.unique_states, j.due_at, j.number, j.priority, j.flow_queue, j.group_name, j.order_name
+    from placed j
+   where j.job_id is not null
+)
+select count(*) as jobs from taken;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_repark(bigint[], bigint[], text[], text[], smallint[], bigint[])
+    returns table (jobs bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ServeJobs.sql
+  body := pg_catalog.format($sql$return query
+with found as materialized (
+  select a.line, r.*, row_number() over (partition by a.line order by r.flow_number) as nth
+    from unnest((select $2::text[]), $3::smallint[], $4::bigint[], $5::bigint[]) with ordinality
+         as a (group_name, priority, after_number, jobs, line)
+   cross join lateral (
+     select r.ctid as place, r.flow_number, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+ + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
+       from %2$s.deferred_jobs r
+      where r.flow_queue = $1 and r.flow_group = a.group_name and r.flow_priority = a.priority and r.flow_number > a.after_number
+      order by r.flow_number
+      limit a.jobs) as r
+),
+taken as (
+  delete from %2$s.deferred_jobs j
+   where j.ctid = any (array(select f.place
+                               from (select f.place, f.bytes,
+                                            sum(f.bytes) over (order by f.nth, f.line rows unbounded preceding) as bytes_so_far
+                                       from found f) as f
+                              where f.bytes_so_far <= $6::bigint or f.bytes_so_far = f.bytes))
+  returning j.*
+),
+served as materialized (
+  select j.*, case when pg_current_xact_id() is not null then nextval(%3$L::pg_catalog.regclass) end as lane_seq
+    from (select j.*, row_number() over (partition by j.lane_id order by j.flow_number) as place
+            from taken j
+           order by j.lane_id, j.flow_number
+          offset 0) as j
+),
+parts as materialized (
+  select p.*, s.current_slot as ready_slot, s.generation as ready_generation,
+         (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+    from (select lane_id, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
+             case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
+             case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
+                  else array_agg(run_lease + 1) end as run_leases,
+             case when min(attempt) = max(attempt) then array[(min(attempt) + 1)::smallint]
+                  else array_agg((attempt + 1)::smallint) end as attempts, range_agg(int8range(lane_seq, lane_seq, '[]')) as ranges
+            from (select lane_id, lane_seq, job_id, run_lease, attempt from served order by lane_id, lane_seq) as f
+           group by lane_id
+           order by lane_id) as p
+    left join %2$s.queue_ring_state s on s.ctid >= '(0,0)'
+),
+appended as (
+  insert into %2$s.ready_entries
+         (ready_slot, ready_generation, lane_id, lane_seq, moved_job_id, run_lease, attempt, max_attempts, run_at, created_at, kind,
+          args, payload, unique_key, unique_states)
+  select (select min(ready_slot) from parts), (select min(ready_generation) from parts), j.lane_id, j.lane_seq, j.job_id,
+         j.run_lease, j.attempt, j.max_attempts, j.due_at, j.created_at, j.kind, j.args, j.payload, j.unique_key, j.unique_states
+    from served j
+),
+evidence as (
+  insert into %2$s.ready_claim_attempt_batches
+         (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
+  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $8::timestamptz, $7::bigint, p.ranges
+    from parts p
+),
+receipts as (
+  insert into %2$s.lease_claim_batches
+         (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
+          attempts, worker_id, protocol)
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $8, $9::timestamptz, p.n, p.lane_seqs, p.job_ids,
+         p.run_leases, p.attempts, $10::bigint, 1
+    from parts p
+)
+select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,
+       null::text as order_name, null::int as claim_slot, null::bigint as batch_id, null::bigint as place, null::bigint as job_id,
+       null::bigint as run_lease, null::smallint as attempt, null::smallint as max_attempts, null::timestamptz as run_at,
+       null::timestamptz as created_at, null::int as traits, null::text as kind, null::text as args, null::text as payload
+ union all
+select null, f.flow_group, f.flow_priority, f.flow_number, f.flow_order, (select min(claim_slot) from parts),
+       (select p.batch_id from parts p where p.lane_id = f.lane_id), f.place, f.job_id, f.run_lease + 1, (f.attempt + 1)::smallint,
+       f.max_attempts, f.due_at, f.created_at, case when f.payload is not null
+              then 2 * (f.payload ? 'tags')::int
+                   + 4 * (f.payload ? 'errors')::int
+                   + case when not f.payload ? 'metadata' then 0
+                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
+                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
+                          then 0
+                          else 8 end
+         end, f.kind, f.args::text, f.payload::text
+  from served f;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint)
+    returns table (found bigint[], group_name text, priority smallint, number bigint, order_name text, claim_slot int, batch_id bigint,
+      place bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint, run_at timestamptz,
+      created_at timestamptz, traits int, kind text, args text, payload text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- StoreFlow.sql
+  body := pg_catalog.format($sql$return query
+with old_flow as (
+  delete from %2$s.flow_queues f
+   where f.ctid = (select o.ctid from %2$s.flow_queues o where o.queue = $1 order by o.revision desc limit 1)
+),
+groups as materialized (
+  select n.*, o.revision
+    from unnest((select $19::text[] || $18::text[]), $20::bigint[], $21::bigint[], $22::bigint[], $23::bigint[], $24::bigint[],
+                $25::bigint[], $40::bigint[])
+         with ordinality as n (group_name, running, level, level_at, due, turn, servings, expires, place)
+    left join lateral (select o.revision from %2$s.flow_groups o
+                        where o.queue = $1 and o.group_name = n.group_name order by o.revision desc limit 1) as o on true
+),
+old_groups as (
+  delete from %2$s.flow_groups g
+   where g.ctid = any (array(
+           select (select o.ctid from %2$s.flow_groups o
+                    where o.queue = $1 and o.group_name = n.group_name and o.revision between n.revision - 4 and n.revision
+                    order by o.revision limit 1)
+             from groups n))
+),
+new_groups as (
+  insert into %2$s.flow_groups (revision, running, level, level_at, due, turn, servings, lines, queue, group_name, expires)
+  select coalesce(n.revision + 1, $2::bigint), n.running, n.level, n.level_at, n.due, n.turn, n.servings,
+         ($26::bigint[])[n.place * 8 - 7:n.place * 8], $1::text, n.group_name, n.expires
+    from groups n
+   where n.running is not null
+),
+orders as materialized (
+  select n.*, o.revision
+    from unnest((select $29::text[] || $27::text[]), $30::text[] || $28::text[], $31::bigint[], $32::bigint[], $33::bigint[])
+         as n (group_name, order_name, head, running, after_number)
+    left join lateral (select o.revision from %2$s.flow_orders o
+                        where o.queue = $1 and o.group_name = n.group_name and o.order_name = n.order_name
+                        order by o.revision desc limit 1) as o on true
+),
+old_orders as (
+  delete from %2$s.flow_orders k
+   where k.ctid = any (array(
+           select (select o.ctid from %2$s.flow_orders o
+                    where o.queue = $1 and o.group_name = n.group_name and o.order_name = n.order_name
+                      and o.revision between n.revision - 4 and n.revision
+                    order by o.revision limit 1)
+             from orders n))
+),
+new_orders as (
+  insert into %2$s.flow_orders (revision, head, running, after_number, queue, group_name, order_name)
+  select coalesce(n.revision + 1, $2), n.head, n.running, n.after_number, $1, n.group_name, n.order_name
+    from orders n
+   where n.head is not null
+),
+old_attempts as (
+  delete from %2$s.flow_attempts a
+   where a.ctid = any (array(
+           select (select o.ctid from %2$s.flow_attempts o where o.queue = $1 and o.receipt_id = n.receipt_id)
+             from unnest((select $34::bigint[])) as n (receipt_id)))
+),
+new_attempts as (
+  insert into %2$s.flow_attempts (receipt_id, job_id, queue, group_name, order_name)
+  select n.receipt_id, n.job_id, $1, n.group_name, n.order_name
+    from unnest($35::bigint[], $36::bigint[], $37::text[], $38::text[]) as n (receipt_id, job_id, group_name, order_name)
+)
+insert into %2$s.flow_queues
+       (revision, epoch, version, clock, read_at, checked_at, running, level, level_at, counter, due_from, attempts_from,
+        rekey_after, review_from, sweep_group, sweep_order, queue, expires_from, heads)
+values ($2, $3::bigint, $4::bigint, $5::bigint, $6::timestamptz, $7::bigint, $8::bigint, $9::bigint, $10::bigint, $11::bigint,
+        $12::bigint, $13::bigint, $14::bigint, $15::text, $16::text, $17::text, $1, $39::bigint, $41::bigint)
+returning revision;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_store_flow(text, bigint, bigint, bigint, bigint, timestamptz, bigint, bigint, bigint, bigint, bigint, bigint, bigint, bigint, text, text, text, text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], bigint, bigint[], bigint)
+    returns table (revision bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- PollLimited.sql
+  body := pg_catalog.format($sql$return query
+with ready_first as materialized (
+  select from %2$s.ready_entries%7$s r
+   where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
+   limit 1
+),
+polled as materialized (
+  select l.queue, array_agg(a.lane_id) as lanes, min(a.lane_id) as lane_id,
+         exists (select from %2$s.pauses p
+                  where p.until > statement_timestamp() and p.queue in ('', l.queue) and p.ctid >= '(0,0)') as is_paused
+    from unnest((select $1::bigint[])) as a (lane_id)
+   cross join lateral (select l.queue from %2$s.queue_lanes l where l.lane_id = a.lane_id offset 0) as l
+   group by l.queue
+),
+paused as materialized (select array(select unnest(n.lanes) from polled n where n.is_paused order by 1) as lanes),
+lanes as materialized (
+  select w.lane_id, case when w.seen is null then 0
+     else least(w.frontier, coalesce(w.positions[width_bucket(
+            least(pg_snapshot_xmax(w.seen)::text::bigint,
+                  (select min(o.id::text::bigint) from pg_snapshot_xip(w.seen) as o (id)
+                    where pg_visible_in_snapshot(o.id, pg_current_snapshot()))), w.xids)], 0)) end as low
+    from (select a.lane_id, a.seen::pg_snapshot as seen, a.frontier,
+                 ($6::bigint[])[a.first:a.last] as positions, ($7::bigint[])[a.first:a.last] as xids
+            from unnest((select $1::bigint[]), $2::text[], $3::bigint[], $4::int[], $5::int[])
+                 as a (lane_id, seen, frontier, first, last)
+           where not exists (select from ready_first)
+             and a.lane_id <> all ((select p.lanes from paused p)::bigint[])
+             and (a.frontier is not null or a.seen is distinct from pg_current_snapshot()::text)
+          offset 0) as w
+),
+spent as materialized (
+  select null::int as ready_slot, l.lane_id, (with near as materialized (
+   select e.last_seq, e.spent_to, e.ranges
+     from %2$s.ready_claim_attempt_batches%7$s e
+    where e.lane_id = l.lane_id and e.last_seq > l.low
+ ), spent_floor as materialized (
+   select greatest(l.low, (select max(n.spent_to) from near n)) as position
+ )
+ select coalesce(range_agg(e.range), '{}') + int8multirange(int8range(1, (select position from spent_floor) + 1))
+   from (select unnest(n.ranges) as range
+           from near n
+          where n.last_seq > (select position from spent_floor)) as e) as positions
+    from (select k.lane_id, case when k.low > 0 then k.low
+     else (select coalesce(max(e.spent_to), 0)
+             from (select e.spent_to
+                     from %2$s.ready_claim_attempt_batches%7$s e
+                    where e.lane_id = k.lane_id
+                    order by e.last_seq desc
+                    limit 8) as e) end as low from lanes k offset 0) as l
+),
+stretches as (
+  select s.ready_slot, s.lane_id, lower(g) as lo, upper(g) as hi
+    from spent s
+   cross join lateral unnest(int8multirange(int8range(1, 9223372036854775807))
+                             - (select coalesce(range_agg(r), '{}')
+                                  from unnest(s.positions) as r
+                                 where upper(r) - lower(r) > 32)) as g
+)
+select pg_current_snapshot()::text as seen,
+       array(select distinct s.lane_id
+               from stretches s
+               join spent p on p.lane_id = s.lane_id
+              cross join lateral (
+                select from %2$s.ready_entries r
+                 where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
+                   and not p.positions @> r.lane_seq
+                 order by r.lane_seq
+                 limit 1) as found
+              union
+             select n.lane_id
+               from polled n
+              where not n.is_paused
+                and not exists (
+                  select from %2$s.queue_limits q
+                   cross join lateral (
+                     select f.*, f.clock + (extract(epoch from statement_timestamp() - f.read_at) * 1000000)::bigint as now
+                       from %2$s.flow_queues f where f.queue = q.queue order by f.revision desc limit 1) as f
+                   where q.queue = n.queue collate "C" and not q.is_removed and (f.epoch, f.version) = (q.epoch, q.version)
+                     and f.rekey_after is null and f.review_from is null and f.running = 0 and f.heads = 0 and f.now >= f.clock
+                     and (select true from %2$s.flow_groups g
+                           where g.queue = q.queue and g.due between f.due_from and f.now + $8::bigint order by g.due limit 1) is null
+                     and (select true from %2$s.flow_groups g
+                           where g.queue = q.queue and g.expires between f.expires_from and f.now order by g.expires limit 1) is null
+                  offset 0)
+              order by 1) as holding,
+       (select p.lanes from paused p) as paused;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.cached_poll_limited(bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bigint)
+    returns table (seen text, holding bigint[], paused bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 end
 {quote};

@@ -56,6 +56,42 @@ begin
 end
 {quote};
 
+-- The stored form of a nested argument. No top-level name can contain its separator.
+create or replace function {schema}.arg_path(variadic names text[]) returns text
+language sql immutable strict
+set search_path = pg_catalog, pg_temp
+as {quote}
+  select array_to_string($1, chr(31), '')
+{quote};
+comment on function {schema}.arg_path(text[]) is
+  'Names a nested argument for set_limits, as in order_by => arg_path(''account'', ''id'').';
+
+-- Older workers would find no value for a nested argument, and ignore the queue's order and groups. Only their claims leave
+-- `heads` NULL in such a queue.
+create or replace function {schema}.reject_older_flow() returns trigger
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if exists (select from {schema}.queue_limits q
+              where q.queue = new.queue and q.epoch = new.epoch and strpos(concat(q.group_by, q.order_by), chr(31)) > 0) then
+    raise exception 'queue "%" is grouped or ordered by a nested argument, which needs a newer release: upgrade this worker', new.queue
+      using errcode = '55000';
+  end if;
+  return null;
+end
+{quote};
+do {quote}
+begin
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.flow_queues', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'reject_older_flow') then
+    create trigger reject_older_flow after insert on {schema}.flow_queues for each row
+      when (new.heads is null) execute function {schema}.reject_older_flow();
+  end if;
+end
+{quote};
+
 -- Whether the queue has ordered jobs under other keys than these.
 create or replace function {schema}.has_other_order(queue text, group_by text, order_by text) returns boolean
 language sql stable
@@ -91,10 +127,15 @@ begin
   select * into of_queue from {schema}.checked_limit('', running, rate, per, burst);
   select * into of_group from {schema}.checked_limit('group_', group_running, group_rate, group_per, group_burst);
   wrong := case
-    when octet_length(group_by) not between 1 and {NAME_BYTES_MAX} or group_by ~ '[[:cntrl:]]' then
+    when octet_length(group_by) not between 1 and {NAME_BYTES_MAX} or translate(group_by, chr(31), '.') ~ '[[:cntrl:]]'
+         or '' = any (string_to_array(group_by, chr(31))) then
       'group_by must be the name of an argument: 1 to {NAME_BYTES_MAX} bytes, without control characters'
-    when octet_length(order_by) not between 1 and {NAME_BYTES_MAX} or order_by ~ '[[:cntrl:]]' then
+    when octet_length(order_by) not between 1 and {NAME_BYTES_MAX} or translate(order_by, chr(31), '.') ~ '[[:cntrl:]]'
+         or '' = any (string_to_array(order_by, chr(31))) then
       'order_by must be the name of an argument: 1 to {NAME_BYTES_MAX} bytes, without control characters'
+    when exists (select from unnest(array[group_by, order_by]) as a (arg), unnest(string_to_array(a.arg, chr(31))) as n (name)
+                  where n.name <> a.arg and n.name ~ '^ *[-+]?[0-9]+$') then
+      'the path of a nested argument names members of objects, and cannot contain a number'
     when group_by is null and num_nonnulls(group_running, group_rate) > 0 then
       'a limit for each group needs an argument to group by'
     when num_nonnulls(running, rate, group_by, order_by) = 0 then
@@ -105,6 +146,18 @@ begin
   end;
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
+  end if;
+  if strpos(concat(group_by, order_by), chr(31)) > 0 then
+    select string_agg(format('process %s on %s', w.process_id, left(w.host, 255)), ', ' order by w.host collate "C", w.process_id)
+      into wrong
+      from {schema}.workers w
+     where queue = any (w.queues) and coalesce(w.schema_version, 0) < 57
+       and w.beat_at > clock_timestamp() - interval '{SILENT_AFTER_US} microseconds';
+    if wrong is not null then
+      -- As in activate().
+      raise exception 'programs of an older release are running: %', wrong
+        using errcode = 'AWA10', hint = 'Upgrade or stop them before using a nested argument.';
+    end if;
   end if;
   perform {schema}.activate();
   -- Overrides and pauses name values of the old argument.
@@ -121,12 +174,34 @@ begin
          version = q.version + 1, is_removed = false, running = excluded.running, rate = excluded.rate,
          period_us = excluded.period_us, burst = excluded.burst, group_by = excluded.group_by,
          group_running = excluded.group_running, group_rate = excluded.group_rate, group_period_us = excluded.group_period_us,
-         group_burst = excluded.group_burst, order_by = excluded.order_by;
+         group_burst = excluded.group_burst, order_by = excluded.order_by,
+         fair_by = case when excluded.group_by is not null then q.fair_by end;
   perform set_config('enable_seqscan', seqscan, true);
 end
 {quote};
 comment on function {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text) is
   'Replaces a queue''s concurrency and rate limits, groups and ordering. A rate is a number of jobs per `per`, by default a second.';
+
+create or replace function {schema}.set_fairness(queue text, fair_by text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  seqscan constant text := current_setting('enable_seqscan');
+begin
+  if fair_by is null or fair_by not in ('turn', 'running') then
+    raise exception 'fair_by is %; it must be turn or running', quote_nullable(fair_by) using errcode = '22023';
+  end if;
+  perform set_config('enable_seqscan', 'off', true);
+  -- The row lock orders this call with other changes.
+  update {schema}.queue_limits q set fair_by = nullif(fair_by, 'turn') where q.queue = queue;
+  perform {schema}.check_limited(queue, fair_by <> 'turn', '');
+  perform set_config('enable_seqscan', seqscan, true);
+end
+{quote};
+comment on function {schema}.set_fairness(text, text) is
+  'Chooses which group of a queue gets free capacity first: by turn, or the one with the fewest jobs running.';
 
 create or replace function {schema}.remove_limits(queue text) returns boolean
 language plpgsql volatile
@@ -142,7 +217,7 @@ begin
   update {schema}.queue_limits q
      set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
          burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
-         order_by = null
+         order_by = null, fair_by = null
    where q.queue = queue and not q.is_removed;
   existed := found;
   if existed then

@@ -190,13 +190,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v056.sql"),
     },
+    Migration {
+        version: 57,
+        name: "fairness by running jobs, and nested arguments",
+        oldest: 35,
+        template: include_str!("../sql/v057.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 16;
+pub const FUNCTIONS: u32 = 17;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;

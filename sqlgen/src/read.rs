@@ -216,7 +216,11 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::Deactivated => Reply::Deactivated(installation::deactivated(only(rows)?)?),
         Kind::LimitsChanged => limits::changed(step, only(rows)?)?,
         Kind::FlowRead => limits::flow_read(only(rows)?)?,
-        Kind::ArrivalsFound => limits::arrivals(rows)?,
+        Kind::ArrivalsFound => limits::arrivals(step, rows)?,
+        Kind::ClaimedInPlace => {
+            Reply::ClaimedInPlace(each(rows, |row| limits::claimed_job(row, 0))?)
+        }
+        Kind::LinesCounted => Reply::LinesCounted(each(rows, |row| row.get("jobs"))?),
         Kind::AttemptsChecked => Reply::AttemptsChecked(each(rows, limits::attempt)?),
         Kind::ParkedFound => Reply::ParkedFound(each(rows, limits::parked)?),
         Kind::GroupsListed => Reply::GroupsListed(each(rows, |row| row.get("group_name"))?),

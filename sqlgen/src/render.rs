@@ -16,6 +16,7 @@ mod texts;
 mod workers;
 mod yielding;
 
+use awa_core::flow::DUE_AHEAD_US;
 use awa_core::limits::{
     DEAD_LETTER_DELTAS_MIN, ERRORS_KEPT_MAX, PRIORITY_MAX, WAITING_CARRIED_MAX,
 };
@@ -175,7 +176,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ReadOwnXid => sql.bind(sql!(claim, "ReadOwnXid"), values![]),
         Step::ReadHistory { creates } => sql.bind(sql!(claim, "ReadHistory"), values![*creates]),
-        Step::PollLanes { lanes } => attempts::poll_lanes(sql, lanes),
+        Step::PollLanes { lanes } => sql.bind(sql!(claim, "PollLanes"), attempts::polled(lanes)),
         Step::FailUnclaimable { lane, limit } => {
             let values = values![lane.0, i64::from(*limit), ERRORS_KEPT_MAX as i64];
             sql.bind(sql!(claim, "FailUnclaimable"), values)
@@ -486,6 +487,17 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::LockLanes { queue } => sql.bind(sql!(claim, "LockLanes"), values![queue.as_str()]),
         Step::ReadFlow { queue } => sql.bind(sql!(flow, "ReadFlow"), values![queue.as_str()]),
         Step::FindArrivals { queue, window } => limits::find_arrivals(sql, queue, window),
+        Step::FindWaiting { queue, window, rows } => {
+            limits::find_waiting(sql, queue, window, *rows)
+        }
+        Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
+            limits::claim_in_place(sql, (jobs, *settled), (*at, *deadline, *worker))
+        }
+        Step::CountLines { queue, lines } => limits::count_lines(sql, queue, lines),
+        Step::PollLimited { lanes } => {
+            sql.bind(sql!(flow, "PollLimited"), attempts::polled(lanes).one(DUE_AHEAD_US))
+        }
+        Step::FindOrdered { queue, keys } => limits::find_ordered(sql, queue, keys),
         Step::CheckAttempts { queue, receipts, from } => limits::check(sql, queue, receipts, *from),
         Step::FindRunning { queue, keys } => limits::find_running(sql, queue, keys),
         Step::FindParked { queue, keys, after } => limits::find_parked(sql, queue, keys, *after),

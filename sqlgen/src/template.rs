@@ -64,6 +64,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("unproved", include_str!("../sql/leaf/unproved.sql")),
     ("sequences", include_str!("../sql/leaf/sequences.sql")),
     ("batch_of_receipt", include_str!("../sql/leaf/batch_of_receipt.sql")),
+    ("polled_lanes", include_str!("../sql/leaf/polled_lanes.sql")),
+    ("holding_lanes", include_str!("../sql/leaf/holding_lanes.sql")),
     ("known_low", include_str!("../sql/leaf/known_low.sql")),
     ("spent_above", include_str!("../sql/leaf/spent_above.sql")),
     ("stretches", include_str!("../sql/leaf/stretches.sql")),

@@ -1,17 +1,27 @@
 //! Sets and inspects the limits of queues.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    CountGroups, PauseGroup, ReadFlow, ReadGroups, ReadLimits, ReadParked, ResumeGroup,
-    SetGroupLimit, SetLimits, WaitBriefly, Wake,
+    CheckAttempts, CountGroups, LocateJob, PauseGroup, ReadCounts, ReadFlow, ReadGroups,
+    ReadLimits, ReadParked, ResumeGroup, SetGroupLimit, SetLimits, WaitBriefly, Wake,
 };
-use awa_driver::core::flow::{GroupStatus, Limit, LimitedQueue, Limits, WaitReason, check_group};
+use awa_driver::core::flow::{
+    FlowAttempt, GroupStatus, Limit, LimitedQueue, Limits, ParkedJob, WaitReason, check_group,
+};
 use awa_driver::core::ops::Ask;
-use awa_driver::core::{Field, JobId, QueueName, UserError, in_range, limits, span_in_range};
+use awa_driver::core::{
+    Field, JobFilter, JobId, JobState, ListFilter, Location, QueueName, ReceiptId, UserError,
+    in_range, limits, span_in_range,
+};
+use serde_json::Value;
 
 use crate::client::Client;
+
+/// The jobs of each state in which [`Client::missing_limit_args`] looks.
+const SAMPLED_JOBS: u16 = 10;
 
 /// # Limits, groups and ordering
 ///
@@ -150,26 +160,134 @@ impl Client {
         let (queue, limit) =
             (QueueName::existing(queue)?, in_range(Field::Limit, limit, 1, 100_000)?);
         self.lanes(&queue).await?;
-        self.run_settled(CountGroups { queue, limit }).await
+        let count = CountGroups { queue: queue.clone(), limit };
+        let reads = (ReadFlow { queue: queue.clone() }, count, all_attempts(&queue));
+        let (read, mut groups, attempts) = self.run_settled(reads).await?;
+        let running = running_by_group(&attempts);
+        groups
+            .iter_mut()
+            .for_each(|group| group.running = running.get(&*group.name).copied().unwrap_or(0));
+        if read.settings.and_then(|settings| settings.limits).is_some_and(|it| !it.has_keys()) {
+            // The queue has one group, whose jobs wait in their lanes.
+            let counts = self.run_settled(ReadCounts { queue }).await?;
+            let waiting = counts.map_or(0, |counts| counts.available);
+            if waiting > 0 && groups.is_empty() {
+                groups.push(GroupStatus::new(String::new(), 0, 0, Limit::default(), None));
+            }
+            if let Some(group) = groups.first_mut().filter(|group| group.name.is_empty()) {
+                group.waiting = waiting;
+            }
+        }
+        groups.retain(|group| {
+            group.waiting + group.running > 0
+                || group.limit != Limit::default()
+                || group.paused_until.is_some()
+        });
+        Ok(groups)
     }
 
     /// Says why an available job of a limited queue has not started. `None` for any other job, and for one that no worker has
-    /// assigned to its group yet.
+    /// assigned to its group or ordering key yet.
     ///
     /// # Errors
     /// Fails on a database error.
     pub async fn wait_reason(&self, job: JobId) -> Result<Option<WaitReason>, Error> {
-        let Some(parked) = self.run_settled(ReadParked { job }).await? else { return Ok(None) };
-        if let Some(head) = parked.behind {
-            return Ok(Some(WaitReason::Behind { head }));
-        }
-        let (queue, names) = (parked.queue, vec![parked.group]);
-        let group = ReadGroups { queue: queue.clone(), names, due: (0, 0), listed: 0 };
-        let (read, (now, groups)) = self.run_settled((ReadFlow { queue }, group)).await?;
+        let parked = self.run_settled(ReadParked { job }).await?;
+        let (queue, group) = match parked {
+            Some(ParkedJob { behind: Some(head), .. }) => {
+                return Ok(Some(WaitReason::Behind { head }));
+            }
+            Some(ParkedJob { queue, group, .. }) => (queue, group),
+            None => match self.unkeyed_queue_of(job).await? {
+                Some(queue) => (queue, String::new()),
+                None => return Ok(None),
+            },
+        };
+        let group = ReadGroups { queue: queue.clone(), names: vec![group], due: (0, 0), listed: 0 };
+        let reads = (ReadFlow { queue: queue.clone() }, group, all_attempts(&queue));
+        let (read, (now, mut groups), attempts) = self.run_settled(reads).await?;
+        let Some((mut flow, mut group)) = read.flow.zip(groups.pop()) else { return Ok(None) };
+        let running = running_by_group(&attempts);
+        flow.running = running.values().sum();
+        group.group.running = running.get(&*group.group.name).copied().unwrap_or(0);
         let limits = read.settings.and_then(|settings| settings.limits);
-        Ok(read
-            .flow
-            .zip(groups.first())
-            .map(|(flow, group)| WaitReason::of(limits.as_ref(), &flow, group, now)))
+        let reason = WaitReason::of(limits.as_ref(), &flow, &group, now);
+        // In a paused queue, it waits for more than its turn.
+        Ok(Some(reason).filter(|reason| !read.paused || *reason != WaitReason::Turn))
     }
+
+    /// The queue of a job that waits in its lane, if that has limits but neither groups nor ordering.
+    async fn unkeyed_queue_of(&self, job: JobId) -> Result<Option<QueueName>, Error> {
+        let mut queues = self.limited_queues().await?;
+        queues.retain(|queue| queue.limits.as_ref().is_some_and(|limits| !limits.has_keys()));
+        if queues.is_empty() {
+            return Ok(None);
+        }
+        let Some(Location::Ready(at)) = self.run_settled(LocateJob { job }).await? else {
+            return Ok(None);
+        };
+        for LimitedQueue { queue, .. } in queues {
+            if self.find_lanes(&queue).await?.iter().any(|lane| lane.lane == at.lane) {
+                return Ok(Some(queue));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the paths of a queue's group and ordering arguments that none of its newest jobs has, which suggests a typo.
+    /// It samples up to ten jobs in each state, and returns nothing for a queue without jobs.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared.
+    pub async fn missing_limit_args(&self, queue: &str) -> Result<Vec<Vec<String>>, Error> {
+        let queue = QueueName::existing(queue)?;
+        self.lanes(&queue).await?;
+        let limits = self.limits_of(&queue).await?.unwrap_or_default();
+        let mut paths = Vec::from_iter(limits.group_path().into_iter().chain(limits.order_path()));
+        paths.dedup();
+        let mut has_jobs = false;
+        'states: for state in JobState::ALL {
+            let jobs = JobFilter { queue: Some(queue.clone()), ..JobFilter::default() };
+            let filter = ListFilter { jobs, ..ListFilter::newest(state, SAMPLED_JOBS) };
+            if paths.is_empty() {
+                break;
+            }
+            // A job that cannot be read says nothing about the arguments.
+            for row in self.list(filter).await?.into_iter().flatten() {
+                let args = self.load(row.job).await?.and_then(|row| row.args);
+                let Some(Ok(args)) = args.as_deref().map(serde_json::from_str::<Value>) else {
+                    continue;
+                };
+                has_jobs = true;
+                paths.retain(|path| {
+                    path.iter()
+                        .try_fold(&args, |args, name| args.get(name))
+                        .is_none_or(Value::is_null)
+                });
+                if paths.is_empty() {
+                    break 'states;
+                }
+            }
+        }
+        let owned = |path: Vec<&str>| path.into_iter().map(String::from).collect();
+        Ok(paths.into_iter().filter(|_| has_jobs).map(owned).collect())
+    }
+
+    pub(super) async fn limits_of(&self, queue: &QueueName) -> Result<Option<Limits>, Error> {
+        let read = self.run_settled(ReadFlow { queue: queue.clone() }).await?;
+        Ok(read.settings.and_then(|settings| settings.limits))
+    }
+}
+
+fn all_attempts(queue: &QueueName) -> CheckAttempts {
+    CheckAttempts { queue: queue.clone(), receipts: Vec::new(), from: Some(ReceiptId(0)) }
+}
+
+/// The stored counts include attempts that have ended, for as long as a pause or the lack of workers prevents claims.
+fn running_by_group(attempts: &[(FlowAttempt, bool)]) -> BTreeMap<&str, i64> {
+    let mut running = BTreeMap::new();
+    for (attempt, _) in attempts.iter().filter(|(_, is_open)| *is_open) {
+        *running.entry(&*attempt.group).or_default() += 1;
+    }
+    running
 }

@@ -1,13 +1,18 @@
 //! Moves waiting jobs to another queue or priority.
 
+use std::collections::BTreeSet;
+
 use awa_driver::Error;
 use awa_driver::core::ask::{
     FindParked, LockLane, MoveParked, MoveReady, ReadPosition, WaitBriefly,
 };
-use awa_driver::core::flow::Limits;
-use awa_driver::core::ops::{MoveJob, MoveOutcome, lane_of};
+use awa_driver::core::flow::{Arrival, Limits, PAGE};
+use awa_driver::core::ops::{
+    ClaimLimited, FailUnclaimable, LimitedOutcome, MoveJob, MoveOrdered, MoveOutcome, lane_of,
+};
 use awa_driver::core::{
-    JobFilter, JobId, JobState, Lane, LaneId, LaneSeq, ListFilter, Priority, QueueName, Shard,
+    ContentFilter, JobFilter, JobId, JobState, Lane, LaneId, LaneSeq, ListFilter, Priority,
+    QueueName, Shard, UserError, Window,
 };
 
 use super::Client;
@@ -15,15 +20,149 @@ use super::Client;
 /// Jobs that one transaction of a move takes.
 const PIECE: u16 = 1_000;
 
+/// A move of many jobs.
+pub(super) struct Route {
+    pub(super) from: QueueName,
+    pub(super) to: QueueName,
+    /// The lanes whose jobs move, each with its destination.
+    pub(super) pairs: Vec<(Lane, LaneId)>,
+}
+
+impl Route {
+    fn destinations(&self) -> Vec<LaneId> {
+        Vec::from_iter(BTreeSet::from_iter(self.pairs.iter().map(|(_, to)| *to)))
+    }
+}
+
 impl Client {
-    pub(super) async fn move_deferred(
+    /// Moves all waiting jobs that match, and returns how many.
+    pub(super) async fn move_all(
         &self,
-        from: &QueueName,
-        pairs: &[(Lane, LaneId)],
+        route: &Route,
+        content: &ContentFilter,
+    ) -> Result<u64, Error> {
+        let selected = if *content == ContentFilter::default() {
+            None
+        } else {
+            Some(self.waiting_jobs(&route.from, content, |row| (row.priority, row.shard)).await?)
+        };
+        let order_of = |limits: &Option<Limits>| limits.as_ref()?.order_arg().map(String::from);
+        let (old, new) = (self.limits_of(&route.from).await?, self.limits_of(&route.to).await?);
+        let has_whole_keys = content.args.is_none() && content.tag.is_none();
+        let keeps_order =
+            has_whole_keys && order_of(&old).is_some() && order_of(&old) == order_of(&new);
+        if let Some(keys) = old.filter(|_| keeps_order && route.from != route.to) {
+            let is_selected = |job| selected.as_ref().is_none_or(|jobs| jobs.contains_key(&job));
+            return self.move_in_order(route, keys, content.group.as_deref(), is_selected).await;
+        }
+        // First the jobs that wait for a time: one that becomes due meanwhile is in its lane then.
+        let mut moved =
+            if selected.is_none() { self.move_deferred(route, |_| true).await? } else { 0 };
+        if keeps_order {
+            // Parked jobs keep their places in their keys, whereas new positions would reorder them.
+            self.sort_queue(&route.from).await?;
+        }
+        if let Some(selected) = selected {
+            for (job, place) in selected {
+                moved += self.move_one(route, job, place).await?;
+                self.wake(route.destinations());
+            }
+            return Ok(moved);
+        }
+        moved += self.move_parked(route, Limits::new(), |_| true).await?;
+        for (Lane { lane, .. }, to) in route.pairs.iter().filter(|_| !keeps_order) {
+            moved += self.move_lane(*lane, *to).await?;
+            self.wake(vec![*to]);
+        }
+        Ok(moved)
+    }
+
+    async fn move_one(
+        &self,
+        route: &Route,
+        job: JobId,
+        place: (Priority, Shard),
+    ) -> Result<u64, Error> {
+        let pair = route.pairs.iter().find(|(lane, _)| (lane.priority, lane.shard) == place);
+        let Some((_, to)) = pair else { return Ok(0) };
+        Ok(u64::from(self.run_settled(MoveJob::new(job, *to)).await? == MoveOutcome::Moved))
+    }
+
+    /// Moves each ordering key of the queue or the group whole or not at all, and the selected jobs without a key.
+    async fn move_in_order(
+        &self,
+        route: &Route,
+        keys: Limits,
+        group: Option<&str>,
+        is_selected: impl Fn(JobId) -> bool,
+    ) -> Result<u64, Error> {
+        let Some((Lane { lane, .. }, _)) = route.pairs.first() else { return Ok(0) };
+        let (last, ..) = self.run_settled(ReadPosition { lane: *lane }).await?;
+        let (mut moved, left) = self.move_keys(route, group).await?;
+        // Any head that has not moved is among those that were left, or is newer than this call.
+        let is_free = |job: JobId| job.0 <= last.0 && !left.contains(&job) && is_selected(job);
+        moved += self.move_deferred(route, is_free).await?;
+        // Jobs may have become due meanwhile, and heads may have finished.
+        moved += self.move_keys(route, group).await?.0;
+        let is_unordered = |job: &Arrival| job.order.is_none() && is_selected(job.job);
+        Ok(moved + self.move_parked(route, keys, is_unordered).await?)
+    }
+
+    /// Returns how many jobs were moved, and the jobs of the keys that were not.
+    async fn move_keys(
+        &self,
+        route: &Route,
+        group: Option<&str>,
+    ) -> Result<(u64, BTreeSet<JobId>), Error> {
+        self.sort_queue(&route.from).await?;
+        self.sort_queue(&route.to).await?;
+        let lanes = route.pairs.iter().map(|(from, to)| (from.lane, *to)).collect();
+        let mut next = Some(MoveOrdered::new(
+            (route.from.clone(), route.to.clone()),
+            lanes,
+            group.map(String::from),
+        ));
+        let (mut moved, mut left) = (0, BTreeSet::new());
+        while let Some(page) = next {
+            let why = "the limits of a queue changed during the move: repeat it to move the remaining jobs";
+            let page = self.run_settled(page).await?.ok_or(UserError::Unsupported { why })?;
+            self.wake(route.destinations());
+            left.extend(page.left);
+            (moved, next) = (moved + page.moved, page.next);
+        }
+        Ok((moved, left))
+    }
+
+    /// Parks the jobs that an ordered queue has now, as its workers do unless it is paused.
+    async fn sort_queue(&self, queue: &QueueName) -> Result<(), Error> {
+        let lanes = self.lanes(queue).await?;
+        let Some(Lane { lane, .. }) = lanes.first() else { return Ok(()) };
+        let (last, ..) = self.run_settled(ReadPosition { lane: *lane }).await?;
+        loop {
+            // A window would not outlive a failover, which this call cannot detect.
+            match self.run_settled(ClaimLimited::sorting(queue.clone(), Window::default())).await? {
+                LimitedOutcome::Claimed(claim) => {
+                    if !claim.has_chores || claim.window.frontier.is_some_and(|at| at >= last) {
+                        return Ok(());
+                    }
+                }
+                LimitedOutcome::Unreadable(lane) => {
+                    self.run_settled(FailUnclaimable::new(lane, PAGE)?).await?;
+                }
+                LimitedOutcome::Again | LimitedOutcome::OtherHistory => {}
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    async fn move_deferred(
+        &self,
+        route: &Route,
+        is_wanted: impl Fn(JobId) -> bool,
     ) -> Result<u64, Error> {
         let mut moved = 0;
         for state in [JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal] {
-            let queue = Some(from.clone());
+            let queue = Some(route.from.clone());
             let mut filter = ListFilter {
                 jobs: JobFilter { queue, ..JobFilter::default() },
                 ..ListFilter::newest(state, PIECE)
@@ -43,12 +182,9 @@ impl Client {
                             continue;
                         }
                     };
-                    let at = |(lane, _): &&(Lane, LaneId)| {
-                        (lane.priority, lane.shard) == (row.priority, row.shard)
-                    };
-                    let Some((_, to)) = pairs.iter().find(at) else { continue };
-                    let outcome = self.run_settled(MoveJob::new(row.job, *to)).await?;
-                    moved += u64::from(outcome == MoveOutcome::Moved);
+                    if is_wanted(row.job) {
+                        moved += self.move_one(route, row.job, (row.priority, row.shard)).await?;
+                    }
                 }
             }
         }
@@ -56,26 +192,28 @@ impl Client {
     }
 
     /// Moves the jobs that limits hold back, which are older than those in the lanes.
-    pub(super) async fn move_parked(
+    async fn move_parked(
         &self,
-        from: &QueueName,
-        pairs: &[(Lane, LaneId)],
+        route: &Route,
+        keys: Limits,
+        is_wanted: impl Fn(&Arrival) -> bool,
     ) -> Result<u64, Error> {
         let (mut after, mut moved) = (JobId(0), 0);
         loop {
-            let page = self
-                .run_settled(FindParked { queue: from.clone(), keys: Limits::new(), after })
-                .await?;
+            let find = FindParked { queue: route.from.clone(), keys: keys.clone(), after };
+            let page = self.run_settled(find).await?;
             let Some(last) = page.last() else { return Ok(moved) };
             after = last.job;
-            let to = |lane| pairs.iter().find(|(from, _)| from.lane == lane).map(|(_, to)| *to);
-            let jobs =
-                page.iter().filter_map(|parked| Some((parked.job, to(parked.lane)?))).collect();
+            let to =
+                |lane| route.pairs.iter().find(|(from, _)| from.lane == lane).map(|(_, to)| *to);
+            let wanted = page.iter().filter(|parked| is_wanted(parked));
+            let jobs = wanted.filter_map(|parked| Some((parked.job, to(parked.lane)?))).collect();
             moved += self.run_settled((WaitBriefly, MoveParked { jobs })).await?.1.len() as u64;
+            self.wake(route.destinations());
         }
     }
 
-    pub(super) async fn move_lane(&self, lane: LaneId, to: LaneId) -> Result<u64, Error> {
+    async fn move_lane(&self, lane: LaneId, to: LaneId) -> Result<u64, Error> {
         let (last, ..) = self.run_settled(ReadPosition { lane }).await?;
         let (first, limit, mut all) = (LaneSeq(1), PIECE.into(), 0);
         loop {

@@ -12,13 +12,13 @@ use awa_driver::core::ops::{
     RetryFailed, RetryFailedOutcome,
 };
 use awa_driver::core::{
-    Asked, BelowZero, ContentFilter, Field, JobFilter, JobId, JobState, Kind, Lane, QueueName,
+    Asked, BelowZero, ContentFilter, Field, JobFilter, JobId, JobState, Kind, QueueName,
     TerminalFilter, UserError,
 };
 use serde::Serialize;
 
 use super::bulk::{Bulk, Extent, RunNowOutcome, rows};
-use super::moves::destination;
+use super::moves::{Route, destination};
 use super::{Client, OnJobs};
 use crate::attempt::Attempt;
 use crate::job::time::instant;
@@ -254,13 +254,30 @@ impl Client {
     /// [`Client::move_job`], and returns how many moved. Running jobs and jobs enqueued during the
     /// call stay behind, so repeat it until none remain.
     ///
-    /// Available jobs move up to 1,000 per transaction; other jobs move one at a time.
+    /// Available jobs move up to 1,000 per transaction; other jobs move one at a time. Between queues that are
+    /// [ordered](crate::Limits::order_by_arg) by the same argument, each key moves whole and keeps its order; one whose
+    /// head is running stays behind.
     ///
     /// # Errors
     /// Fails if either queue is not declared or the priority is out of range.
     pub async fn move_jobs(
         &self,
         from: &str,
+        queue: Option<&str>,
+        priority: Option<i64>,
+    ) -> Result<u64, Error> {
+        self.move_matching(from, &ContentFilter::default(), queue, priority).await
+    }
+
+    /// Like [`Client::move_jobs`], for the jobs that match `content`, such as the jobs of one group. Ordering keys
+    /// keep their order only if it selects nothing but a group.
+    ///
+    /// # Errors
+    /// See [`Client::move_jobs`] and [`Client::list_matching`].
+    pub async fn move_matching(
+        &self,
+        from: &str,
+        content: &ContentFilter,
         queue: Option<&str>,
         priority: Option<i64>,
     ) -> Result<u64, Error> {
@@ -272,46 +289,7 @@ impl Client {
             let to = destination(&queue, &lanes, (lane.priority, lane.shard), priority)?;
             pairs.extend((to != lane.lane).then_some((lane.clone(), to)));
         }
-        // First the jobs that wait for a time: one that becomes due meanwhile is in its lane then.
-        let mut moved = self.move_deferred(&from, &pairs).await?;
-        moved += self.move_parked(&from, &pairs).await?;
-        for (Lane { lane, .. }, to) in pairs {
-            moved += self.move_lane(lane, to).await?;
-            self.wake(vec![to]);
-        }
-        Ok(moved)
-    }
-
-    /// Like [`Client::move_jobs`], for the jobs that match `content`, such as the jobs of one group.
-    ///
-    /// # Errors
-    /// See [`Client::move_jobs`] and [`Client::list_matching`].
-    pub async fn move_matching(
-        &self,
-        from: &str,
-        content: &ContentFilter,
-        queue: Option<&str>,
-        priority: Option<i64>,
-    ) -> Result<u64, Error> {
-        if *content == ContentFilter::default() {
-            return self.move_jobs(from, queue, priority).await;
-        }
-        let from = QueueName::existing(from)?;
-        let queue = queue.map_or_else(|| Ok(from.clone()), QueueName::existing)?;
-        let (lanes, mut targets) = (self.find_open_lanes(&queue).await?, BTreeMap::new());
-        for lane in self.find_lanes(&from).await?.iter() {
-            let at = (lane.priority, lane.shard);
-            let to = destination(&queue, &lanes, at, priority)?;
-            targets.extend((to != lane.lane).then_some((at, to)));
-        }
-        let mut moved = 0;
-        for (job, at) in self.waiting_jobs(&from, content, |row| (row.priority, row.shard)).await? {
-            let Some(&to) = targets.get(&at) else { continue };
-            moved +=
-                u64::from(self.run_settled(MoveJob::new(job, to)).await? == MoveOutcome::Moved);
-            self.wake(vec![to]);
-        }
-        Ok(moved)
+        self.move_all(&Route { from, to: queue, pairs }, content).await
     }
 
     /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts

@@ -13,8 +13,8 @@ use awa_driver::core::ops::{
 };
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{
-    Field, JobId, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError, Window, WorkerId,
-    WorkerProcess, limits,
+    AttemptId, Field, JobId, JobRow, Lane, QueueName, Refusal, RequestId, Span, UserError, Window,
+    WorkerId, WorkerProcess, limits,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -59,17 +59,19 @@ impl Worker {
             WorkerContext::new(client.clone(), beats.cancels.clone(), self.handlers.states.clone());
         let ends = Ends { general: ends.clone(), others: ends };
         let runner = Arc::new(self.runner(context, ends, Holdings::new(client.heartbeats())));
-        let mut jobs = Vec::new();
+        let (mut jobs, mut unused) = (Vec::new(), Vec::new());
         loop {
             let mut cancelled = Vec::new();
-            let next = next(&client, (&runner.queues, &lanes), worker, &mut cancelled).await?;
+            let next =
+                next(&client, (&runner.queues, &lanes), (worker, &unused), &mut cancelled).await?;
             for dependant in cancelled {
                 let is_served =
                     |row: &JobRow| runner.queues.iter().any(|q| q.as_str() == row.queue);
                 jobs.extend(client.load(dependant).await?.filter(is_served));
             }
             let Some((queue, job)) = next else { break };
-            let id = job.receipt.job;
+            let (id, attempt) = (job.receipt.job, job.attempt_id());
+            runner.holdings.begin_claim().hold_limited(queue, vec![attempt]);
             let (_stop, stopping) = watch::channel(None);
             let running = Arc::clone(&runner).run(queue, Arc::new(job), Instant::now(), stopping);
             beats.send_during(running).await?;
@@ -81,6 +83,9 @@ impl Worker {
                     finish.take(closed.map_err(|refusal| Error::refused("store an end", refusal))?);
                 }
             }
+            runner.holdings.settle([attempt]);
+            let closed = runner.holdings.take_closed().into_iter();
+            unused.extend(closed.filter(|attempt| !attempt.is_used).map(|attempt| attempt.id));
             jobs.extend(client.load(id).await?);
             let (field, attempts) = (Field::Jobs, jobs.len() as i64);
             if attempts > ATTEMPTS_MAX {
@@ -151,7 +156,7 @@ impl Beats {
 async fn next(
     client: &Client,
     (queues, lanes): (&[QueueName], &[(QueueNo, Lane)]),
-    worker: WorkerId,
+    (worker, unused): (WorkerId, &[AttemptId]),
     cancelled: &mut Vec<JobId>,
 ) -> Result<Option<(QueueNo, HeldJob)>, Error> {
     loop {
@@ -169,7 +174,7 @@ async fn next(
     }
     for limited in client.limited_queues().await? {
         if let Some(queue) = queues.iter().position(|queue| *queue == limited.queue)
-            && let Some(job) = claim_limited(client, &limited.queue, worker).await?
+            && let Some(job) = claim_limited(client, &limited.queue, worker, unused).await?
         {
             return Ok(Some((QueueNo(queue), job)));
         }
@@ -187,11 +192,12 @@ async fn claim_limited(
     client: &Client,
     queue: &QueueName,
     worker: WorkerId,
+    unused: &[AttemptId],
 ) -> Result<Option<HeldJob>, Error> {
     let mut rows = 0;
     loop {
         let claim = ClaimLimited::new(queue.clone(), Window::default(), rows, None)?;
-        match client.run(claim.by(worker).checking_all()).await? {
+        match client.run(claim.by(worker).checking_all().refunding(unused)).await? {
             Ok(LimitedOutcome::Claimed(mut claim)) => match (claim.jobs.pop(), claim.has_chores) {
                 (Some(job), _) => return Ok(Some(HeldJob { job, claimed_at: claim.attempted_at })),
                 (None, true) => rows = 0,

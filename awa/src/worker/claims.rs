@@ -61,6 +61,7 @@ enum Done {
     Look { look: Look, result: Result<LanesFound, Error> },
     Limits { result: Result<BTreeSet<QueueName>, Error> },
     Limited { queue: QueueNo, rows: u16, result: Result<LimitedDone, Error> },
+    LimitedPoll { queues: Vec<QueueNo>, result: Result<Option<Vec<LaneId>>, Error> },
 }
 
 /// A claim that got an answer.
@@ -154,6 +155,7 @@ impl Claimer {
                 break;
             }
             self.claim_limited();
+            self.poll_limited();
             let now = self.clock.now();
             self.share_places(now);
             let mut due = [
@@ -184,6 +186,7 @@ impl Claimer {
                     Ok(Done::Look { look, result }) => self.looked(look, result),
                     Ok(Done::Limits { result }) => self.found_limited(result),
                     Ok(Done::Limited { queue, rows, result }) => self.claimed_limited(queue, rows, result),
+                    Ok(Done::LimitedPoll { queues, result }) => self.polled_limited(&queues, result),
                     Err(error) => {
                         // The scheduler would wait for ever for that task's result.
                         tracing::error!(%error, "a claim ended early; the worker stops");

@@ -9,7 +9,7 @@ use awa_driver::core::ops::{ClaimOutcome, CompareAttempts, ReleaseOrphans};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
 use awa_driver::core::runtime::scheduler::QueueNo;
-use awa_driver::core::{AttemptId, ClaimId, Receipt, ReceiptId, Refusal, WorkerId};
+use awa_driver::core::{AttemptId, ClaimId, Receipt, Refusal, WorkerId};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -47,8 +47,16 @@ type Reports = BTreeMap<AttemptId, (UnboundedSender<Event>, Event)>;
 /// The attempts of limited queues, whose capacity the worker's next claim releases.
 #[derive(Default)]
 struct LimitedAttempts {
-    open: BTreeMap<AttemptId, QueueNo>,
-    closed: Vec<(QueueNo, ReceiptId)>,
+    open: BTreeMap<AttemptId, LimitedAttempt>,
+    closed: Vec<LimitedAttempt>,
+}
+
+/// An attempt of a limited queue.
+pub(crate) struct LimitedAttempt {
+    pub(crate) id: AttemptId,
+    pub(crate) queue: QueueNo,
+    /// False once it is known to reach no handler.
+    pub(crate) is_used: bool,
 }
 
 /// A claim in flight. If it is dropped, the worker holds none of its jobs.
@@ -67,7 +75,8 @@ impl PendingClaim {
 
     /// Holds the jobs of a limited claim, and reports them to [`Holdings::closed`] later.
     pub(crate) fn hold_limited(mut self, queue: QueueNo, attempts: Vec<AttemptId>) {
-        self.holdings.limited().open.extend(attempts.iter().map(|id| (*id, queue)));
+        let open = attempts.iter().map(|&id| (id, LimitedAttempt { id, queue, is_used: true }));
+        self.holdings.limited().open.extend(open);
         self.end(attempts);
     }
 
@@ -103,9 +112,18 @@ impl Holdings {
     }
 
     /// Waits for attempts of limited queues to close. Cancel-safe.
-    pub(crate) async fn closed(&self) -> Vec<(QueueNo, ReceiptId)> {
+    pub(crate) async fn closed(&self) -> Vec<LimitedAttempt> {
         self.0.closed.notified().await;
+        self.take_closed()
+    }
+
+    pub(crate) fn take_closed(&self) -> Vec<LimitedAttempt> {
         std::mem::take(&mut self.limited().closed)
+    }
+
+    /// The attempt ends without reaching a handler, so it spends no rate.
+    pub(crate) fn note_unused(&self, id: AttemptId) {
+        self.limited().open.entry(id).and_modify(|attempt| attempt.is_used = false);
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Reconciler) -> T) -> T {
@@ -147,9 +165,7 @@ impl Holdings {
                 if let Some((to, event)) = reports.remove(&id) {
                     drop(to.send(event));
                 }
-                limited
-                    .closed
-                    .extend(limited.open.remove(&id).map(|queue| (queue, id.receipt.id())));
+                limited.closed.extend(limited.open.remove(&id));
             }
         });
         if !limited.closed.is_empty() {

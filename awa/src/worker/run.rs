@@ -111,6 +111,9 @@ impl Runner {
             }
         };
 
+        if began.is_none() {
+            self.holdings.note_unused(job.attempt_id());
+        }
         let (is_released, unstored) = {
             let ran = began.map(|at| at.elapsed());
             self.reporter.time(queue_name, attempt.kind(), &run, ran);

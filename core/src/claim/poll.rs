@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::ids::LaneId;
 use crate::operation::{Ended, Operation, Transaction};
 use crate::reply::Polled;
-use crate::step::ask::{PollLanes, ReadHistory, WaitBriefly};
+use crate::step::ask::{PollLanes, PollLimited, ReadHistory, WaitBriefly};
 use crate::visibility::{HistoryId, Window};
 
 /// One poll of lanes: a read-only transaction of one flush.
@@ -13,13 +13,21 @@ use crate::visibility::{HistoryId, Window};
 pub struct LanePoll {
     lanes: Vec<(LaneId, Window)>,
     history: Option<HistoryId>,
+    is_limited: bool,
 }
 
 impl LanePoll {
     /// Polls each lane from its window.
     #[must_use]
     pub const fn new(lanes: Vec<(LaneId, Window)>) -> Self {
-        Self { lanes, history: None }
+        Self { lanes, history: None, is_limited: false }
+    }
+
+    /// Polls all lanes of some limited queues, each from its queue's window. A lane also counts as holding jobs if a claim of
+    /// its queue would have anything else to do.
+    #[must_use]
+    pub const fn of_limited_queues(lanes: Vec<(LaneId, Window)>) -> Self {
+        Self { lanes, history: None, is_limited: true }
     }
 
     /// Verifies the history in which the windows were learned, as [`Claim::verifying`](crate::ops::Claim::verifying) does.
@@ -35,10 +43,14 @@ impl Operation for LanePoll {
     type Outcome = Option<Polled>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Option<Polled>> {
-        let Self { lanes, history } = self;
+        let Self { lanes, history, is_limited } = self;
         let verify = history.map(|_| ReadHistory { creates: false });
         // The first step has the server plan the poll once per connection.
-        let ((), polled, found) = tx.last((WaitBriefly, PollLanes { lanes }, verify)).await?;
+        let ((), polled, found) = if is_limited {
+            tx.last((WaitBriefly, PollLimited { lanes }, verify)).await?
+        } else {
+            tx.last((WaitBriefly, PollLanes { lanes }, verify)).await?
+        };
         Ok((found.flatten() == history).then_some(polled))
     }
 }

@@ -5,36 +5,32 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::chores::Chores;
+use crate::attempt::identity::AttemptId;
 use crate::fault::{Field, UserError};
-use crate::flow::plan::{Plan, order_key};
-use crate::flow::{Arrival, Arrivals, Flow, FlowAttempt, FlowChanges, OrderKey, PAGE, Settings};
-use crate::ids::{Generation, JobId, LaneId, LaneSeq, ReceiptId, WorkerId, Xid};
+use crate::flow::plan::{Allotment, Plan, order_key};
+use crate::flow::{
+    Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowChanges, FlowRead, GroupRead, Limits,
+    OrderKey, PAGE, Served, Settings,
+};
+use crate::ids::{LaneId, LaneSeq, ReceiptId, WorkerId, Xid};
 use crate::job::{ClaimedJob, Lane, in_range};
 use crate::limits::CLAIM_ROWS_MAX;
 use crate::names::QueueName;
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::reply::Refusal;
-use crate::ring::{Opening, Segment, Slot};
 use crate::step::ask::{
-    Activate, CheckAttempts, ClearFlow, FindArrivals, FindParked, FindRunning, ListGroups,
-    ListIdleGroups, ListOrders, LockLanes, ParkJobs, ReadFlow, ReadGroups, ReadHistory, ReadOrders,
-    ReadOwnXid, ReparkJobs, ServeJobs, StoreFlow,
+    Activate, CheckAttempts, ClaimInPlace, ClearFlow, CountLines, FindWaiting, LockLanes, ParkJobs,
+    ReadFlow, ReadGroups, ReadHistory, ReadOrders, ReadOwnXid, ReparkJobs, ServeJobs, StoreFlow,
 };
 use crate::time::{Instant, Span};
 use crate::visibility::{HistoryId, Sample, Window};
 
-/// How often all attempts are checked, and a page of heads.
-const CHECK_EVERY_US: i64 = 1_000_000;
-/// How far ahead a claim looks for due groups. Workers claim at least this often.
-const DUE_AHEAD_US: i64 = 1_000_000;
 /// Due groups that are read beyond those that could be served, because some turn out to be paused or empty.
 const SPARE_GROUPS: i64 = 8;
-/// Limited claims search every slot, so their samples need no state of the ring.
-const ANY_OPENING: Opening =
-    Opening { segment: Segment { slot: Slot(0), generation: Generation(0) }, strays: 0 };
 
-/// One claim of a limited queue. It releases closed attempts, parks new jobs, and serves due groups.
+/// One claim of a limited queue. It releases closed attempts, starts the jobs of due groups, and parks those that must wait.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimLimited {
     queue: QueueName,
@@ -43,7 +39,9 @@ pub struct ClaimLimited {
     deadline: Option<Span>,
     worker: Option<WorkerId>,
     closed: Vec<ReceiptId>,
+    unused: BTreeMap<ReceiptId, Instant>,
     checks_all: bool,
+    ignores_pause: bool,
     history: Option<HistoryId>,
 }
 
@@ -79,6 +77,11 @@ pub struct LimitedClaim {
     pub has_chores: bool,
     /// When a claim can next take a job; `None` if that needs a release or a new job.
     pub due_in: Option<Span>,
+    /// Whether the queue has so much room that releasing an attempt is not urgent.
+    pub is_slack: bool,
+    /// Whether no job runs or is about to be due, so that [a poll](crate::ops::LanePoll::of_limited_queues) can replace the
+    /// next claim.
+    pub is_at_rest: bool,
 }
 
 impl ClaimLimited {
@@ -94,8 +97,32 @@ impl ClaimLimited {
         deadline: Option<Span>,
     ) -> Result<Self, UserError> {
         let rows = in_range(Field::Limit, rows, 0, CLAIM_ROWS_MAX.into())?;
-        let (worker, closed, checks_all, history) = (None, Vec::new(), false, None);
-        Ok(Self { queue, window, rows, deadline, worker, closed, checks_all, history })
+        Ok(Self {
+            rows,
+            deadline,
+            checks_all: false,
+            ignores_pause: false,
+            ..Self::sorting(queue, window)
+        })
+    }
+
+    /// A claim that starts no job, and also runs while the queue is paused. It checks all receipts and parks new jobs.
+    #[must_use]
+    pub fn sorting(queue: QueueName, window: Window) -> Self {
+        let (deadline, worker, closed, unused, history) = Default::default();
+        let (rows, checks_all, ignores_pause) = (0, true, true);
+        Self {
+            queue,
+            window,
+            rows,
+            deadline,
+            worker,
+            closed,
+            unused,
+            checks_all,
+            ignores_pause,
+            history,
+        }
     }
 
     /// Names the worker that runs the jobs.
@@ -112,6 +139,13 @@ impl ClaimLimited {
         Self { closed, ..self }
     }
 
+    /// Names attempts that reached no handler. The rate that one spent is returned if this claim releases it.
+    #[must_use]
+    pub fn refunding(self, unused: &[AttemptId]) -> Self {
+        let unused = unused.iter().map(|id| (id.receipt.id(), id.claimed_at)).collect();
+        Self { unused, ..self }
+    }
+
     /// Checks all receipts and a page of heads, however recently that was done.
     #[must_use]
     pub fn checking_all(self) -> Self {
@@ -125,21 +159,13 @@ impl ClaimLimited {
     }
 }
 
-/// What a claim has found to do before it serves.
-#[derive(Default)]
-struct Chores {
-    adopted: Vec<FlowAttempt>,
-    released: Vec<FlowAttempt>,
-    arrivals: Vec<Arrival>,
-    reviewed: Vec<String>,
-    swept: Vec<OrderKey>,
-    is_checked: bool,
-}
-
-/// Splits a page that was read with one extra row, where the next page begins.
-fn paged<T>(mut rows: Vec<T>) -> (Vec<T>, Option<T>) {
-    let next = if len(&rows) > PAGE { rows.pop() } else { None };
-    (rows, next)
+/// What a claim reads under the queue's lock before it decides anything.
+struct Locked {
+    lanes: Vec<Lane>,
+    read: FlowRead,
+    settings: Settings,
+    found: Arrivals,
+    checked: Vec<(FlowAttempt, bool)>,
 }
 
 impl Operation for ClaimLimited {
@@ -147,70 +173,55 @@ impl Operation for ClaimLimited {
     type Outcome = LimitedOutcome;
 
     async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<LimitedOutcome> {
-        let receipts = core::mem::take(&mut self.closed);
-        let queue = || self.queue.clone();
-        let check =
-            (!receipts.is_empty()).then(|| CheckAttempts { queue: queue(), receipts, from: None });
-        // The position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
-        let find = FindArrivals { queue: queue(), window: self.window.clone() };
-        let (lanes, read, mut arrivals, checked) = tx
-            .ask((LockLanes { queue: queue() }, ReadFlow { queue: queue() }, find, check))
-            .await?;
-        let read = *read;
-        let settings = read.settings.ok_or(End::With(LimitedOutcome::Unlimited))?;
-        if read.paused {
-            return Err(Stop::Refused(Refusal::QueuePaused).into());
-        }
-        if self.window.is_of_another_history(read.position) {
-            return Err(End::With(LimitedOutcome::OtherHistory));
-        }
-        let epoch = settings.limits.as_ref().map(|_| settings.epoch);
-        if arrivals.lanes != len(&lanes) || arrivals.epoch != epoch {
-            return Err(End::With(LimitedOutcome::Again));
-        }
-        if let Some(lane) = arrivals.unreadable {
-            return Err(End::With(LimitedOutcome::Unreadable(lane)));
-        }
+        let Locked { lanes, read, settings, mut found, checked } = self.lock(tx).await?;
         let stored = read.flow.unwrap_or_else(|| Flow::unbuilt(read.now));
         let mut flow = stored.clone();
         (flow.clock, flow.read_at) = (flow.clock_at(read.now), read.now);
-        let mut chores =
-            self.find_chores(tx, &settings, &mut flow, checked.unwrap_or_default()).await?;
-        // Jobs that are parked under other keys arrived first.
-        let parks = epoch.is_some() && flow.rekey_after.is_none();
-        if parks {
-            chores.arrivals = core::mem::take(&mut arrivals.jobs);
+        let mut chores = Chores::find(tx, &self.queue, &settings, &mut flow, checked).await?;
+        if self.checks_all || flow.is_check_due() {
+            chores.check_all(tx, &self.queue, &mut flow).await?;
         }
-        let frontier = chores
-            .arrivals
-            .last()
-            .and_then(|job| Some(job.position?.lane_seq))
-            .filter(|_| arrivals.bounded);
-        let spent_to = if parks { self.spent_to(&arrivals, frontier) } else { LaneSeq(0) };
+        // Jobs that are parked under other keys arrived first.
+        let reads_lanes = settings.limits.is_some() && flow.rekey_after.is_none();
+        let (arrivals, unread_from) = if reads_lanes {
+            (core::mem::take(&mut found.jobs), found.left_from)
+        } else {
+            (core::mem::take(&mut chores.rekeyed), None)
+        };
 
-        let mut plan = self.plan(tx, (flow, &settings, lanes), chores).await?;
-        let jobs = self.serve(tx, &mut plan, spent_to).await?;
-        let (attempted_at, due_in) = (plan.flow.read_at, plan.next_due());
-        let has_chores = frontier.is_some()
+        let mut plan = self.plan(tx, (flow, &settings, lanes), chores, &arrivals).await?;
+        let allotment = plan.allot(self.rows, arrivals, unread_from.is_some())?;
+        let left_from = unread_from.into_iter().chain(allotment.left_from).min();
+        let frontier = left_from.map(|first| LaneSeq(first.0 - 1));
+        let settled = if reads_lanes { self.window.settled(&found.seen) } else { LaneSeq(0) };
+        let spent_to = frontier.map_or(settled, |frontier| frontier.min(settled));
+        let jobs = self.serve(tx, &mut plan, allotment, (settled, spent_to)).await?;
+
+        let (attempted_at, due_in, is_slack) =
+            (plan.flow.read_at, plan.next_due(), plan.is_slack());
+        let has_chores = (frontier.is_some() && settings.limits.as_ref().is_some_and(Limits::has_keys))
             || plan.flow.rekey_after.is_some()
             || plan.flow.review_from.is_some()
             || plan.flow.version != settings.version
             // Some lines were shorter than their counts.
             || (due_in == Some(Span::ZERO) && len(&jobs) < self.rows)
             || plan.is_drained();
+        let is_at_rest = plan.flow.running == 0 && due_in.is_none() && !has_chores;
+        let queue = self.queue.clone();
         let (clear, changes) = if plan.is_drained() {
-            (Some(ClearFlow { queue: queue(), removed_at: Some(settings.version) }), None)
+            (Some(ClearFlow { queue, removed_at: Some(settings.version) }), None)
         } else {
-            (None, plan.into_changes(queue(), &stored))
+            (None, plan.into_changes(queue, &stored))
         };
         let xid = self.commit(tx, clear, changes).await?;
-        let sample = xid.map(|xid| Sample { position: read.position, open: ANY_OPENING, xid });
-        let window = if parks {
-            self.window.after_claim(arrivals.seen, frontier, sample)
-        } else {
-            self.window
-        };
-        let requests = read.requests;
+        let (position, requests, mut window) = (read.position, read.requests, self.window);
+        if reads_lanes {
+            let sample = xid.zip(found.open).map(|(xid, open)| Sample { position, open, xid });
+            window = window.after_claim(found.seen, frontier, sample);
+        }
+        if window.only().is_some_and(|only| Some(only) != found.open) {
+            window = window.after_rotation();
+        }
         Ok(LimitedOutcome::Claimed(LimitedClaim {
             jobs,
             window,
@@ -218,165 +229,121 @@ impl Operation for ClaimLimited {
             requests,
             has_chores,
             due_in,
+            is_slack,
+            is_at_rest,
         }))
     }
 }
 
 impl ClaimLimited {
-    /// The position up to which no lane will ever have a waiting job, once the arrivals are parked.
-    fn spent_to(&self, arrivals: &Arrivals, frontier: Option<LaneSeq>) -> LaneSeq {
-        let settled = self.window.settled(&arrivals.seen);
-        frontier.map_or(settled, |frontier| frontier.min(settled))
+    /// Locks the queue, and reads its state, its new jobs and the reported receipts.
+    async fn lock<T: Transaction>(&mut self, tx: &mut T) -> Ended<Locked, LimitedOutcome> {
+        let (receipts, rows) = (core::mem::take(&mut self.closed), self.rows);
+        let queue = || self.queue.clone();
+        let check =
+            (!receipts.is_empty()).then(|| CheckAttempts { queue: queue(), receipts, from: None });
+        // The position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
+        let find = FindWaiting { queue: queue(), window: self.window.clone(), rows };
+        let (lanes, read, mut found, checked) = tx
+            .ask((LockLanes { queue: queue() }, ReadFlow { queue: queue() }, find, check))
+            .await?;
+        let mut read = *read;
+        let settings = read.settings.take().ok_or(End::With(LimitedOutcome::Unlimited))?;
+        if read.paused && !self.ignores_pause {
+            return Err(Stop::Refused(Refusal::QueuePaused).into());
+        }
+        if self.window.is_of_another_history(read.position) {
+            return Err(End::With(LimitedOutcome::OtherHistory));
+        }
+        if self.window.only().is_some_and(|only| Some(only) != found.open) {
+            self.window = self.window.clone().after_rotation();
+            found =
+                tx.ask(FindWaiting { queue: queue(), window: self.window.clone(), rows }).await?;
+        }
+        let epoch = settings.limits.as_ref().map(|_| settings.epoch);
+        if found.lanes != len(&lanes) || found.epoch != epoch {
+            return Err(End::With(LimitedOutcome::Again));
+        }
+        if let Some(lane) = found.unreadable {
+            return Err(End::With(LimitedOutcome::Unreadable(lane)));
+        }
+        Ok(Locked { lanes, read, settings, found, checked: checked.unwrap_or_default() })
     }
 
-    /// Catches up with changed settings and with time. Most claims send nothing here.
-    async fn find_chores<T: Transaction>(
-        &self,
-        tx: &mut T,
-        settings: &Settings,
-        flow: &mut Flow,
-        mut checked: Vec<(FlowAttempt, bool)>,
-    ) -> Result<Chores, Stop> {
-        let (queue, mut chores) = (|| self.queue.clone(), Chores::default());
-        let keys = settings.limits.clone().unwrap_or_default();
-        let is_ordered = keys.order_arg().is_some();
-        if flow.epoch != settings.epoch {
-            let clear = ClearFlow { queue: queue(), removed_at: None };
-            let ((), running) =
-                tx.ask((clear, FindRunning { queue: queue(), keys: keys.clone() })).await?;
-            chores.adopted = running.into_iter().map(|(attempt, _)| attempt).collect();
-            checked.clear();
-            (flow.epoch, flow.version, flow.running) = (settings.epoch, settings.version, 0);
-            (flow.rekey_after, flow.review_from) = (Some(JobId(0)), None);
-        }
-        // A review in progress ends first, or frequent changes would keep it from ever reaching the last groups.
-        if flow.version != settings.version && flow.review_from.is_none() {
-            (flow.version, flow.review_from) = (settings.version, Some(String::new()));
-        }
-        let review = flow.review_from.clone().map(|from| ListGroups {
-            queue: queue(),
-            from,
-            limit: PAGE + 1,
-        });
-        let rekey = flow.rekey_after.map(|after| FindParked { queue: queue(), keys, after });
-        let (reviewed, rekeyed) = tx.ask((review, rekey)).await?;
-        (chores.reviewed, flow.review_from) = paged(reviewed.unwrap_or_default());
-        chores.arrivals = rekeyed.unwrap_or_default();
-        flow.rekey_after = chores.arrivals.last().map(|arrival| arrival.job);
-        if self.checks_all || flow.clock - flow.checked_at >= CHECK_EVERY_US {
-            checked = self.check_all(tx, flow, is_ordered, &mut chores).await?;
-        }
-        chores.released = checked
-            .into_iter()
-            .filter(|(_, is_open)| !is_open)
-            .map(|(attempt, _)| attempt)
-            .collect();
-        Ok(chores)
-    }
-
-    /// Checks all attempts, and finds a page of heads and of expired groups.
-    async fn check_all<T: Transaction>(
-        &self,
-        tx: &mut T,
-        flow: &mut Flow,
-        is_ordered: bool,
-        chores: &mut Chores,
-    ) -> Result<Vec<(FlowAttempt, bool)>, Stop> {
-        let (queue, from, limit) = (|| self.queue.clone(), Some(flow.attempts_from), PAGE + 1);
-        let check = (flow.running > 0).then(|| CheckAttempts {
-            queue: queue(),
-            receipts: Vec::new(),
-            from,
-        });
-        let sweep =
-            is_ordered.then(|| ListOrders { queue: queue(), from: flow.sweep_from.clone(), limit });
-        let expire =
-            ListIdleGroups { queue: queue(), from: flow.expires_from, to: flow.clock, limit };
-        let (checked, swept, expired) = tx.ask((check, sweep, expire)).await?;
-        let checked = checked.unwrap_or_default();
-        balance("attempts of a limited queue", flow.running, len(&checked))?;
-        let open =
-            checked.iter().filter(|(_, is_open)| *is_open).map(|(attempt, _)| attempt.receipt);
-        flow.attempts_from = open.min().unwrap_or(ReceiptId(i64::MAX));
-        let (swept, next) = paged(swept.unwrap_or_default());
-        (chores.swept, flow.sweep_from) = (swept, next.unwrap_or_default());
-        // If more groups have expired than a page, the next claim checks again.
-        chores.is_checked = len(&expired) < limit;
-        if chores.is_checked {
-            flow.expires_from = flow.clock;
-        }
-        chores.reviewed.extend(expired);
-        Ok(checked)
-    }
-
-    /// Loads the groups and ordering keys that the chores touch, and the first due groups, and does the chores.
+    /// Loads the groups and ordering keys that the chores and arrivals touch, and the first due groups, and does the chores.
     async fn plan<T: Transaction>(
         &self,
         tx: &mut T,
         (flow, settings, lanes): (Flow, &Settings, Vec<Lane>),
         chores: Chores,
+        arrivals: &[Arrival],
     ) -> Result<Plan, Stop> {
-        let Chores { adopted, released, arrivals, reviewed, swept, is_checked } = chores;
-        let attempts = || adopted.iter().chain(&released);
+        let Chores { adopted, released, reviewed, swept, is_checked, .. } = chores;
+        let of_attempt = |attempt: &FlowAttempt| order_key(&attempt.group, attempt.order.as_ref());
         let keys = arrivals.iter().filter_map(|job| order_key(&job.group, job.order.as_ref()));
-        let mut keys: BTreeMap<OrderKey, bool> = keys.map(|key| (key, false)).collect();
-        let ended =
-            released.iter().filter_map(|attempt| order_key(&attempt.group, attempt.order.as_ref()));
-        keys.extend(ended.chain(swept).map(|key| (key, true)));
-        let mut names: BTreeSet<&str> = attempts().map(|attempt| &*attempt.group).collect();
+        let keys: BTreeSet<OrderKey> =
+            keys.chain(released.iter().filter_map(of_attempt)).chain(swept).collect();
+        let mut names: BTreeSet<&str> =
+            adopted.iter().chain(&released).map(|of| &*of.group).collect();
         names.extend(
-            arrivals.iter().map(|job| &*job.group).chain(keys.keys().map(|key| &*key.group)),
+            arrivals.iter().map(|job| &*job.group).chain(keys.iter().map(|key| &*key.group)),
         );
         names.extend(
             reviewed.iter().map(String::as_str).chain(settings.limits.is_none().then_some("")),
         );
 
-        let free = settings.limits.as_ref().and_then(|limits| limits.queue_limit().max_running());
-        let free =
-            free.map_or(self.rows, |max| (i64::from(max) - flow.running + len(&released)).max(0));
-        let (queue, listed) = (|| self.queue.clone(), self.rows.min(free) + SPARE_GROUPS);
+        let (limits, running) = (settings.limits.as_ref(), flow.running - len(&released));
+        let free = limits.and_then(|limits| limits.queue_limit().max_running());
+        let rows = free.map_or(self.rows, |max| (i64::from(max) - running).clamp(0, self.rows));
         // Read after the receipts: a pause that was stored with an outcome is visible to the claim that releases it.
-        let names = names.into_iter().map(String::from).collect();
-        let groups = ReadGroups {
-            queue: queue(),
-            names,
-            due: (flow.due_from, flow.clock + DUE_AHEAD_US),
-            listed,
-        };
-        let orders = (!keys.is_empty())
-            .then(|| ReadOrders { queue: queue(), keys: keys.into_iter().collect() });
-        let ((now, groups), orders) = tx.ask((groups, orders)).await?;
+        let (queue, names) = (|| self.queue.clone(), names.into_iter().map(String::from).collect());
+        let mut read =
+            ReadGroups { queue: queue(), names, due: flow.due_soon(), listed: rows + SPARE_GROUPS };
+        let searches = keys.into_iter().map(|key| (key, true)).collect::<Vec<_>>();
+        let orders = (!searches.is_empty()).then(|| ReadOrders { queue: queue(), keys: searches });
+        let ((mut now, mut groups), orders) = tx.ask((read.clone(), orders)).await?;
+        if limits.map(Limits::fairness) == Some(Fairness::Running)
+            && may_hide_idler_groups(&groups, read.listed, rows)
+        {
+            read.listed += flow.running.min(PAGE);
+            (now, groups) = tx.ask(read.clone()).await?;
+        }
 
         let began = flow.clock;
         let state = (flow, settings.limits.clone(), lanes);
-        let mut plan = Plan::new(state, (now, groups, listed), orders.unwrap_or_default());
+        let mut plan = Plan::new(state, (now, groups, read.listed), orders.unwrap_or_default());
         if is_checked {
-            // Checks read dead rows under a pinned snapshot. The slower they are, the rarer they become.
-            plan.flow.checked_at =
-                plan.flow.clock + 4 * (plan.flow.clock - began).min(CHECK_EVERY_US);
+            plan.flow.note_check(began);
         }
         adopted.into_iter().try_for_each(|attempt| plan.adopt(attempt))?;
         released.iter().try_for_each(|attempt| plan.release(attempt))?;
+        let unused = released.iter().filter_map(|of| Some((of, *self.unused.get(&of.receipt)?)));
+        plan.refund(&Vec::from_iter(unused))?;
         plan.advance_orders()?;
-        arrivals.into_iter().try_for_each(|arrival| plan.place(arrival))?;
         Ok(plan)
     }
 
-    /// Parks the plan's jobs, and claims those of the due groups.
+    /// Parks and claims the allotted jobs. The producers of all positions up to `settled` have finished, and no lane will
+    /// have a waiting job up to `spent_to`.
     async fn serve<T: Transaction>(
         &self,
         tx: &mut T,
         plan: &mut Plan,
-        spent_to: LaneSeq,
+        mut allotment: Allotment,
+        (settled, spent_to): (LaneSeq, LaneSeq),
     ) -> Ended<Vec<ClaimedJob>, LimitedOutcome> {
         let (queue, deadline, worker) = (|| self.queue.clone(), self.deadline, self.worker);
-        let (takes, (new, moved)) = (plan.allot(self.rows), plan.take_placements());
-        let expected = (len(&new), len(&moved));
+        let new = core::mem::take(&mut allotment.parked);
+        let moved = core::mem::take(&mut allotment.reparked);
+        let (expected, at, takes) = ((len(&new), len(&moved)), plan.flow.read_at, &allotment.takes);
         // A parked job blocks deactivation, which may have followed the removal of the limits since they were read.
         let park =
             (!new.is_empty()).then(|| (Activate, ParkJobs { queue: queue(), jobs: new, spent_to }));
         let repark = (!moved.is_empty()).then_some(ReparkJobs { jobs: moved });
-        let at = plan.flow.read_at;
+        let jobs: Vec<_> =
+            allotment.in_place.iter().filter_map(|job| job.arrival.position).collect();
+        let claim =
+            (!jobs.is_empty()).then_some(ClaimInPlace { jobs, settled, at, deadline, worker });
         let serve = (!takes.is_empty()).then(|| ServeJobs {
             queue: queue(),
             takes: takes.clone(),
@@ -385,19 +352,15 @@ impl ClaimLimited {
             deadline,
             worker,
         });
-        let (parked, moved, served) = tx.ask((park, repark, serve)).await?;
-        balance(
-            "jobs parked under their lanes' locks",
-            expected.0,
-            parked.map_or(0, |((), jobs)| jobs),
-        )?;
+        let (parked, moved, claimed, served) = tx.ask((park, repark, claim, serve)).await?;
+        let parked = parked.map_or(0, |((), jobs)| jobs);
+        balance("jobs parked under their lanes' locks", expected.0, parked)?;
         if moved.unwrap_or(0) != expected.1 {
             // One was cancelled or moved, and must not become a head.
             return Err(End::With(LimitedOutcome::Again));
         }
-        let Some(served) = served else { return Ok(Vec::new()) };
-        within("jobs served beyond the limit", self.rows, len(&served.jobs))?;
-        // Heads are served through their groups, so their keys were not loaded.
+        let served = served.unwrap_or_else(|| Served::new(Vec::new(), Vec::new()));
+        // Parked heads are served through their groups, so their keys were not loaded.
         let keys = served
             .jobs
             .iter()
@@ -407,7 +370,29 @@ impl ClaimLimited {
         let orders =
             tx.ask((!keys.is_empty()).then(|| ReadOrders { queue: queue(), keys })).await?;
         plan.add_orders(orders.unwrap_or_default());
-        Ok(plan.serve(&takes, served)?)
+        let met_empty_line = served.found.contains(&0);
+        let jobs = plan.serve(allotment, claimed.unwrap_or_default(), served)?;
+        within("jobs served beyond the limit", self.rows, len(&jobs))?;
+        if met_empty_line {
+            self.forget_empty_lines(tx, plan).await?;
+        }
+        Ok(jobs)
+    }
+
+    /// Jobs are often cancelled or moved in bulk, so one empty line is a reason to check those of a page of due groups.
+    async fn forget_empty_lines<T: Transaction>(
+        &self,
+        tx: &mut T,
+        plan: &mut Plan,
+    ) -> Result<(), Stop> {
+        let (queue, due) = (|| self.queue.clone(), plan.flow.due_soon());
+        let (_, groups) =
+            tx.ask(ReadGroups { queue: queue(), names: Vec::new(), due, listed: PAGE }).await?;
+        let lines = plan.lines_with(groups);
+        let found = tx.ask(CountLines { queue: queue(), lines: lines.clone() }).await?;
+        balance("counts of lines", len(&lines), len(&found))?;
+        let mut empty = lines.iter().zip(found).filter(|(_, jobs)| *jobs == 0);
+        Ok(empty.try_for_each(|(line, _)| plan.forget_line(line))?)
     }
 
     /// Stores the changes, and returns the transaction's id if it has one.
@@ -425,4 +410,11 @@ impl ClaimLimited {
         let ((.., xid), found) = tx.ask((steps, ReadHistory { creates: false })).await?;
         if found == self.history { Ok(xid) } else { Err(End::With(LimitedOutcome::OtherHistory)) }
     }
+}
+
+/// Whether a group with fewer running jobs than the `rows` idlest ones may be among those that were not listed.
+fn may_hide_idler_groups(groups: &[GroupRead], listed: i64, rows: i64) -> bool {
+    let first = || groups.iter().filter(|read| read.is_listed);
+    first().count() as i64 == listed
+        && (first().filter(|read| read.group.running == 0).count() as i64) < rows
 }

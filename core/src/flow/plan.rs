@@ -1,4 +1,4 @@
-//! The decisions of one limited claim: what is released, where jobs are parked, and which groups are served.
+//! The decisions of one limited claim: what is released, where jobs wait, and when groups are due.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -6,18 +6,20 @@ use alloc::vec::Vec;
 
 use super::{
     Arrival, Flow, FlowAttempt, FlowChanges, Group, GroupRead, Limit, Limits, Order, OrderKey,
-    OrderRead, Placement, RateBucket, Served, Take,
+    OrderRead, Placement, RateBucket, Take,
 };
 use crate::fault::Fault;
 use crate::ids::{Priority, ReceiptId};
-use crate::job::{ClaimedJob, Lane};
+use crate::job::Lane;
 use crate::names::QueueName;
 use crate::time::{Instant, Span};
 
+mod serving;
+
+pub(crate) use serving::Allotment;
+
 /// How long an idle group's row is kept. Looking up a missing row reads all its dead versions.
 const IDLE_KEPT_US: i64 = 60_000_000;
-/// Every eighth serving of a group begins with the priority that has waited longest (H10).
-const AGING_EVERY: i64 = 8;
 
 /// A group as it was read, and as the claim has changed it.
 struct Entry {
@@ -39,6 +41,8 @@ pub(crate) struct Plan {
     attempts: Vec<FlowAttempt>,
     released: Vec<ReceiptId>,
     placements: Vec<Placement>,
+    /// Whether jobs stay in the lanes until there is room for them.
+    has_backlog: bool,
 }
 
 /// How many more jobs a limit admits.
@@ -89,6 +93,7 @@ impl Plan {
             attempts,
             released,
             placements,
+            has_backlog: false,
         };
         plan.add_orders(orders);
         plan
@@ -126,6 +131,10 @@ impl Plan {
         (read.limit.or(limits.group_limit()), self.flow.clock.saturating_add(left.us()))
     }
 
+    fn group_limit(&self, name: &str) -> Limit {
+        self.groups.get(name).map_or_else(Limit::default, |entry| self.rules(&entry.read).0)
+    }
+
     fn count_attempt(&mut self, attempt: &FlowAttempt, change: i64) -> Result<(), Fault> {
         count("attempts of a limited queue", &mut self.flow.running, change)?;
         count("attempts of a group", &mut self.group(&attempt.group)?.running, change)?;
@@ -158,6 +167,23 @@ impl Plan {
         self.count_attempt(attempt, -1)
     }
 
+    /// Returns the rate that released attempts spent without reaching a handler, given when each was claimed.
+    pub(crate) fn refund(&mut self, unused: &[(&FlowAttempt, Instant)]) -> Result<(), Fault> {
+        let (clock, now) = (self.flow.clock, self.flow.read_at);
+        let ages = unused.iter().map(|(attempt, at)| (now.since(*at).us(), &*attempt.group));
+        let mut ages = Vec::from_iter(ages);
+        ages.sort_unstable();
+        let mut of_groups: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+        ages.iter().for_each(|(age, name)| of_groups.entry(name).or_default().push(*age));
+        for (name, ages) in of_groups {
+            let rate = self.group_limit(name).max_rate();
+            self.group(name)?.bucket.refund(rate, clock, &ages);
+        }
+        let (rate, ages) = (self.queue_limit().max_rate(), ages.iter().map(|(age, _)| *age));
+        self.flow.bucket.refund(rate, clock, &Vec::from_iter(ages));
+        Ok(())
+    }
+
     /// Replaces each head that neither runs nor waits with its successor. Call it after releasing.
     pub(crate) fn advance_orders(&mut self) -> Result<(), Fault> {
         let has_ended =
@@ -177,7 +203,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Parks a job at the end of its line, or behind the head of its ordering key.
+    /// Puts a job at the end of its line, or behind the head of its ordering key.
     pub(crate) fn place(&mut self, arrival: Arrival) -> Result<(), Fault> {
         let before = self.flow.counter;
         self.flow.counter += 1;
@@ -200,11 +226,24 @@ impl Plan {
         Ok(())
     }
 
-    /// The jobs to park, and the parked jobs to move.
-    pub(crate) fn take_placements(&mut self) -> (Vec<Placement>, Vec<Placement>) {
-        core::mem::take(&mut self.placements)
-            .into_iter()
-            .partition(|place| place.arrival.position.is_some())
+    /// Adds groups that the claim has not loaded yet, and returns a request for the first job of every line.
+    pub(crate) fn lines_with(&mut self, groups: Vec<GroupRead>) -> Vec<Take> {
+        for read in groups {
+            let (name, now) = (read.group.name.clone(), read.group.clone());
+            self.groups.entry(name).or_insert(Entry { read, now });
+        }
+        let lines = self.groups.values().flat_map(|Entry { now: group, .. }| {
+            let lines = (1..).map(Priority).zip(group.lines).filter(|(_, line)| line.waiting > 0);
+            lines.map(|(priority, line)| Take::new(group.name.clone(), priority, line.cursor, 1))
+        });
+        lines.collect()
+    }
+
+    /// Records that cancellations or moves have emptied a line.
+    pub(crate) fn forget_line(&mut self, line: &Take) -> Result<(), Fault> {
+        self.group(&line.group)?.lines[line.priority.0 as usize - 1].waiting = 0;
+        self.schedule(&line.group, false);
+        Ok(())
     }
 
     /// Sets when a group is due. One that could already be served keeps its place, unless it `was_served`.
@@ -235,72 +274,6 @@ impl Plan {
         });
     }
 
-    /// Divides up to `rows` jobs among the due groups, one at a time and in their order.
-    pub(crate) fn allot(&mut self, rows: i64) -> Vec<Take> {
-        for name in Vec::from_iter(self.groups.keys().cloned()) {
-            self.schedule(&name, false);
-        }
-        let clock = self.flow.clock;
-        let mut left =
-            rows.min(room(self.queue_limit(), self.flow.running, self.flow.bucket, clock));
-        let last = self.horizon.unwrap_or((clock, i64::MAX)).min((clock, i64::MAX));
-        let mut due: Vec<(&Group, i64, i64)> = Vec::new();
-        for Entry { read, now: group } in self.groups.values() {
-            if group.due.is_some_and(|due| (due, group.turn) <= last) {
-                let room = room(self.rules(read).0, group.running, group.bucket, clock);
-                due.push((group, room.min(group.waiting()), 0));
-            }
-        }
-        due.sort_by_key(|(group, ..)| (group.due, group.turn));
-        let mut hungry: Vec<_> = due.iter_mut().filter(|(_, wanted, _)| *wanted > 0).collect();
-        while left > 0 && !hungry.is_empty() {
-            let round = hungry.len().min(left as usize);
-            hungry[..round].iter_mut().for_each(|(_, _, share)| *share += 1);
-            left -= round as i64;
-            hungry.retain(|(_, wanted, share)| share < wanted);
-        }
-        due.into_iter().flat_map(|(group, _, share)| takes(group, share)).collect()
-    }
-
-    /// Counts the jobs that `takes` produced, and sends their groups to the back.
-    pub(crate) fn serve(
-        &mut self,
-        takes: &[Take],
-        served: Served,
-    ) -> Result<Vec<ClaimedJob>, Fault> {
-        let mut taken = alloc::vec![0; takes.len()];
-        for (take, found) in
-            takes.iter().zip(&served.found).filter(|(take, found)| **found < take.jobs)
-        {
-            self.group(&take.group)?.lines[take.priority.0 as usize - 1].waiting = *found;
-        }
-        let mut jobs = Vec::with_capacity(served.jobs.len());
-        for job in served.jobs {
-            let take = takes.get(job.take).ok_or_else(|| missing("requests for a served job"))?;
-            taken[job.take] += 1;
-            let line = &mut self.group(&take.group)?.lines[take.priority.0 as usize - 1];
-            line.cursor = line.cursor.max(job.number);
-            count("parked jobs of a line", &mut line.waiting, -1)?;
-            let receipt = job.job.receipt;
-            self.begin(FlowAttempt::new(receipt.id(), receipt.job, take.group.clone(), job.order))?;
-            jobs.push(job.job);
-        }
-        let (clock, rate) = (self.flow.clock, self.queue_limit().max_rate());
-        self.flow.bucket.add(rate, clock, jobs.len() as i64);
-        // A group's requests are adjacent.
-        for of_group in
-            Vec::from_iter(takes.iter().zip(taken)).chunk_by(|a, b| a.0.group == b.0.group)
-        {
-            let (name, jobs) = (&of_group[0].0.group, of_group.iter().map(|(_, jobs)| jobs).sum());
-            let rate = self.groups.get(name).and_then(|entry| self.rules(&entry.read).0.max_rate());
-            let group = self.group(name)?;
-            group.bucket.add(rate, clock, jobs);
-            group.servings += i64::from(jobs > 0);
-            self.schedule(name, jobs > 0);
-        }
-        Ok(jobs)
-    }
-
     /// Whether the limits are removed and no parked job remains.
     pub(crate) fn is_drained(&self) -> bool {
         let is_empty = self.groups.get("").is_some_and(|entry| entry.now.waiting() == 0);
@@ -317,9 +290,21 @@ impl Plan {
         let due = waiting
             .filter_map(|entry| entry.now.due)
             .chain(self.horizon.map(|(due, _)| due))
+            .chain(self.has_backlog.then_some(self.flow.clock))
             .min()?;
         let due = due.max(self.flow.bucket.opens_at(limit.max_rate())).max(self.flow.clock);
         Some(Span::from_us((due - self.flow.clock) as u64))
+    }
+
+    /// Whether no job is likely to wait for the release of an attempt: at most half of each concurrency limit is in use.
+    pub(crate) fn is_slack(&self) -> bool {
+        let has_slack = |limit: Limit, running: i64| {
+            limit.max_running().is_none_or(|max| 2 * running <= max.into())
+        };
+        let mut groups = self.groups.values();
+        self.limits.as_ref().is_some_and(|limits| limits.order_arg().is_none())
+            && has_slack(self.queue_limit(), self.flow.running)
+            && groups.all(|Entry { read, now }| has_slack(self.rules(read).0, now.running))
     }
 
     /// What to store; `None` if only time has passed since `stored`.
@@ -335,6 +320,8 @@ impl Plan {
         }
         let ended: Vec<_> =
             stored_orders.keys().filter(|key| !orders.contains_key(key)).cloned().collect();
+        let change = orders.len() as i64 - stored_orders.len() as i64;
+        flow.heads = flow.heads.map(|heads| heads + change);
         let is_new =
             |order: &Order| stored_orders.get(&order.key).is_none_or(|read| read.order != *order);
         let orders: Vec<_> = orders.into_values().filter(is_new).collect();
@@ -362,20 +349,4 @@ impl Plan {
             FlowChanges::new(queue, flow, changed, idle, orders, ended, attempts, released)
         })
     }
-}
-
-/// Spreads a group's share over its lines.
-fn takes(group: &Group, mut share: i64) -> Vec<Take> {
-    let mut lines: Vec<_> = (1..).map(Priority).zip(group.lines).collect();
-    if (group.servings + 1) % AGING_EVERY == 0 {
-        lines.sort_by_key(|(_, line)| line.cursor);
-    }
-    let mut takes = Vec::new();
-    for (priority, line) in lines {
-        let jobs = share.min(line.waiting);
-        share -= jobs;
-        takes
-            .extend((jobs > 0).then(|| Take::new(group.name.clone(), priority, line.cursor, jobs)));
-    }
-    takes
 }

@@ -8,23 +8,29 @@ use crate::ids::{JobId, LaneId, LaneSeq, Priority, ReceiptId};
 use crate::job::{ClaimedJob, ReadyRef};
 use crate::limits::PRIORITY_MAX;
 use crate::names::QueueName;
+use crate::ring::Opening;
 use crate::time::Instant;
 use crate::visibility::Snapshot;
 
-/// Defines structs that can gain fields, each with a constructor for the engine's other crates.
+/// Defines structs that can gain fields, each with a constructor for the engine's other crates. The constructor gives the
+/// fields after a `+` their defaults.
 macro_rules! records {
-    ($($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $field:ident: $type:ty,)+ })+) => {$(
+    ($($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $field:ident: $type:ty,)+ }
+       $(+ { $($(#[$later_doc:meta])* $later:ident: $later_type:ty,)+ })?)+) => {$(
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
-        pub struct $name { $($(#[$doc])* pub $field: $type,)+ }
+        pub struct $name {
+            $($(#[$doc])* pub $field: $type,)+
+            $($($(#[$later_doc])* pub $later: $later_type,)+)?
+        }
 
         impl $name {
             #[doc(hidden)]
             #[must_use]
             #[allow(clippy::too_many_arguments, reason = "one for each field")]
             pub fn new($($field: $type),+) -> Self {
-                Self { $($field),+ }
+                Self { $($field,)+ $($($later: Default::default(),)+)? }
             }
         }
     )+};
@@ -76,6 +82,9 @@ records! {
         review_from: Option<String>,
         /// Where the next search for vanished heads begins.
         sweep_from: OrderKey,
+    } + {
+        /// How many ordering keys have a head; `None` after an older worker's claim, until they are counted again.
+        heads: Option<i64>,
     }
 
     /// The eligible parked jobs of one group and priority.
@@ -143,7 +152,7 @@ records! {
         order: Option<String>,
     }
 
-    /// A job that is about to be parked, or parked again.
+    /// A job that is about to be claimed, parked, or parked again.
     Arrival {
         /// The job.
         job: JobId,
@@ -195,7 +204,7 @@ records! {
         flow: Option<Flow>,
     }
 
-    /// The reply to `FindArrivals`.
+    /// The reply to `FindWaiting`.
     Arrivals {
         /// The statement's snapshot.
         seen: Snapshot,
@@ -209,6 +218,11 @@ records! {
         unreadable: Option<LaneId>,
         /// The jobs, by position.
         jobs: Vec<Arrival>,
+    } + {
+        /// The position of the first job that a limit left behind.
+        left_from: Option<LaneSeq>,
+        /// The state of the queue ring, read after the snapshot.
+        open: Option<Opening>,
     }
 
     /// A group, with the settings that apply to it alone.

@@ -1,6 +1,7 @@
 //! The limits that a user sets.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
@@ -167,6 +168,63 @@ impl fmt::Display for Limit {
     }
 }
 
+/// Which group gets free capacity first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Fairness {
+    /// The one that has waited longest: groups start equally many jobs.
+    #[default]
+    Turn,
+    /// The one with the fewest running jobs: groups get equal shares of the capacity, however long their jobs take.
+    Running,
+}
+
+impl Fairness {
+    /// Its name in SQL and on the command line.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Turn => "turn",
+            Self::Running => "running",
+        }
+    }
+}
+
+/// Separates the names in the stored form of a nested argument. No top-level name can contain it.
+const PATH_SEPARATOR: &str = "\u{1f}";
+
+fn path_of(arg: &str) -> Vec<&str> {
+    arg.split(PATH_SEPARATOR).collect()
+}
+
+fn check_path(arg: &str, field: Field) -> Result<(), UserError> {
+    check_storable(arg, field, NAME_BYTES_MAX)?;
+    let path = path_of(arg);
+    path.iter().try_for_each(|name| check_name(name, field, NAME_BYTES_MAX))?;
+    // PostgreSQL would also take such a name for the index of an array.
+    let is_number = |name: &&str| {
+        let name = name.trim_start_matches(' ');
+        let digits = name.strip_prefix(['+', '-']).unwrap_or(name);
+        !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    if path.len() > 1 && path.iter().any(is_number) {
+        let why =
+            "the path of a nested argument names members of objects, and cannot contain a number";
+        return Err(UserError::Unsupported { why });
+    }
+    Ok(())
+}
+
+/// Shows an argument as `"tenant"` or `"account"."id"`.
+struct Quoted<'a>(&'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut names = path_of(self.0).into_iter().enumerate();
+        names.try_for_each(|(at, name)| write!(f, "{}{name:?}", if at == 0 { "" } else { "." }))
+    }
+}
+
 /// A queue's limits, groups and ordering.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Limits {
@@ -174,6 +232,7 @@ pub struct Limits {
     each_group: Limit,
     group_arg: Option<String>,
     order_arg: Option<String>,
+    fairness: Fairness,
 }
 
 impl Limits {
@@ -208,6 +267,18 @@ impl Limits {
         Self { group_arg: Some(arg.into()), ..self }
     }
 
+    /// Like [`Limits::group_by_arg`], for a nested argument such as `["account", "id"]`.
+    #[must_use]
+    pub fn group_by_path(self, path: &[&str]) -> Self {
+        self.group_by_arg(&path.join(PATH_SEPARATOR))
+    }
+
+    /// Chooses which group gets free capacity first. Requires [`Limits::group_by_arg`].
+    #[must_use]
+    pub fn fair_by(self, fairness: Fairness) -> Self {
+        Self { fairness, ..self }
+    }
+
     /// Limits each group. Requires [`Limits::group_by_arg`].
     #[must_use]
     pub fn each_group(self, each_group: Limit) -> Self {
@@ -219,6 +290,12 @@ impl Limits {
     #[must_use]
     pub fn order_by_arg(self, arg: &str) -> Self {
         Self { order_arg: Some(arg.into()), ..self }
+    }
+
+    /// Like [`Limits::order_by_arg`], for a nested argument such as `["account", "id"]`.
+    #[must_use]
+    pub fn order_by_path(self, path: &[&str]) -> Self {
+        self.order_by_arg(&path.join(PATH_SEPARATOR))
     }
 
     /// The limit of the whole queue.
@@ -233,16 +310,41 @@ impl Limits {
         self.each_group
     }
 
-    /// The argument that names a job's group.
+    /// The argument that names a job's group, in the form that [`Limits::group_by_arg`] accepts. The names of a nested one are
+    /// joined by U+001F.
     #[must_use]
     pub fn group_arg(&self) -> Option<&str> {
         self.group_arg.as_deref()
     }
 
-    /// The argument that names a job's ordering key.
+    /// The argument that names a job's ordering key, in the same form.
     #[must_use]
     pub fn order_arg(&self) -> Option<&str> {
         self.order_arg.as_deref()
+    }
+
+    /// The names that lead to the argument that names a job's group.
+    #[must_use]
+    pub fn group_path(&self) -> Option<Vec<&str>> {
+        self.group_arg().map(path_of)
+    }
+
+    /// The names that lead to the argument that names a job's ordering key.
+    #[must_use]
+    pub fn order_path(&self) -> Option<Vec<&str>> {
+        self.order_arg().map(path_of)
+    }
+
+    /// Which group gets free capacity first.
+    #[must_use]
+    pub const fn fairness(&self) -> Fairness {
+        self.fairness
+    }
+
+    /// Whether jobs have groups or ordering keys. Otherwise none overtakes another of its priority, and none is parked.
+    #[must_use]
+    pub const fn has_keys(&self) -> bool {
+        self.group_arg.is_some() || self.order_arg.is_some()
     }
 
     /// Checks that the limits can be stored.
@@ -254,12 +356,14 @@ impl Limits {
         self.each_group.check()?;
         for (arg, field) in [(self.group_arg(), Field::GroupBy), (self.order_arg(), Field::OrderBy)]
         {
-            arg.map_or(Ok(()), |arg| check_name(arg, field, NAME_BYTES_MAX))?;
+            arg.map_or(Ok(()), |arg| check_path(arg, field))?;
         }
         let why = if *self == Self::default() {
             "no limit, group or ordering is given: set one, or remove the queue's limits"
         } else if self.group_arg.is_none() && self.each_group != Limit::default() {
             "a limit for each group needs an argument to group by"
+        } else if self.group_arg.is_none() && self.fairness != Fairness::Turn {
+            "fairness between groups needs an argument to group by"
         } else {
             return Ok(());
         };
@@ -271,9 +375,12 @@ impl fmt::Display for Limits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.total.fmt(f)?;
         if let Some(arg) = self.group_arg() {
-            write!(f, "; each {arg:?}: {}", self.each_group)?;
+            write!(f, "; each {}: {}", Quoted(arg), self.each_group)?;
         }
-        self.order_arg().map_or(Ok(()), |arg| write!(f, "; ordered by {arg:?}"))
+        if self.fairness != Fairness::Turn {
+            write!(f, "; fair by {}", self.fairness.as_str())?;
+        }
+        self.order_arg().map_or(Ok(()), |arg| write!(f, "; ordered by {}", Quoted(arg)))
     }
 }
 

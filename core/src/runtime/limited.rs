@@ -2,24 +2,35 @@
 //!
 //! It claims at once when its own outcomes have committed or the last claim left chores; when a job is due and it has room;
 //! after a notification; and otherwise about once a second, which finds what other workers have left. Claims that take
-//! nothing space the next ones out, so that a throttled queue costs little however many jobs arrive.
+//! nothing space the next ones out, so that a throttled queue costs little however many jobs arrive. Far below the limits,
+//! outcomes wait a moment for a claim that takes jobs, and while the queue is at rest a shared poll replaces the timed claims.
 
 use alloc::vec::Vec;
 use core::mem;
 
 use super::{Backoff, Pace, Tick};
+use crate::attempt::identity::AttemptId;
+use crate::flow::claim::LimitedClaim;
 use crate::ids::ReceiptId;
 use crate::time::Span;
 
 const SPACING: [Span; 2] = [Span::from_ms(1), Span::from_ms(32)];
 const POLLING: [Span; 2] = [Span::from_ms(50), Span::from_secs(1)];
 const RETRIES: [Span; 2] = [Span::from_ms(50), Span::from_secs(5)];
+/// How long a release that is not urgent may wait for another claim.
+const RELEASE_WITHIN: Span = Span::from_ms(50);
 
 /// The claims of one worker on one limited queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LimitedClaims {
     is_claiming: bool,
     closed: Vec<ReceiptId>,
+    /// When those must be released.
+    release_at: Option<Tick>,
+    /// Those of them that reached no handler.
+    unused: Vec<AttemptId>,
+    is_slack: bool,
+    is_at_rest: bool,
     has_chores: bool,
     is_woken: bool,
     due_at: Option<Tick>,
@@ -41,6 +52,10 @@ impl LimitedClaims {
         Self {
             is_claiming: false,
             closed: Vec::new(),
+            release_at: None,
+            unused: Vec::new(),
+            is_slack: false,
+            is_at_rest: false,
             has_chores: false,
             is_woken: false,
             due_at: None,
@@ -57,21 +72,54 @@ impl LimitedClaims {
     /// When the next claim is due. `has_room`: the worker could start a job of the queue.
     #[must_use]
     pub fn next_wake(&self, has_room: bool) -> Option<Tick> {
-        let urgent = (self.has_chores || !self.closed.is_empty()).then(Tick::default);
         let wanted = [self.is_woken.then(Tick::default), self.due_at.filter(|_| has_room)];
         let wanted = wanted.into_iter().flatten().map(|at| at.max(self.spaced_until));
-        let due = wanted.chain(urgent).fold(self.poll_at, Tick::min);
+        let timed = (!self.is_at_rest).then_some(self.poll_at);
+        let others = [self.has_chores.then(Tick::default), self.release_at, timed];
+        let due = wanted.chain(others.into_iter().flatten()).min()?;
         (!self.is_claiming).then_some(due.max(self.retry_at))
+    }
+
+    /// When the queue must be polled; `None` unless it is at rest.
+    #[must_use]
+    pub fn next_poll(&self) -> Option<Tick> {
+        self.is_at_rest.then_some(self.poll_at)
+    }
+
+    /// A poll has found whether a claim would have work.
+    pub fn handle_polled(&mut self, has_work: bool, now: Tick) {
+        self.is_woken |= has_work;
+        if self.is_at_rest {
+            self.poll_at = now.after(self.polling.widen());
+        }
     }
 
     /// Begins a claim if one is due, and returns the receipts that it should release.
     pub fn poll(&mut self, now: Tick, has_room: bool) -> Option<Vec<ReceiptId>> {
         self.next_wake(has_room).filter(|due| *due <= now)?;
         (self.is_claiming, self.is_woken) = (true, now < self.frequent_until);
+        (self.release_at, self.is_at_rest) = (None, false);
         Some(mem::take(&mut self.closed))
     }
 
-    /// The claim has committed. The other arguments are from [`LimitedClaim`](crate::ops::LimitedClaim).
+    /// The attempts whose rate the claim that has just begun should refund.
+    pub fn take_unused(&mut self) -> Vec<AttemptId> {
+        mem::take(&mut self.unused)
+    }
+
+    /// The claim has committed.
+    pub fn handle_claim(&mut self, claim: &LimitedClaim, now: Tick) {
+        self.handle_claimed(!claim.jobs.is_empty(), claim.has_chores, claim.due_in, now);
+        (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
+    }
+
+    /// The claim was refused, because the queue is paused.
+    pub fn handle_paused(&mut self, now: Tick) {
+        self.handle_claimed(false, false, None, now);
+        self.is_at_rest = true;
+    }
+
+    /// Like [`LimitedClaims::handle_claim`], for a worker that neither polls nor delays releases.
     pub fn handle_claimed(
         &mut self,
         took_jobs: bool,
@@ -97,9 +145,21 @@ impl LimitedClaims {
         self.retry_at = now.after(self.backoff.failed());
     }
 
-    /// The outcome of one of the worker's attempts has committed.
+    /// The outcome of one of the worker's attempts has committed, and must be released at once.
     pub fn handle_closed(&mut self, receipt: ReceiptId) {
         self.closed.push(receipt);
+        self.release_at = Some(Tick::default());
+    }
+
+    /// The outcome of one of the worker's attempts has committed. `was_used`: it reached a handler.
+    pub fn handle_ended(&mut self, attempt: AttemptId, was_used: bool, now: Tick) {
+        self.unused.extend((!was_used).then_some(attempt));
+        if was_used && self.is_slack {
+            self.closed.push(attempt.receipt.id());
+            self.release_at.get_or_insert(now.after(RELEASE_WITHIN));
+        } else {
+            self.handle_closed(attempt.receipt.id());
+        }
     }
 
     /// The queue may have new jobs or new limits. The jobs that follow may get no notification.

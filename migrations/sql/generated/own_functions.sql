@@ -2,8 +2,11 @@
     select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
       from (values
         (array[]::text[], 'never', array[
-          'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'settle_ended_job()', 'tell_rotation()']),
+          'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
+          'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array['counts(text)']),
+        (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
+          'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
         (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),
         (array['select ready_entries', 'insert ready_entries'], 'never', array[
@@ -37,15 +40,26 @@
         (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
         (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
         (array['insert lease_claim_batches'], 'always', array[
-          'carried_receipts(bigint, bigint)', 'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
-          'reopen_jobs(bigint[])']),
+          'check_limited(text, boolean, text)', 'claim_error(smallint, bigint, jsonb, jsonb)',
+          'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
+          'reopen_jobs(bigint[])', 'are_open(int[], bigint[], bigint[], timestamptz[])',
+          'cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)',
+          'cached_orders(text, text[], text[], boolean[])',
+          'cached_claim_in_place(int[], bigint[], bigint[], bigint, timestamptz, timestamptz, bigint, int)',
+          'cached_park(text, bigint, int[], bigint[], bigint[], text[], text[], smallint[], bigint[])',
+          'cached_repark(bigint[], bigint[], text[], text[], smallint[], bigint[])',
+          'cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint)',
+          'cached_store_flow(text, bigint, bigint, bigint, bigint, timestamptz, bigint, bigint, bigint, bigint, bigint, bigint, bigint, bigint, text, text, text, text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], bigint, bigint[], bigint)',
+          'cached_poll_limited(bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bigint)',
+          'set_fairness(text, text)',
+          'arg_path(text[])']),
         (array['insert lease_claim_batches'], 'default', array[
-          'activation_blockers()', 'await_producers(bytea, bigint, bigint)', 'claim_error(smallint, bigint, jsonb, jsonb)',
+          'activation_blockers()', 'await_producers(bytea, bigint, bigint)',
           'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
           'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
           'track_documents(jsonb[], text[], text[], text)',
           'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
-          'append_group_pause(text, text, timestamptz)', 'check_limited(text, boolean, text)', 'checked_limit(text, int, int, interval, int)',
+          'append_group_pause(text, text, timestamptz)', 'checked_limit(text, int, int, interval, int)',
           'has_other_order(text, text, text)', 'pause_group(text, text, interval)', 'remove_limits(text)', 'resume_group(text, text)',
           'set_group_limit(text, text, int, int, interval, int)',
           'set_limits(text, int, int, interval, int, text, int, int, interval, int, text)',

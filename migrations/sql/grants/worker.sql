@@ -21,7 +21,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint),
-  {schema}.carried_receipts(bigint, bigint),
+  {schema}.are_open(int[], bigint[], bigint[], timestamptz[]),
   {schema}.take_turn(bytea, bigint, int, bigint, boolean, bigint) to {role};
 grant execute on function
   {schema}.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[]),
@@ -49,7 +49,17 @@ grant execute on function
   {schema}.checked_limit(text, int, int, interval, int), {schema}.has_other_order(text, text, text),
   {schema}.pause_group(text, text, interval), {schema}.remove_limits(text), {schema}.resume_group(text, text),
   {schema}.set_group_limit(text, text, int, int, interval, int),
-  {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text) to {role};
+  {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text),
+  {schema}.cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int),
+  {schema}.cached_orders(text, text[], text[], boolean[]),
+  {schema}.cached_claim_in_place(int[], bigint[], bigint[], bigint, timestamptz, timestamptz, bigint, int),
+  {schema}.cached_park(text, bigint, int[], bigint[], bigint[], text[], text[], smallint[], bigint[]),
+  {schema}.cached_repark(bigint[], bigint[], text[], text[], smallint[], bigint[]),
+  {schema}.cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint),
+  {schema}.cached_store_flow(text, bigint, bigint, bigint, bigint, timestamptz, bigint, bigint, bigint, bigint, bigint, bigint, bigint, bigint, text, text, text, text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], bigint, bigint[], bigint),
+  {schema}.cached_poll_limited(bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bigint),
+  {schema}.set_fairness(text, text),
+  {schema}.arg_path(text[]) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.
 do {quote}

@@ -114,6 +114,8 @@ actions! {
     /// same receipt but was claimed at another time, as after a failover.
     Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false],
         lost: bool = RARELY }
+    /// Marks that a recent attempt acts on the failure that it waited for.
+    Handle "handle" { attempt: u16 = RECENT }
     /// Writes a step of each of the last three attempts together. The oldest may be `lost`.
     Steps "steps" { name: u32 = SMALL, lost: bool = RARELY }
     /// Sends a signal.
@@ -139,7 +141,7 @@ actions! {
 
     /// Sets a queue's limits, or removes them if there are none.
     Limit "limit" { queue: char = QUEUES, running: u32 = [0, 0, 2, 5], rate: u32 = [0, 0, 0, 4], grouped: bool = [false, true, true],
-        each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER }
+        each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER, fair: bool = EITHER, nested: bool = RARELY }
     /// Removes a queue's limits.
     Unlimit "unlimit" { queue: char = QUEUES }
     /// Overrides a group's limit.
@@ -158,6 +160,10 @@ actions! {
     Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }
     /// Claims from a queue, whether or not it is limited.
     Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
+    /// Polls a limited queue.
+    PollLimited "poll-limited" { queue: char = QUEUES }
+    /// Sorts both queues, and moves one's ordering keys to the other.
+    MoveOrdered "move-ordered" { queue: char = QUEUES }
 
     /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` jobs.
     Carry "carry" { waiting: bool = EITHER }

@@ -1,25 +1,23 @@
 //! Plays the actions on unique keys, promises and limits. Their answers are the complete replies, which two
 //! storages with the same clock must share.
 
+mod limits;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::time::Duration;
 
-use awa_core::ask::{ReadHandles, ReadPauses, ReadScheduleStatuses, SearchJobs, TrackJobs};
+use awa_core::ask::{ReadHandles, ReadScheduleStatuses, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
-use awa_core::flow::{Limit, Limits, Rate};
 use awa_core::graph::Bond;
 use awa_core::ops::{
-    ClaimLimited, Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, FireAlone,
-    LimitedOutcome, Prune, Record, RetryTogether, Rewind, ServeWakeUps, Stop, SweepPromises,
-    Transaction,
+    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, FireAlone, Prune, Record,
+    RetryTogether, Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
 use awa_core::{
-    Attempt, AttemptId, ClaimedJob, ContentFilter, JobFilter, JobId, JobKey, JobState, JobsDigest,
-    KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Ring, Span, Step, UniqueEnqueue,
-    Until, Window, WorkerId,
+    Attempt, AttemptId, ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob,
+    Operation, Reply, Ring, Span, Step, UniqueEnqueue, Until, Window, WorkerId,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -35,9 +33,7 @@ const DELAY_S: u64 = 150;
 const DELAY: Span = Span::from_secs(DELAY_S);
 /// The JSON values of the argument that names a group. Some jobs get a long name instead.
 const GROUPS: [&str; 3] = [r#""x""#, "7", "null"];
-const GROUP_NAMES: [&str; 3] = ["x", "7", ""];
-/// The group of the jobs with the longer of the long names.
-const DIGEST: &str = "sha256:96cbf977549895b3277e0ab79c97a946e15d971c737e0e6b175090601c0d94b1";
+const NESTED: &str = r#"{"o": 1}"#;
 
 /// What the clients of a history remember between actions.
 #[derive(Clone, Debug, Default)]
@@ -77,17 +73,8 @@ fn recent<T: Clone>(items: &[T], back: u16) -> Option<T> {
     items.iter().rev().cycle().nth(back.into()).cloned()
 }
 
-fn named(group: usize) -> String {
-    GROUP_NAMES[group].to_owned()
-}
-
 fn key_of(mode: Until) -> JobKey {
     JobKey([KEYS.iter().take_while(|other| **other != mode).count() as u8; 32])
-}
-
-fn limit_of(running: u32, rate: u32) -> Limit {
-    let rate = (rate > 0).then(|| Rate::new(rate, Duration::from_secs(70)).burst(rate + 1));
-    Limit::new((running > 0).then_some(running), rate)
 }
 
 fn post(address: u8, value: u32) -> Step {
@@ -138,29 +125,21 @@ impl<S: Storage> Player<S> {
             }
             Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
-            Verb::Limit { queue, running, rate, grouped, each, each_rate, ordered } => {
-                let each = grouped.then(|| limit_of(each, each_rate));
-                let limits = limits_of(limit_of(running, rate), each, ordered);
-                Step::SetLimits { queue: queue_name(queue)?, limits }
+            Verb::Handle { attempt } => {
+                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+                return self.answer(Record::new(self.identity(&job), Entry::handled("wait")), acts);
             }
-            Verb::Unlimit { queue } => Step::SetLimits { queue: queue_name(queue)?, limits: None },
-            Verb::LimitGroup { queue, group, running, rate } => {
-                let limit = limit_of(running, rate);
-                Step::SetGroupLimit { queue: queue_name(queue)?, group: named(group), limit }
-            }
-            Verb::PauseGroup { queue, group, ends } => {
-                let span = ends.then_some(DELAY);
-                Step::PauseGroup { queue: queue_name(queue)?, group: named(group), span }
-            }
-            Verb::ResumeGroup { queue, group } => {
-                Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
-            }
-            Verb::Throttle {} => return self.throttle(acts),
-            Verb::ThrottleQueues { all } => return self.throttle_queues(all, acts),
-            Verb::ListGroup { queue, group } => return self.list_group(queue, group, acts),
-            Verb::Work { queue, rows, checks_all } => {
-                return self.work(queue, rows, checks_all, acts);
-            }
+            Verb::Limit { .. }
+            | Verb::Unlimit { .. }
+            | Verb::LimitGroup { .. }
+            | Verb::PauseGroup { .. }
+            | Verb::ResumeGroup { .. }
+            | Verb::Throttle {}
+            | Verb::ThrottleQueues { .. }
+            | Verb::ListGroup { .. }
+            | Verb::Work { .. }
+            | Verb::PollLimited { .. }
+            | Verb::MoveOrdered { .. } => return self.perform_on_limits(verb, acts),
             Verb::Carry { waiting } => return self.carry(waiting, acts),
             Verb::FireAlone {} => return self.fire_alone(acts),
             Verb::Unschedule { queue } => Step::RemoveSchedule { name: format!("{queue}/2") },
@@ -196,7 +175,8 @@ impl<S: Storage> Player<S> {
         let lane = self.lane(LaneName { queue, priority: 2, shard: 0 })?;
         let urgent = self.lane(LaneName { queue, priority: 1, shard: 0 })?;
         let long = format!("\"{}\"", "é".repeat(100 + self.vary(2)));
-        let group = [GROUPS[0], GROUPS[0], GROUPS[0], GROUPS[1], GROUPS[2], &long][self.vary(6)];
+        let group =
+            [GROUPS[0], GROUPS[0], GROUPS[0], GROUPS[1], GROUPS[2], &long, NESTED][self.vary(7)];
         let order = ["1", "1", "1", "1", "null", &long][self.vary(6)];
         let args = format!(r#"{{"g": {group}, "o": {order}}}"#);
         let lane = if self.vary(5) == 0 { urgent } else { lane };
@@ -398,33 +378,6 @@ impl<S: Storage> Player<S> {
         self.answer(Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?, acts)
     }
 
-    fn throttle(&mut self, acts: &mut Acts) -> Said {
-        self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts)
-    }
-
-    fn throttle_queues(&mut self, all: bool, acts: &mut Acts) -> Said {
-        let whose = if all { Whose::All } else { Whose::Old(self.vary(1_000) as u16) };
-        let also = Also::PauseQueues([queue_name('a')?, queue_name('b')?], DELAY);
-        let closed = heard!(self.finish(&whose, How::Snooze(0), &also, acts)?);
-        let pauses = heard!(self.ask(ReadPauses, acts));
-        let now = self.storage.now();
-        let left = pauses.iter().map(|pause| (&pause.queue, pause.until.map(|at| at.since(now))));
-        Ok(Ok(format!("{closed}; paused: {:?}", Vec::from_iter(left))))
-    }
-
-    fn list_group(&mut self, queue: char, group: usize, acts: &mut Acts) -> Said {
-        let content = ContentFilter::default().in_group(GROUP_NAMES.get(group).unwrap_or(&DIGEST));
-        let jobs = JobFilter::of_queue(queue_name(queue)?);
-        let searches = JobState::ALL.map(|state| SearchJobs {
-            filter: ListFilter { jobs: jobs.clone(), ..ListFilter::newest(state, 4) },
-            content: content.clone(),
-        });
-        let pages = heard!(self.ask(Vec::from(searches), acts));
-        let found =
-            pages.into_iter().flatten().map(|job| job.map(|job| (job.row.job, job.row.state)));
-        Ok(Ok(shown(&Vec::from_iter(found))))
-    }
-
     fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {
         let Some(root) = recent(&self.memory.handles, handle) else { return nothing() };
         let mut jobs = vec![root.id()];
@@ -536,30 +489,6 @@ impl<S: Storage> Player<S> {
         Ok(Ok(said))
     }
 
-    fn work(&mut self, queue: char, rows: u16, checks_all: bool, acts: &mut Acts) -> Said {
-        let window = self.memory.windows.remove(&queue).unwrap_or_default();
-        let claim = ClaimLimited::new(queue_name(queue)?, window, rows.into(), Some(DELAY))?;
-        let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
-        let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
-        match heard!(self.ask(if checks_all { claim.checking_all() } else { claim }, acts)) {
-            LimitedOutcome::Claimed(claim) => {
-                let said = shown(&(&claim.jobs, claim.requests, claim.has_chores, claim.due_in));
-                self.memory.windows.insert(queue, claim.window);
-                self.hold(&claim.jobs, claim.attempted_at);
-                Ok(Ok(said))
-            }
-            LimitedOutcome::Unlimited => {
-                let mut said = Vec::new();
-                for priority in [1, 2] {
-                    let lane = LaneName { queue, priority, shard: 0 };
-                    said.push(heard!(self.claim(lane, rows, Some(DELAY_S), acts)?));
-                }
-                Ok(Ok(said.join("\n")))
-            }
-            other => Err(Wrong(format!("an uncontended limited claim ended with {other:?}"))),
-        }
-    }
-
     fn carry(&mut self, waiting: bool, acts: &mut Acts) -> Said {
         let oldest = |ring| Prune::oldest(ring, Floor::new(Span::FOREVER));
         let prune = if waiting {
@@ -605,17 +534,6 @@ impl<S: Storage> Player<S> {
         }
         self.send(steps, acts)
     }
-}
-
-fn limits_of(total: Limit, each_group: Option<Limit>, is_ordered: bool) -> Option<Limits> {
-    let mut limits = Limits::new().total(total);
-    if let Some(each) = each_group {
-        limits = limits.group_by_arg("g").each_group(each);
-    }
-    if is_ordered {
-        limits = limits.order_by_arg("o");
-    }
-    (limits != Limits::new()).then_some(limits)
 }
 
 fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool) -> Vec<Step> {

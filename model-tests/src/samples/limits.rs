@@ -93,5 +93,16 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::ReadLimits,
         Step::CountGroups { queue: queue(), limit: 100 },
         Step::ReadParked { job: JOB },
+        Step::FindWaiting { queue: queue(), window: Window::default(), rows: 8 },
+        Step::ClaimInPlace {
+            jobs: Vec::from_iter(position),
+            settled: spent_to,
+            at: at(),
+            deadline,
+            worker,
+        },
+        Step::CountLines { queue: queue(), lines: vec![Take::new(group(), Priority(2), 8, 1)] },
+        Step::PollLimited { lanes: vec![(LANE, Window::default())] },
+        Step::FindOrdered { queue: queue(), keys: vec![key()] },
     ])
 }

@@ -277,7 +277,16 @@ impl World {
             Step::PauseGroupsOf { attempts } => Ok(self.pause_groups_of(s, attempts)),
             Step::LockLanes { queue } => self.lock_lanes(s, queue),
             Step::ReadFlow { queue } => Ok(self.read_flow(s, queue)),
-            Step::FindArrivals { queue, window } => self.find_arrivals(s, queue, window),
+            Step::FindArrivals { queue, window } => self.find_waiting(s, queue, window, None),
+            Step::FindWaiting { queue, window, rows } => {
+                self.find_waiting(s, queue, window, Some(*rows))
+            }
+            Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
+                self.claim_in_place(s, (jobs, *settled), (*at, *deadline, *worker))
+            }
+            Step::CountLines { queue, lines } => Ok(self.count_lines(s, queue, lines)),
+            Step::PollLimited { lanes } => self.poll_limited(s, lanes),
+            Step::FindOrdered { queue, keys } => Ok(self.find_ordered(s, queue, keys)),
             Step::CheckAttempts { queue, receipts, from } => {
                 self.check_attempts(s, queue, (receipts, *from))
             }

@@ -7,7 +7,7 @@
 
 use std::fmt::Display;
 
-use awa_core::flow::Limit;
+use awa_core::flow::{Fairness, Limit};
 use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
 use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
 
@@ -354,7 +354,8 @@ impl World {
                     let l = s.limits.clone().unwrap_or_default();
                     let both = [limit(LIMIT, l.queue_limit()), limit(GROUP_LIMIT, l.group_limit())];
                     row! { out, "queue_limits", both.concat(); queue = queue, epoch = s.epoch, version = s.version,
-                    is_removed = s.limits.is_none(), group_by = or_null(l.group_arg()), order_by = or_null(l.order_arg()) }
+                    is_removed = s.limits.is_none(), group_by = or_null(l.group_arg()), order_by = or_null(l.order_arg()),
+                    fair_by = or_null(Some(l.fairness()).filter(|by| *by != Fairness::Turn).map(Fairness::as_str)) }
                 }
                 FlowRow::Override(group, own) => {
                     row! { out, "group_limits", limit(LIMIT, *own); queue = queue, group_name = group }
@@ -367,7 +368,8 @@ impl World {
                     clock = f.clock, read_at = "set", checked_at = f.checked_at, running = f.running, level = f.bucket.level,
                     level_at = f.bucket.at, counter = f.counter, due_from = f.due_from, expires_from = f.expires_from,
                     attempts_from = f.attempts_from.0, rekey_after = or_null(f.rekey_after.map(|job| job.0)),
-                    review_from = or_null(f.review_from.as_ref()), sweep_group = f.sweep_from.group, sweep_order = f.sweep_from.name }
+                    review_from = or_null(f.review_from.as_ref()), sweep_group = f.sweep_from.group, sweep_order = f.sweep_from.name,
+                    heads = or_null(f.heads) }
                 }
                 FlowRow::Group(g) => {
                     row! { out, "flow_groups"; queue = queue, revision = "set", group_name = g.name, running = g.running,

@@ -1,5 +1,6 @@
 //! The state of limited queues: flows, groups, ordering keys and attempts.
 
+mod lanes;
 mod limits;
 pub(super) mod parking;
 mod sha256;

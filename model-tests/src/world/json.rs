@@ -208,7 +208,12 @@ pub(crate) fn with_error(
 
 /// A top-level member as `->>` returns it.
 pub(crate) fn member_text(json: &str, name: &str) -> Option<String> {
-    match Json::parse(json)?.field(name)? {
+    path_text(json, &[name])
+}
+
+/// The same for a nested member.
+pub(crate) fn path_text(json: &str, path: &[&str]) -> Option<String> {
+    match path.iter().try_fold(&Json::parse(json)?, |json, name| json.field(name))? {
         Json::Plain(text) if text == "null" => None,
         Json::Plain(text) if text.starts_with('"') => Some(unquoted(text)),
         other => Some(other.to_string()),

@@ -168,6 +168,11 @@ fn cancellation_against_parking(mut stage: Stage) -> Race {
     stage.keeps([Act::Cancel(Cancel::new(jobs[0])), Act::Limited(claim(0))], Stage::within_limit)
 }
 
+fn cancellation_against_a_claim_in_place(mut stage: Stage) -> Race {
+    stage.limited(Limits::new().running(1), 2, 0);
+    stage.keeps([Act::Cancel(Cancel::new(JobId(1))), Act::Limited(claim(1))], Stage::within_limit)
+}
+
 /// The cancellation may roll back.
 fn cancellation_against_serving(mut stage: Stage) -> Race {
     stage.limited(one_at_a_time(), 2, 0);
@@ -232,6 +237,7 @@ pub(crate) const CASES: &[Case] = &[
     (a_head_returns_to_its_lane, Mutation::ReturningHeadUnseen, "KeyInOrder"),
     (producers_on_different_lanes, Mutation::LanesNotMerged, "KeyInOrder"),
     (cancellation_against_parking, Mutation::QueueNotLocked, "NoJobTwice"),
+    (cancellation_against_a_claim_in_place, Mutation::QueueNotLocked, "NoJobTwice"),
     (cancellation_against_serving, Mutation::LockedJobSkipped, "NoJobStranded"),
     (cancellation_against_advancing_a_head, Mutation::LockedJobSkipped, "KeyInOrder"),
     (a_pause_against_release, Mutation::GroupPauseUnseen, "PauseHolds"),

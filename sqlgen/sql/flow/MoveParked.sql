@@ -1,4 +1,5 @@
--- Appends parked jobs to other lanes, in the order of their arrival. One that is behind a head of the same queue stays there.
+-- Appends parked jobs to other lanes, in the order of their arrival. A head goes before its successors, although one that has
+-- replaced another has a higher number. A job that is behind a head of the same queue stays there.
 --
 -- $1 bigint[]: the jobs. $2 bigint[]: their new lanes.
 -- Columns, by job: job_id bigint, lane_id bigint; also for a job that is parked in its new lane already.
@@ -28,7 +29,9 @@ appended as (
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true
    where j.stays is not true
-   order by j.flow_number
+   order by case when j.flow_priority is not null and j.flow_order is not null
+                 then min(j.flow_number) over (partition by j.flow_queue, j.flow_group, j.flow_order) else j.flow_number end,
+            j.flow_priority is null
 )
 select job_id, to_lane as lane_id from moved
  union all

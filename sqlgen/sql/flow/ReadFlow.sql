@@ -10,7 +10,8 @@ select statement_timestamp() as now, {last_position} as position,
        exists (select from {schema}.requests where {heap_scan}) as asked,
        q.epoch as settings_epoch, q.version as settings_version, {limit_columns},
        f.revision, f.epoch, f.version, f.clock, f.read_at, f.checked_at, f.running as attempts, f.level, f.level_at, f.counter,
-       f.due_from, f.expires_from, f.attempts_from, f.rekey_after, f.review_from, f.sweep_group, f.sweep_order
+       f.due_from, f.expires_from, f.attempts_from, f.rekey_after, f.review_from, f.sweep_group, f.sweep_order,
+       f.heads
   from (select) as one
   left join {schema}.queue_limits q on q.queue = $1
   left join (select f.* from {schema}.flow_queues f where f.queue = $1 order by f.revision desc limit 1) as f on true

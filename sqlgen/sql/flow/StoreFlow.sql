@@ -9,7 +9,8 @@
 -- servings; $26 bigint[], the eight numbers of each one's lines.
 -- $27 and $28 text[]: ordering keys to delete. Keys to store: $29 and $30 text[]; $31 to $33 bigint[], head, running and cursor.
 -- $34 bigint[]: receipts to delete. Attempts to store: $35 and $36 bigint[], receipts and jobs; $37 and $38 text[], their keys.
--- $39 bigint: the flow's expires_from. $40 bigint[]: the groups' expiry.
+-- $39 bigint: the flow's expires_from. $40 bigint[]: the groups' expiry. $41 bigint: the flow's heads.
+-- Columns: revision bigint.
 with old_flow as (
   delete from {schema}.flow_queues f
    where f.ctid = (select o.ctid from {schema}.flow_queues o where o.queue = $1 order by o.revision desc limit 1)
@@ -73,6 +74,7 @@ new_attempts as (
 )
 insert into {schema}.flow_queues
        (revision, epoch, version, clock, read_at, checked_at, running, level, level_at, counter, due_from, attempts_from,
-        rekey_after, review_from, sweep_group, sweep_order, queue, expires_from)
+        rekey_after, review_from, sweep_group, sweep_order, queue, expires_from, heads)
 values ($2, $3::bigint, $4::bigint, $5::bigint, $6::timestamptz, $7::bigint, $8::bigint, $9::bigint, $10::bigint, $11::bigint,
-        $12::bigint, $13::bigint, $14::bigint, $15::text, $16::text, $17::text, $1, $39::bigint)
+        $12::bigint, $13::bigint, $14::bigint, $15::text, $16::text, $17::text, $1, $39::bigint, $41::bigint)
+returning revision

@@ -40,7 +40,7 @@ const WORDS: [(&str, &str); 7] = [
 fn columns(function: &Function) -> &'static str {
     match function.file {
         "EnqueueReadyOne" => "job_id bigint, xid xid8",
-        "PollLanes" => "seen text, holding bigint[], paused bigint[]",
+        "PollLanes" | "PollLimited" => "seen text, holding bigint[], paused bigint[]",
         "ReadPosition" => {
             "\"position\" bigint, slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean"
         }
@@ -50,6 +50,51 @@ fn columns(function: &Function) -> &'static str {
       run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
         }
         "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts" => "first bigint[], last bigint[]",
+        file => limited_columns(file),
+    }
+}
+
+fn limited_columns(file: &str) -> &'static str {
+    match file {
+        "ReadFlow" => {
+            "now timestamptz, \"position\" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
+      is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
+      group_period_us bigint, group_burst int, order_by text, fair_by text, revision bigint, epoch bigint, version bigint,
+      clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
+      due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
+      sweep_order text, heads bigint"
+        }
+        "FindWaiting" => {
+            "seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text"
+        }
+        "CheckAttempts" => {
+            "receipt_id bigint, job_id bigint, group_name text, order_name text, is_open boolean"
+        }
+        "ReadGroups" => {
+            "now timestamptz, group_name text, is_listed boolean, attempts bigint, level bigint, level_at bigint, due bigint,
+      turn bigint, expires bigint, servings bigint, lines bigint[], running int, rate int, period_us bigint, burst int,
+      paused_until timestamptz"
+        }
+        "ReadOrders" => {
+            "group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean,
+      job_id bigint, lane_id bigint, flow_number bigint"
+        }
+        "ClaimInPlace" => {
+            "claim_slot int, batch_id bigint, place bigint, job_id bigint, run_lease bigint, attempt smallint,
+      max_attempts smallint, run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
+        }
+        "ParkJobs" | "ReparkJobs" => {
+            "jobs bigint"
+        }
+        "ServeJobs" => {
+            "found bigint[], group_name text, priority smallint, number bigint, order_name text, claim_slot int, batch_id bigint,
+      place bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint, run_at timestamptz,
+      created_at timestamptz, traits int, kind text, args text, payload text"
+        }
+        "StoreFlow" => {
+            "revision bigint"
+        }
         file => panic!("list the columns of {file}"),
     }
 }
@@ -58,6 +103,11 @@ fn settings(function: &Function) -> &'static str {
     match function.file {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
+        // As in LockLanes.sql.
+        file if located(file).starts_with("flow/") => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
+    set plan_cache_mode = force_generic_plan"
+        }
         _ => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan"
         }
@@ -110,7 +160,8 @@ fn definition(function: &Function) -> String {
         (function.signature(), columns(function), settings(function));
     let query = format!("return query\n{};\n", statement(function));
     let body = if function.per_slot {
-        let slots = if function.file.starts_with("Claim") { QUEUE_SLOTS } else { CLAIM_SLOTS };
+        let slots =
+            if located(function.file).starts_with("attempt/") { CLAIM_SLOTS } else { QUEUE_SLOTS };
         // Slot -1 stands for NULL, in statements that have a form for all slots.
         let first =
             if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne") { 0 } else { -1 };

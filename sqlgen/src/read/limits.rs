@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_core::flow::{
-    Arrival, Arrivals, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
+    Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
     LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate, RateBucket, Served,
     ServedJob, Settings,
 };
 use awa_core::rules::BodyTraits;
 use awa_core::{
-    Attempt, BatchId, ClaimedJob, Instant, JobId, LaneId, LaneSeq, Place, ReadyRef, Receipt,
-    ReceiptId, Reply, RunLease, Slot, Step, UserError,
+    Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
+    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Step, UserError,
 };
 
 use super::{each, instant, queue_name, snapshot};
@@ -60,6 +60,11 @@ fn limits<R: Row>(row: &R) -> Result<Option<Limits>, Misshapen> {
     if let Some(arg) = row.get("order_by")? {
         limits = limits.order_by_arg(arg);
     }
+    let limits = limits.fair_by(match row.get("fair_by")? {
+        None => Fairness::Turn,
+        Some("running") => Fairness::Running,
+        Some(other) => return Err(Misshapen::new(format!("the fairness {other:?} is unknown"))),
+    });
     Ok((!row.get::<bool>("is_removed")?).then_some(limits))
 }
 
@@ -72,7 +77,7 @@ fn bucket<R: Row>(row: &R) -> Result<RateBucket, Misshapen> {
 }
 
 fn flow<R: Row>(row: &R, revision: i64) -> Result<Flow, Misshapen> {
-    Ok(Flow::new(
+    let mut flow = Flow::new(
         revision,
         row.get("epoch")?,
         row.get("version")?,
@@ -88,7 +93,9 @@ fn flow<R: Row>(row: &R, revision: i64) -> Result<Flow, Misshapen> {
         row.get::<Option<i64>>("rekey_after")?.map(JobId),
         row.get("review_from")?,
         OrderKey::new(row.get("sweep_group")?, row.get("sweep_order")?),
-    ))
+    );
+    flow.heads = row.get("heads")?;
+    Ok(flow)
 }
 
 pub(super) fn flow_read<R: Row>(row: &R) -> Result<Reply, Misshapen> {
@@ -108,7 +115,7 @@ pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
     Ok(Arrival::new(job, lane, None, row.get("group_name")?, row.get("order_name")?))
 }
 
-pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
     let (head, jobs) =
         rows.split_last().ok_or_else(|| Misshapen::new("a search without its last row"))?;
     let jobs = each(jobs, |row| {
@@ -119,8 +126,19 @@ pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     })?;
     let (seen, unreadable) =
         (snapshot(head.get("seen")?)?, head.get::<Option<i64>>("lane_id")?.map(LaneId));
-    let (lanes, epoch, bounded) = (head.get("lanes")?, head.get("epoch")?, head.get("bounded")?);
-    Ok(Reply::ArrivalsFound(Arrivals::new(seen, lanes, epoch, bounded, unreadable, jobs)))
+    let mut found =
+        Arrivals::new(seen, head.get("lanes")?, head.get("epoch")?, false, unreadable, jobs);
+    if matches!(step, Step::FindArrivals { .. }) {
+        found.bounded = head.get("bounded")?;
+    } else {
+        let (open, strays): (i64, _) = (head.get("open_segment")?, head.get("strays")?);
+        let segment =
+            Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
+        found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
+        (found.bounded, found.open) =
+            (found.left_from.is_some(), Some(Opening { segment, strays }));
+    }
+    Ok(Reply::ArrivalsFound(found))
 }
 
 pub(super) fn attempt<R: Row>(row: &R) -> Result<(FlowAttempt, bool), Misshapen> {
@@ -179,31 +197,32 @@ pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
     Ok(OrderRead::new(order, row.get("head_has_left")?, successor))
 }
 
-/// Reads by column number, as for a plain claim.
-fn claimed_job<R: Row>(row: &R) -> Result<ClaimedJob, Misshapen> {
-    let index = Place::new(row.at(7)?).map_err(|error| Misshapen::new(error.to_string()))?;
-    let (claim_slot, batch) = (Slot(row.at(5)?), BatchId(row.at(6)?));
-    let traits: i32 = row.at::<Option<_>>(14)?.unwrap_or(0);
+/// Reads by column number, as for a plain claim, from the column `first` on.
+pub(super) fn claimed_job<R: Row>(row: &R, first: usize) -> Result<ClaimedJob, Misshapen> {
+    let index =
+        Place::new(row.at(first + 2)?).map_err(|error| Misshapen::new(error.to_string()))?;
+    let (claim_slot, batch) = (Slot(row.at(first)?), BatchId(row.at(first + 1)?));
+    let traits: i32 = row.at::<Option<_>>(first + 9)?.unwrap_or(0);
     Ok(ClaimedJob {
         receipt: Receipt {
             claim_slot,
             batch,
             index,
-            job: JobId(row.at(8)?),
-            run_lease: RunLease(row.at(9)?),
+            job: JobId(row.at(first + 3)?),
+            run_lease: RunLease(row.at(first + 4)?),
         },
-        attempt: Attempt(row.at(10)?),
-        max_attempts: row.at(11)?,
-        run_at: row.at::<Timestamptz>(12)?.0,
-        created_at: row.at::<Timestamptz>(13)?.0,
+        attempt: Attempt(row.at(first + 5)?),
+        max_attempts: row.at(first + 6)?,
+        run_at: row.at::<Timestamptz>(first + 7)?.0,
+        created_at: row.at::<Timestamptz>(first + 8)?.0,
         traits: BodyTraits {
             tags: traits & 2 != 0,
             errors: traits & 4 != 0,
             custom_metadata: traits & 8 != 0,
         },
-        kind: row.at(15)?,
-        args: row.at(16)?,
-        payload: row.at(17)?,
+        kind: row.at(first + 10)?,
+        args: row.at(first + 11)?,
+        payload: row.at(first + 12)?,
     })
 }
 
@@ -222,7 +241,7 @@ pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen
             }
         } else {
             let take = *lines.get(&(row.at(1)?, row.at(2)?)).ok_or_else(unknown)?;
-            jobs.push(ServedJob::new(take, row.at(3)?, row.at(4)?, claimed_job(row)?));
+            jobs.push(ServedJob::new(take, row.at(3)?, row.at(4)?, claimed_job(row, 5)?));
         }
     }
     jobs.sort_unstable_by_key(|job| job.number);

@@ -35,7 +35,8 @@ pub(super) fn claim_ready(
     sql.bind(text.in_slot(only.map(|open| open.segment.slot)), values)
 }
 
-pub(super) fn poll_lanes(sql: &Texts, lanes: &[(LaneId, Window)]) -> Statement {
+/// The values of a poll.
+pub(super) fn polled(lanes: &[(LaneId, Window)]) -> Values {
     let windows = || lanes.iter().map(|(_, window)| window);
     let samples = || windows().flat_map(|window| &window.samples);
     // Each lane's samples are a slice of the arrays: its first and its last index, from 1. They fit:
@@ -46,15 +47,14 @@ pub(super) fn poll_lanes(sql: &Texts, lanes: &[(LaneId, Window)]) -> Statement {
     });
     let begins = ends.clone().zip(windows()).map(|(end, w)| end - w.samples.len() as i32 + 1);
     let seen: Vec<_> = windows().map(seen).collect();
-    let values = Values::default()
+    Values::default()
         .many(lanes.iter().map(|(lane, _)| lane.0))
         .many(seen.iter().map(Option::as_deref))
         .many(windows().map(|window| window.frontier.map(|f| f.0)))
         .many(begins)
         .many(ends)
         .many(samples().map(|s| s.position.0))
-        .many(samples().map(xid));
-    sql.bind(sql!(claim, "PollLanes"), values)
+        .many(samples().map(xid))
 }
 
 fn seen(window: &Window) -> Option<String> {

@@ -4,7 +4,9 @@ use awa_core::flow::{
     FlowChanges, Limit, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
 };
 use awa_core::limits::CLAIM_BYTES_MAX;
-use awa_core::{Instant, JobId, LaneId, LaneSeq, QueueName, ReceiptId, Span, Window, WorkerId};
+use awa_core::{
+    Instant, JobId, LaneId, LaneSeq, QueueName, ReadyRef, ReceiptId, Span, Window, WorkerId,
+};
 
 use super::{Texts, sql, values};
 use crate::Statement;
@@ -27,7 +29,8 @@ pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> St
     };
     let values =
         limit(limit(values, limits.queue_limit()).one(limits.group_arg()), limits.group_limit());
-    sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), values.one(limits.order_arg()))
+    let values = values.one(limits.order_arg()).one(limits.fairness().as_str());
+    sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), values)
 }
 
 pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit) -> Statement {
@@ -42,13 +45,50 @@ pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> State
     )
 }
 
-pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> Statement {
+fn search(queue: &QueueName, window: &Window) -> Values {
     let seen = window.seen.as_ref().map(ToString::to_string);
-    let values =
-        values![queue.as_str(), seen.as_deref(), window.frontier.map(|frontier| frontier.0)]
-            .many(window.samples.iter().map(|sample| sample.position.0))
-            .many(window.samples.iter().map(|sample| sample.xid.0.cast_signed()));
-    sql.bind(sql!(flow, "FindArrivals"), values.one(PAGE).one(PARKED_BYTES_MAX))
+    values![queue.as_str(), seen.as_deref(), window.frontier.map(|frontier| frontier.0)]
+        .many(window.samples.iter().map(|sample| sample.position.0))
+        .many(window.samples.iter().map(|sample| sample.xid.0.cast_signed()))
+        .one(PAGE)
+        .one(PARKED_BYTES_MAX)
+}
+
+pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> Statement {
+    sql.bind(sql!(superseded, "FindArrivals"), search(queue, window))
+}
+
+pub(super) fn find_waiting(
+    sql: &Texts,
+    queue: &QueueName,
+    window: &Window,
+    rows: i64,
+) -> Statement {
+    let only = window.only();
+    let values = search(queue, window)
+        .one(rows)
+        .one(only.map(|open| open.segment.slot.0))
+        .one(only.map(|open| open.segment.generation.0))
+        .one(only.map(|open| open.strays));
+    sql.bind(sql!(flow, "FindWaiting").in_slot(only.map(|open| open.segment.slot)), values)
+}
+
+pub(super) fn claim_in_place(
+    sql: &Texts,
+    (jobs, settled): (&[ReadyRef], LaneSeq),
+    (at, deadline, worker): (Instant, Option<Span>, Option<WorkerId>),
+) -> Statement {
+    let values = values![]
+        .many(jobs.iter().map(|job| job.slot.0))
+        .many(jobs.iter().map(|job| job.lane.0))
+        .many(jobs.iter().map(|job| job.lane_seq.0))
+        .one(settled.0)
+        .one(at)
+        .one(deadline.map(|span| at.after(span)))
+        .one(worker.map(|worker| worker.0));
+    let slot = jobs.first().map(|job| job.slot);
+    let slot = slot.filter(|slot| jobs.iter().all(|job| job.slot == *slot));
+    sql.bind(sql!(flow, "ClaimInPlace").in_slot(slot), values)
 }
 
 pub(super) fn check(
@@ -104,6 +144,10 @@ pub(super) fn read_orders(sql: &Texts, queue: &QueueName, asked: &[(OrderKey, bo
     sql.bind(sql!(flow, "ReadOrders"), values.many(asked.iter().map(|(_, searches)| *searches)))
 }
 
+pub(super) fn find_ordered(sql: &Texts, queue: &QueueName, asked: &[OrderKey]) -> Statement {
+    sql.plan_and_bind(sql!(flow, "FindOrdered"), keys(values![queue.as_str()], asked.iter()))
+}
+
 fn places(values: Values, jobs: &[Placement]) -> Values {
     values
         .many(jobs.iter().map(|job| &*job.arrival.group))
@@ -136,16 +180,24 @@ pub(super) fn move_parked(sql: &Texts, jobs: &[(JobId, LaneId)]) -> Statement {
     sql.plan_and_bind(sql!(flow, "MoveParked"), values)
 }
 
+fn lines(queue: &QueueName, takes: &[Take]) -> Values {
+    values![queue.as_str()]
+        .many(takes.iter().map(|take| &*take.group))
+        .many(takes.iter().map(|take| take.priority.0))
+        .many(takes.iter().map(|take| take.after))
+        .many(takes.iter().map(|take| take.jobs))
+}
+
+pub(super) fn count_lines(sql: &Texts, queue: &QueueName, takes: &[Take]) -> Statement {
+    sql.bind(sql!(flow, "CountLines"), lines(queue, takes))
+}
+
 pub(super) fn serve(
     sql: &Texts,
     (queue, takes, spent_to): (&QueueName, &[Take], LaneSeq),
     (at, deadline, worker): (Instant, Option<Span>, Option<WorkerId>),
 ) -> Statement {
-    let values = values![queue.as_str()]
-        .many(takes.iter().map(|take| &*take.group))
-        .many(takes.iter().map(|take| take.priority.0))
-        .many(takes.iter().map(|take| take.after))
-        .many(takes.iter().map(|take| take.jobs))
+    let values = lines(queue, takes)
         .one(CLAIM_BYTES_MAX)
         .one(spent_to.0)
         .one(at)
@@ -194,6 +246,7 @@ pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
             .many(attempts.iter().map(|attempt| &*attempt.group))
             .many(attempts.iter().map(|attempt| attempt.order.as_deref()))
             .one(flow.expires_from)
-            .many(groups.iter().map(|group| group.expires));
+            .many(groups.iter().map(|group| group.expires))
+            .one(flow.heads);
     sql.bind(sql!(flow, "StoreFlow"), values)
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use awa_driver::core::ask::ReadLimits;
 use awa_driver::core::flow::PAGE;
-use awa_driver::core::ops::{ClaimLimited, FailUnclaimable, LimitedClaim, LimitedOutcome};
+use awa_driver::core::ops::{
+    ClaimLimited, FailUnclaimable, LanePoll, LimitedClaim, LimitedOutcome,
+};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::limited::LimitedClaims;
 use awa_driver::core::runtime::scheduler::QueueNo;
@@ -18,6 +20,10 @@ use super::obstacles::tell_holder;
 use super::{Claimer, Done, tell_fault};
 use crate::catch_panic::operate;
 use crate::worker::cancels::drop_cancelled;
+use crate::worker::holdings::LimitedAttempt;
+
+/// The samples of each window that a poll sends. Older ones only help while a transaction stays open.
+const POLLED_SAMPLES: usize = 4;
 
 /// A worker's limited queues.
 #[derive(Default)]
@@ -27,6 +33,8 @@ pub(super) struct Limited {
     reading: Option<bool>,
     /// The queue whose claim began last.
     last: Option<QueueNo>,
+    /// Whether the queues at rest are being polled.
+    is_polling: bool,
 }
 
 impl Limited {
@@ -51,6 +59,17 @@ pub(super) struct LimitedDone {
     begun: Instant,
     era: Option<Era>,
     outcome: Result<LimitedOutcome, Refusal>,
+    /// Attempts that were cancelled before they could start.
+    cancelled: Vec<AttemptId>,
+}
+
+/// A window that was learned in another era is useless.
+fn in_era(learned: Option<(Era, Window)>, era: Option<Era>) -> Window {
+    learned.filter(|(known, _)| Some(*known) == era).map(|(_, window)| window).unwrap_or_default()
+}
+
+fn attempts(claim: &LimitedClaim) -> Vec<AttemptId> {
+    claim.jobs.iter().map(|job| AttemptId::new(job.receipt, claim.attempted_at)).collect()
 }
 
 /// Runs a claim, and fails any unreadable jobs that are in its way (H87).
@@ -120,12 +139,11 @@ impl Claimer {
         }
     }
 
-    pub(super) fn note_closed(&mut self, closed: Vec<(QueueNo, ReceiptId)>) {
-        for (queue, receipt) in closed {
-            self.limited
-                .queues
-                .entry(queue)
-                .and_modify(|queue| queue.claims.handle_closed(receipt));
+    pub(super) fn note_closed(&mut self, closed: Vec<LimitedAttempt>) {
+        let now = self.clock.now();
+        for LimitedAttempt { id, queue, is_used } in closed {
+            let queue = self.limited.queues.entry(queue);
+            queue.and_modify(|queue| queue.claims.handle_ended(id, is_used, now));
         }
     }
 
@@ -133,7 +151,65 @@ impl Claimer {
         let wake = |(no, queue): (&QueueNo, &Queue)| {
             queue.claims.next_wake(self.scheduler.limited_room(*no)? > 0)
         };
-        self.limited.queues.iter().filter_map(wake).min()
+        let polls = self.at_rest().map(|(_, due)| due);
+        self.limited.queues.iter().filter_map(wake).chain(polls).min()
+    }
+
+    /// The queues that can be polled, and when each must be.
+    fn at_rest(&self) -> impl Iterator<Item = (QueueNo, Tick)> {
+        self.limited.queues.iter().filter_map(|(no, queue)| {
+            self.scheduler.limited_room(*no).filter(|_| !self.limited.is_polling)?;
+            Some((*no, queue.claims.next_poll()?))
+        })
+    }
+
+    /// Polls all queues at rest in one statement, once one of them is due.
+    pub(super) fn poll_limited(&mut self) {
+        if !self.at_rest().any(|(_, due)| due <= self.clock.now()) {
+            return;
+        }
+        let queues = Vec::from_iter(self.at_rest().map(|(no, _)| no));
+        let mut learned = Vec::new();
+        for no in &queues {
+            let mut window = self.limited.queues.get(no).and_then(|queue| queue.window.clone());
+            if let Some((_, Window { samples, .. })) = &mut window {
+                samples.drain(..samples.len().saturating_sub(POLLED_SAMPLES));
+            }
+            learned.extend(self.lanes_of[no.0].iter().map(|lane| (*lane, window.clone())));
+        }
+        self.limited.is_polling = true;
+        let (client, history) = (self.plan.client.patient(), self.history.clone());
+        self.plan.client.process().spawn_in(&mut self.talking, async move {
+            let poll = async {
+                let (mut session, era) = history.checkout(&client).await?;
+                let lanes = learned.into_iter().map(|(lane, window)| (lane, in_era(window, era)));
+                let poll = LanePoll::of_limited_queues(lanes.collect());
+                let polled = session.run(poll.verifying(era.and_then(Era::history))).await?;
+                Ok(polled.ok().flatten().map(|polled| polled.holding))
+            };
+            Done::LimitedPoll { queues, result: operate("poll", poll).await }
+        });
+    }
+
+    /// Without a list of lanes, because the poll was refused or the history has changed, the queues' claims must find out.
+    pub(super) fn polled_limited(
+        &mut self,
+        queues: &[QueueNo],
+        result: Result<Option<Vec<LaneId>>, Error>,
+    ) {
+        self.limited.is_polling = false;
+        let holding = result.unwrap_or_else(|error| {
+            self.history.forget();
+            self.plan.client.log_failed("looking for jobs", &error);
+            None
+        });
+        let now = self.clock.now();
+        for no in queues {
+            let is_own = |lane: &LaneId| self.lanes_of[no.0].contains(lane);
+            let has_work = holding.as_ref().is_none_or(|lanes| lanes.iter().any(is_own));
+            let queue = self.limited.queues.entry(*no);
+            queue.and_modify(|queue| queue.claims.handle_polled(has_work, now));
+        }
     }
 
     /// Begins the limited claims that are due. The queues take turns if not all can be claimed at once.
@@ -145,9 +221,9 @@ impl Claimer {
                 && let Some(queue) = self.limited.queues.get_mut(&no)
                 && let Some(closed) = queue.claims.poll(self.clock.now(), rows > 0)
             {
-                let window = queue.window.clone();
+                let (unused, window) = (queue.claims.take_unused(), queue.window.clone());
                 self.limited.last = Some(no);
-                self.send_limited(no, rows, closed, window);
+                self.send_limited(no, rows, (closed, unused), window);
             }
         }
     }
@@ -156,7 +232,7 @@ impl Claimer {
         &mut self,
         queue: QueueNo,
         rows: u16,
-        closed: Vec<ReceiptId>,
+        (closed, unused): (Vec<ReceiptId>, Vec<AttemptId>),
         learned: Option<(Era, Window)>,
     ) {
         self.scheduler.begin_limited_claim(queue, rows, self.clock.now());
@@ -169,34 +245,27 @@ impl Claimer {
             let claim = async {
                 let (mut session, era) = history.checkout(&client).await?;
                 let (begun, worker) = (Instant::now(), lease.claim()?);
-                let window =
-                    learned.filter(|(known, _)| Some(*known) == era).map(|(_, window)| window);
-                let claim =
-                    ClaimLimited::new(name, window.unwrap_or_default(), rows.into(), deadline)?;
-                let claim =
-                    claim.by(worker).releasing(closed).verifying(era.and_then(Era::history));
+                let claim = ClaimLimited::new(name, in_era(learned, era), rows.into(), deadline)?;
+                let claim = claim.by(worker).releasing(closed).refunding(&unused);
+                let claim = claim.verifying(era.and_then(Era::history));
                 let pending = lease.holdings().begin_claim();
                 let mut outcome = claim_readable(&mut session, claim).await?;
                 if let (Err(Refusal::LockTimeout), Some(lane)) = (&outcome, first_lane) {
                     tell_holder(&mut session, lane).await;
                 }
                 drop(session);
-                if let Ok(LimitedOutcome::Claimed(LimitedClaim {
-                    jobs,
-                    requests,
-                    attempted_at,
-                    ..
-                })) = &mut outcome
-                {
-                    drop_cancelled(&client, jobs, (*requests, *attempted_at), |now| {
-                        lease.covers(now)(begun)
-                    })
-                    .await;
-                    let attempts =
-                        jobs.iter().map(|job| AttemptId::new(job.receipt, *attempted_at));
-                    pending.hold_limited(queue, attempts.collect());
+                let mut cancelled = Vec::new();
+                if let Ok(LimitedOutcome::Claimed(claim)) = &mut outcome {
+                    cancelled = attempts(claim);
+                    let (requests, is_covered) =
+                        ((claim.requests, claim.attempted_at), |now| lease.covers(now)(begun));
+                    drop_cancelled(&client, &mut claim.jobs, requests, is_covered).await;
+                    let held = attempts(claim);
+                    let kept = BTreeSet::from_iter(&held);
+                    cancelled.retain(|id| !kept.contains(id));
+                    pending.hold_limited(queue, held);
                 }
-                Ok(LimitedDone { begun, era, outcome })
+                Ok(LimitedDone { begun, era, outcome, cancelled })
             };
             Done::Limited { queue, rows, result: operate("claim", claim).await }
         });
@@ -215,9 +284,15 @@ impl Claimer {
         };
         let mut is_limited = true;
         match result {
-            Ok(LimitedDone { begun, era, outcome: Ok(LimitedOutcome::Claimed(claim)) }) => {
+            Ok(LimitedDone {
+                begun,
+                era,
+                outcome: Ok(LimitedOutcome::Claimed(claim)),
+                cancelled,
+            }) => {
                 rows = claim.jobs.len() as u16;
-                claims.handle_claimed(rows > 0, claim.has_chores, claim.due_in, now);
+                claims.handle_claim(&claim, now);
+                cancelled.into_iter().for_each(|id| claims.handle_ended(id, false, now));
                 window = era.map(|era| (era, claim.window));
                 self.take_jobs(queue, claim.jobs, claim.attempted_at, begun);
             }
@@ -232,7 +307,7 @@ impl Claimer {
             }
             Ok(LimitedDone { outcome: Err(Refusal::QueuePaused), .. }) => {
                 self.plan.copies.paused.notify_one();
-                claims.handle_claimed(false, false, None, now);
+                claims.handle_paused(now);
             }
             Ok(LimitedDone { outcome, .. }) => {
                 tracing::debug!(?outcome, "a limited claim must be repeated");

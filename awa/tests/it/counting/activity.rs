@@ -119,7 +119,7 @@ async fn the_backlog_is_the_number_of_available_jobs() {
     let later = Job::new("k", &1).queue("q").run_in(Duration::from_secs(3_600));
     bench.client.enqueue(later).await.unwrap();
     bench.client.declare_queue("held", 2).await.unwrap();
-    bench.client.set_limits("held", Limits::new().running(1)).await.unwrap();
+    bench.client.set_limits("held", Limits::new().running(1).group_by_arg("g")).await.unwrap();
     bench.client.enqueue_many(vec![Job::new("k", &1).queue("held"); 9]).await.unwrap();
     for _ in 0..3 {
         let park = ClaimLimited::new(QueueName::new("held").unwrap(), Window::default(), 0, None);

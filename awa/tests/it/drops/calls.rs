@@ -79,6 +79,7 @@ const LIMITS: &[Case] = cases! { |s|
     "Client::set_group_limit Client::remove_group_limit", LIMITED, Atomic => s.client.remove_group_limit("limited", "a");
     "Client::pause_group Client::resume_group", LIMITED, Atomic => s.client.resume_group("limited", "a");
     "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
+    "Client::missing_limit_args", LIMITED, Nothing => s.client.missing_limit_args("limited");
     "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);
 };
 
@@ -278,6 +279,7 @@ mod slow {
     tests! {
         dropped_enqueues_are_atomic: ENQUEUES,
         dropped_promise_calls_are_atomic: PROMISES,
+        dropped_limit_calls_are_atomic: LIMITS,
         dropped_reads_change_nothing: READS,
         dropped_repairs_are_atomic: REPAIRS,
         dropped_setting_changes_are_atomic: SETTINGS,

@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 37] = [
+const CALLS: [&str; 38] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -31,6 +31,7 @@ const CALLS: [&str; 37] = [
     "declare_queue('q')",
     "set_limits('plain#', running => 1)",
     "set_limits('limited#', running => 2, group_by => 'g')",
+    "set_fairness('limited#', 'running')",
     "set_group_limit('limited#', 'g', running => 1)",
     "pause_group('limited#', 'g')",
     "resume_group('limited#', 'g')",
@@ -46,7 +47,7 @@ const CALLS: [&str; 37] = [
 ];
 const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 29;
+const OF_ANY_LEVEL: usize = 30;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 
@@ -178,8 +179,8 @@ async fn every_function_is_tried_at_each_level_that_it_accepts() {
                    where pronamespace = 'tested_schema'::regnamespace and obj_description(oid, 'pg_proc') is not null order by 1";
     let mut untried = pairs.bench.texts(public).await;
     untried.retain(|name| !CALLS.iter().any(|call| call.starts_with(&format!("{name}("))));
-    // One reads nothing, and all callers of the other change the same setting.
-    assert_eq!(untried, ["functions_version", "set_notifications"]);
+    // Two read nothing, and all callers of the third change the same setting.
+    assert_eq!(untried, ["arg_path", "functions_version", "set_notifications"]);
     for call in &CALLS[OF_ANY_LEVEL..] {
         for level in ["repeatable read", "serializable"] {
             let error = pairs.overlap(level, &[call]).await.unwrap_err();

@@ -4,33 +4,30 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use awa_core::flow::{
-    Arrival, Arrivals, Limits, PAGE, PARKED_AT, Placement, Served, ServedJob, Take,
+    Arrival, Limits, Order, OrderKey, PAGE, PARKED_AT, Placement, Served, ServedJob, Take,
 };
-use awa_core::limits::{ATTEMPTS_MAX, NAME_BYTES_MAX};
-use awa_core::{
-    BatchId, Instant, JobId, JobState, LaneId, LaneSeq, QueueName, ReadyRef, Reply, Ring, Span,
-    Window, WorkerId,
-};
+use awa_core::limits::NAME_BYTES_MAX;
+use awa_core::{Instant, JobId, JobState, LaneId, LaneSeq, QueueName, Reply, Ring};
 
+use super::lanes::Attempts;
 use super::sha256::sha256;
-use crate::world::json::member_text;
-use crate::world::lane::{claimed_job, taken};
+use crate::world::json::path_text;
 use crate::world::lock::{Key, Rel, SessionId};
-use crate::world::rows::{Body, Claim, Deferred, Evidence, Parked, Ready};
-use crate::world::table::{Ranges, View};
+use crate::world::rows::{Body, Deferred, Parked, Ready};
+use crate::world::table::View;
 use crate::world::{Done, Mutation, World};
 
 /// A job's group and ordering key. A long value is replaced by its digest.
 pub(in crate::world) fn keys_of(args: &str, limits: &Limits) -> (String, Option<String>) {
-    let key = |arg: Option<&str>| {
-        let value = member_text(args, arg?)?;
+    let key = |path: Option<Vec<&str>>| {
+        let value = path_text(args, &path?)?;
         Some(if value.len() > NAME_BYTES_MAX {
             format!("sha256:{}", sha256(&value))
         } else {
             value
         })
     };
-    (key(limits.group_arg()).unwrap_or_default(), key(limits.order_arg()))
+    (key(limits.group_path()).unwrap_or_default(), key(limits.order_path()))
 }
 
 fn place(queue: &QueueName, due_at: Instant, job: &Placement) -> Option<Arc<Parked>> {
@@ -55,43 +52,52 @@ impl World {
             && self.locks.held_by_other(s, &Key::Deferred(job))
     }
 
-    pub(in crate::world) fn find_arrivals(
-        &mut self,
+    /// The parked jobs that a request finds, in their order.
+    fn line(&self, s: SessionId, queue: &QueueName, take: &Take) -> Vec<JobId> {
+        let view = self.view(s);
+        let line = self.parked(&view, queue).filter(|(d, at)| {
+            at.group == take.group
+                && at.priority == Some(take.priority)
+                && at.number > take.after
+                && !self.skips(s, d.job)
+        });
+        let line = BTreeMap::from_iter(line.map(|(d, at)| (at.number, d.job)));
+        line.into_values().take(take.jobs as usize).collect()
+    }
+
+    pub(in crate::world) fn count_lines(
+        &self,
         s: SessionId,
         queue: &QueueName,
-        window: &Window,
-    ) -> Done<Reply> {
-        self.read(s, &[Rel::Ready, Rel::Evidence])?;
-        let view = self.view(s);
-        let (lanes, settings) = (self.lane_ids(&view, queue), self.settings(&view, queue));
-        let keys = settings.and_then(|settings| Some((settings.epoch, settings.limits?)));
-        let (mut jobs, mut unreadable) = (Vec::new(), None);
-        if let Some((_, limits)) = &keys {
-            let mut rows: Vec<_> =
-                lanes.iter().flat_map(|lane| self.unclaimed(&view, *lane, window)).collect();
-            if self.mutation != Mutation::LanesNotMerged {
-                rows.sort_by_key(|row| row.seq);
-            }
-            rows.truncate(PAGE as usize);
-            unreadable =
-                rows.iter().filter(|row| row.attempt.0 == ATTEMPTS_MAX).map(|row| row.lane).min();
-            for row in rows {
-                let (at, (group, order)) = (
-                    ReadyRef { slot: row.at.slot, lane: row.lane, lane_seq: row.seq },
-                    keys_of(&row.body.args, limits),
-                );
-                jobs.push(Arrival::new(row.job, row.lane, Some(at), group, order));
-            }
+        lines: &[Take],
+    ) -> Reply {
+        Reply::LinesCounted(
+            lines.iter().map(|take| self.line(s, queue, take).len() as i64).collect(),
+        )
+    }
+
+    pub(in crate::world) fn find_ordered(
+        &self,
+        s: SessionId,
+        queue: &QueueName,
+        keys: &[OrderKey],
+    ) -> Reply {
+        let (view, mut jobs) = (self.view(s), Vec::new());
+        let lanes = self.lane_ids(&view, queue);
+        for Order { key, head, .. } in keys.iter().filter_map(|key| self.order(&view, queue, key)) {
+            let mut heads = self.tables.deferred.seen(&view);
+            let head = heads.find(|d| d.job == head && lanes.contains(&d.lane));
+            let successors = self.parked(&view, queue).filter(|(_, at)| {
+                at.group == key.group
+                    && at.order.as_ref() == Some(&key.name)
+                    && at.priority.is_none()
+            });
+            let successors = BTreeMap::from_iter(successors.map(|(d, at)| (at.number, d)));
+            jobs.extend(head.into_iter().chain(successors.into_values()).map(|d| {
+                Arrival::new(d.job, d.lane, None, key.group.clone(), Some(key.name.clone()))
+            }));
         }
-        let (epoch, bounded) = (keys.map(|(epoch, _)| epoch), jobs.len() as i64 == PAGE);
-        Ok(Reply::ArrivalsFound(Arrivals::new(
-            view.snapshot,
-            lanes.len() as i64,
-            epoch,
-            bounded,
-            unreadable,
-            jobs,
-        )))
+        Reply::ParkedFound(jobs)
     }
 
     pub(in crate::world) fn find_parked(
@@ -211,7 +217,15 @@ impl World {
         };
         let (mut moved, others): (Vec<_>, Vec<_>) = jobs.iter().copied().partition(stays);
         let others = BTreeMap::from_iter(others);
-        for (d, at) in self.unpark(s, others.keys().copied().collect())? {
+        let mut rows = self.unpark(s, others.keys().copied().collect())?;
+        let key = |at: &Parked| Some((at.queue.clone(), at.group.clone(), at.order.clone()?));
+        let firsts = rows.iter().rev().filter_map(|(_, at)| Some((key(at)?, at.number)));
+        let firsts = BTreeMap::from_iter(firsts);
+        rows.sort_by_key(|(_, at)| {
+            let of_head = key(at).filter(|_| at.priority.is_some()).map(|key| firsts[&key]);
+            (of_head.unwrap_or(at.number), at.priority.is_none())
+        });
+        for (d, at) in rows {
             let (by, lane) = (self.xid(s), others[&d.job]);
             moved.push((d.job, lane));
             if at.priority.is_none() && self.lane_ids(&view, &at.queue).contains(&lane) {
@@ -228,7 +242,7 @@ impl World {
         &mut self,
         s: SessionId,
         (queue, takes, spent_to): (&QueueName, &[Take], LaneSeq),
-        (claimed_at, deadline, worker): (Instant, Option<Span>, Option<WorkerId>),
+        attempts: Attempts,
     ) -> Done<Reply> {
         let view = self.view(s);
         let (at, slot) = (self.open(&view, Ring::Queue), self.open(&view, Ring::Claim).slot);
@@ -236,15 +250,9 @@ impl World {
         self.write(s, &[Rel::Claims], slot)?;
         let (mut found, mut lines) = (Vec::new(), BTreeMap::new());
         for (index, take) in takes.iter().enumerate() {
-            let line = self.parked(&view, queue).filter(|(d, at)| {
-                at.group == take.group
-                    && at.priority == Some(take.priority)
-                    && at.number > take.after
-                    && !self.skips(s, d.job)
-            });
-            let line = BTreeMap::from_iter(line.map(|(d, at)| (at.number, d.job)));
-            found.push(take.jobs.min(line.len() as i64));
-            lines.extend(line.into_values().take(take.jobs as usize).map(|job| (job, index)));
+            let line = self.line(s, queue, take);
+            found.push(line.len() as i64);
+            lines.extend(line.into_iter().map(|job| (job, index)));
         }
         let mut lanes: BTreeMap<LaneId, Vec<_>> = BTreeMap::new();
         for (d, place) in self.unpark(s, lines.keys().copied().collect())? {
@@ -254,36 +262,10 @@ impl World {
         for (lane, of_lane) in lanes {
             let rows: Vec<Ready> =
                 of_lane.iter().map(|(d, _)| self.append_unparked(s, d, lane)).collect();
-            self.last_batch += 4096;
-            let (by, batch, n) = (self.xid(s), BatchId(self.last_batch), rows.len() as i32);
-            let ranges = Ranges::of(rows.iter().map(|row| (row.seq.0, row.seq.0 + 1)));
-            self.tables
-                .evidence
-                .insert(by, Evidence { at, lane, n, batch: Some(batch), ranges, spent_to });
-            let (jobs, deadline_at) =
-                (rows.iter().map(taken).collect(), deadline.map(|span| claimed_at.after(span)));
-            let claim = Claim {
-                slot,
-                batch,
-                ready: at,
-                lane,
-                claimed_at,
-                deadline_at,
-                jobs,
-                worker,
-                is_older: false,
-                carried: None,
-            };
-            for (index, (row, (_, place))) in rows.iter().zip(&of_lane).enumerate() {
-                let job = claimed_job(row, claim.receipt(index));
-                served.push(ServedJob::new(
-                    lines[&row.job],
-                    place.number,
-                    place.order.clone(),
-                    job,
-                ));
+            let jobs = self.begin_attempts(s, &rows, spent_to, attempts);
+            for (job, (d, place)) in jobs.into_iter().zip(&of_lane) {
+                served.push(ServedJob::new(lines[&d.job], place.number, place.order.clone(), job));
             }
-            self.tables.claims.insert(by, claim);
         }
         served.sort_by_key(|job| job.number);
         Ok(Reply::JobsServed(Served::new(found, served)))

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Client, Error, Limit, Limits, Rate, UserError};
+use awa::engine::ask::CountGroups;
+use awa::{Client, Error, Fairness, Limit, Limits, QueueName, Rate, UserError};
 use tokio::time::{Instant, sleep};
 
 use super::setting::Setting;
@@ -28,7 +29,10 @@ impl Operator {
     pub(in crate::fleet) async fn operate(self) {
         let random = &self.stage.random;
         // Whether the queue is grouped, and whether it is ordered.
-        let draw_keys = || (random.percent(85), random.percent(80));
+        let draw_keys = || {
+            let has_keys = random.percent(85);
+            (has_keys && random.percent(85), has_keys && random.percent(80))
+        };
         let (mut keys, mut is_limited) = (draw_keys(), false);
         while !self.stage.is_calm() {
             sleep(random.millis(0..=random.pick(&[50, 5_000, 15_000]))).await;
@@ -63,7 +67,8 @@ impl Operator {
         };
         let mut limits = Limits::new().total(limit(&[1, 2, 3, 5]));
         if is_grouped {
-            limits = limits.group_by_arg("tenant").each_group(limit(&[1, 2, 3]));
+            let fairness = random.pick(&[Fairness::Turn, Fairness::Running]);
+            limits = limits.group_by_arg("tenant").each_group(limit(&[1, 2, 3])).fair_by(fairness);
         }
         if is_ordered { limits.order_by_arg("topic") } else { limits }
     }
@@ -175,7 +180,10 @@ impl Operator {
 
     /// Removes the limits if the queue is idle. Returns what is left.
     async fn dismantle(&self) -> Result<Option<String>, Error> {
-        let groups = self.client.list_groups(self.queue, 100).await?;
+        // Unlike `list_groups`, this also counts attempts that have ended and are not released.
+        let count = CountGroups { queue: QueueName::new(self.queue)?, limit: 100 };
+        let groups =
+            self.client.run(count).await?.map_err(|why| Error::refused("count groups", why))?;
         if let Some(busy) = groups.iter().find(|group| group.running + group.waiting > 0) {
             return Ok(Some(format!("{busy:?}")));
         }

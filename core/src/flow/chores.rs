@@ -1,0 +1,143 @@
+//! What a limited claim catches up with before it starts jobs: changed settings, closed attempts and vanished heads.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Arrival, Flow, FlowAttempt, OrderKey, PAGE, Settings};
+use crate::ids::{JobId, ReceiptId};
+use crate::names::QueueName;
+use crate::operation::books::{balance, len};
+use crate::operation::{Stop, Transaction};
+use crate::step::ask::{
+    CheckAttempts, ClearFlow, FindParked, FindRunning, ListGroups, ListIdleGroups, ListOrders,
+};
+
+/// How often all attempts are checked, and a page of heads.
+const CHECK_EVERY_US: i64 = 1_000_000;
+/// How far ahead claims and polls look for due groups. Workers do either at least this often.
+pub const DUE_AHEAD_US: i64 = 1_000_000;
+
+impl Flow {
+    pub(super) const fn is_check_due(&self) -> bool {
+        self.clock - self.checked_at >= CHECK_EVERY_US
+    }
+
+    /// Checks read dead rows under a pinned snapshot. The slower they are, the rarer they become.
+    pub(super) fn note_check(&mut self, began: i64) {
+        self.checked_at = self.clock + 4 * (self.clock - began).min(CHECK_EVERY_US);
+    }
+
+    /// The due times of the groups that a claim reads.
+    pub(super) const fn due_soon(&self) -> (i64, i64) {
+        (self.due_from, self.clock + DUE_AHEAD_US)
+    }
+}
+
+/// The work that a claim has found.
+#[derive(Default)]
+pub(super) struct Chores {
+    /// Open attempts that began before the keys applied.
+    pub(super) adopted: Vec<FlowAttempt>,
+    pub(super) released: Vec<FlowAttempt>,
+    /// Parked jobs with their new keys.
+    pub(super) rekeyed: Vec<Arrival>,
+    /// Groups that may have become due, or have expired.
+    pub(super) reviewed: Vec<String>,
+    /// Ordering keys whose heads may have vanished.
+    pub(super) swept: Vec<OrderKey>,
+    pub(super) is_checked: bool,
+}
+
+/// Splits a page that was read with one extra row, where the next page begins.
+pub(super) fn paged<T>(mut rows: Vec<T>, page: i64) -> (Vec<T>, Option<T>) {
+    let next = if len(&rows) > page { rows.pop() } else { None };
+    (rows, next)
+}
+
+fn closed(checked: Vec<(FlowAttempt, bool)>) -> Vec<FlowAttempt> {
+    checked.into_iter().filter(|(_, is_open)| !is_open).map(|(attempt, _)| attempt).collect()
+}
+
+impl Chores {
+    /// Catches up with changed settings. Most claims send nothing here.
+    pub(super) async fn find<T: Transaction>(
+        tx: &mut T,
+        queue: &QueueName,
+        settings: &Settings,
+        flow: &mut Flow,
+        checked: Vec<(FlowAttempt, bool)>,
+    ) -> Result<Self, Stop> {
+        let queue = || queue.clone();
+        let mut chores = Self { released: closed(checked), ..Self::default() };
+        let keys = settings.limits.clone().unwrap_or_default();
+        if flow.epoch != settings.epoch {
+            let clear = ClearFlow { queue: queue(), removed_at: None };
+            let ((), running) =
+                tx.ask((clear, FindRunning { queue: queue(), keys: keys.clone() })).await?;
+            chores.adopted = running.into_iter().map(|(attempt, _)| attempt).collect();
+            chores.released.clear();
+            (flow.epoch, flow.version, flow.running) = (settings.epoch, settings.version, 0);
+            (flow.rekey_after, flow.review_from, flow.heads) = (Some(JobId(0)), None, Some(0));
+        }
+        if keys.order_arg().is_none() {
+            flow.heads = Some(0);
+        }
+        // A review in progress ends first, or frequent changes would keep it from ever reaching the last groups.
+        if flow.version != settings.version && flow.review_from.is_none() {
+            (flow.version, flow.review_from) = (settings.version, Some(String::new()));
+        }
+        let review = flow.review_from.clone().map(|from| ListGroups {
+            queue: queue(),
+            from,
+            limit: PAGE + 1,
+        });
+        let rekey = flow.rekey_after.map(|after| FindParked { queue: queue(), keys, after });
+        let (reviewed, rekeyed) = tx.ask((review, rekey)).await?;
+        (chores.reviewed, flow.review_from) = paged(reviewed.unwrap_or_default(), PAGE);
+        chores.rekeyed = rekeyed.unwrap_or_default();
+        flow.rekey_after = chores.rekeyed.last().map(|arrival| arrival.job);
+        Ok(chores)
+    }
+
+    /// Checks all attempts, and finds a page of heads and of expired groups.
+    pub(super) async fn check_all<T: Transaction>(
+        &mut self,
+        tx: &mut T,
+        queue: &QueueName,
+        flow: &mut Flow,
+    ) -> Result<(), Stop> {
+        let (queue, from, limit) = (|| queue.clone(), Some(flow.attempts_from), PAGE + 1);
+        let check = (flow.running > 0).then(|| CheckAttempts {
+            queue: queue(),
+            receipts: Vec::new(),
+            from,
+        });
+        // Without heads, a sweep would read nothing but the dead rows of finished keys.
+        let sweep = (flow.heads != Some(0)).then(|| ListOrders {
+            queue: queue(),
+            from: flow.sweep_from.clone(),
+            limit,
+        });
+        let expire =
+            ListIdleGroups { queue: queue(), from: flow.expires_from, to: flow.clock, limit };
+        let (checked, swept, expired) = tx.ask((check, sweep, expire)).await?;
+        let checked = checked.unwrap_or_default();
+        balance("attempts of a limited queue", flow.running, len(&checked))?;
+        let open =
+            checked.iter().filter(|(_, is_open)| *is_open).map(|(attempt, _)| attempt.receipt);
+        flow.attempts_from = open.min().unwrap_or(ReceiptId(i64::MAX));
+        self.released = closed(checked);
+        let (swept, next) = paged(swept.unwrap_or_default(), PAGE);
+        if flow.sweep_from == OrderKey::default() && next.is_none() {
+            flow.heads = Some(len(&swept));
+        }
+        (self.swept, flow.sweep_from) = (swept, next.unwrap_or_default());
+        // If more groups have expired than a page, the next claim checks again.
+        self.is_checked = len(&expired) < limit;
+        if self.is_checked {
+            flow.expires_from = flow.clock;
+        }
+        self.reviewed.extend(expired);
+        Ok(())
+    }
+}

@@ -1,0 +1,169 @@
+//! Plays the actions on limits.
+
+use std::time::Duration;
+
+use awa_core::ask::{FindLanes, ReadPauses, SearchJobs};
+use awa_core::flow::{Fairness, Limit, Limits, Rate};
+use awa_core::ops::{ClaimLimited, LanePoll, LimitedOutcome, MoveOrdered};
+use awa_core::{ContentFilter, JobFilter, JobState, ListFilter, Step, Window};
+
+use super::{DELAY, DELAY_S, shown};
+use crate::history::action::Verb;
+use crate::history::attempt::Also;
+use crate::history::op::{How, LaneName, Whose};
+use crate::history::operate::heard;
+use crate::history::play::{Player, Said, Wrong, queue_name};
+use crate::history::{Acts, Storage};
+
+const GROUP_NAMES: [&str; 3] = ["x", "7", ""];
+/// The group of the jobs with the longer of the long names.
+const DIGEST: &str = "sha256:96cbf977549895b3277e0ab79c97a946e15d971c737e0e6b175090601c0d94b1";
+
+impl<S: Storage> Player<S> {
+    pub(super) fn perform_on_limits(&mut self, verb: Verb, acts: &mut Acts) -> Said {
+        let step = match verb {
+            Verb::Limit {
+                queue,
+                running,
+                rate,
+                grouped,
+                each,
+                each_rate,
+                ordered,
+                fair,
+                nested,
+            } => {
+                let each = grouped.then(|| (limit_of(each, each_rate), fair));
+                let limits = limits_of(limit_of(running, rate), each, ordered, nested);
+                Step::SetLimits { queue: queue_name(queue)?, limits }
+            }
+            Verb::Unlimit { queue } => Step::SetLimits { queue: queue_name(queue)?, limits: None },
+            Verb::LimitGroup { queue, group, running, rate } => {
+                let limit = limit_of(running, rate);
+                Step::SetGroupLimit { queue: queue_name(queue)?, group: named(group), limit }
+            }
+            Verb::PauseGroup { queue, group, ends } => {
+                let span = ends.then_some(DELAY);
+                Step::PauseGroup { queue: queue_name(queue)?, group: named(group), span }
+            }
+            Verb::ResumeGroup { queue, group } => {
+                Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
+            }
+            Verb::Throttle {} => return self.throttle(acts),
+            Verb::ThrottleQueues { all } => return self.throttle_queues(all, acts),
+            Verb::ListGroup { queue, group } => return self.list_group(queue, group, acts),
+            Verb::Work { queue, rows, checks_all } => {
+                return self.work(queue, rows, checks_all, acts);
+            }
+            Verb::PollLimited { queue } => return self.poll_limited(queue, acts),
+            Verb::MoveOrdered { queue } => return self.move_ordered(queue, acts),
+            other => return Err(Wrong(format!("{other:?} is not an action on limits"))),
+        };
+        self.send(vec![step], acts)
+    }
+
+    fn throttle(&mut self, acts: &mut Acts) -> Said {
+        self.finish(&Whose::All, How::Snooze(0), &Also::Pause(DELAY), acts)
+    }
+
+    fn throttle_queues(&mut self, all: bool, acts: &mut Acts) -> Said {
+        let whose = if all { Whose::All } else { Whose::Old(self.vary(1_000) as u16) };
+        let also = Also::PauseQueues([queue_name('a')?, queue_name('b')?], DELAY);
+        let closed = heard!(self.finish(&whose, How::Snooze(0), &also, acts)?);
+        let pauses = heard!(self.ask(ReadPauses, acts));
+        let now = self.storage.now();
+        let left = pauses.iter().map(|pause| (&pause.queue, pause.until.map(|at| at.since(now))));
+        Ok(Ok(format!("{closed}; paused: {:?}", Vec::from_iter(left))))
+    }
+
+    fn list_group(&mut self, queue: char, group: usize, acts: &mut Acts) -> Said {
+        let content = ContentFilter::default().in_group(GROUP_NAMES.get(group).unwrap_or(&DIGEST));
+        let jobs = JobFilter::of_queue(queue_name(queue)?);
+        let searches = JobState::ALL.map(|state| SearchJobs {
+            filter: ListFilter { jobs: jobs.clone(), ..ListFilter::newest(state, 4) },
+            content: content.clone(),
+        });
+        let pages = heard!(self.ask(Vec::from(searches), acts));
+        let found =
+            pages.into_iter().flatten().map(|job| job.map(|job| (job.row.job, job.row.state)));
+        Ok(Ok(shown(&Vec::from_iter(found))))
+    }
+
+    fn work(&mut self, queue: char, rows: u16, checks_all: bool, acts: &mut Acts) -> Said {
+        let window = self.memory.windows.remove(&queue).unwrap_or_default();
+        let claim = ClaimLimited::new(queue_name(queue)?, window, rows.into(), Some(DELAY))?;
+        let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
+        let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
+        match heard!(self.ask(if checks_all { claim.checking_all() } else { claim }, acts)) {
+            LimitedOutcome::Claimed(claim) => {
+                let said = shown(&(
+                    &claim.jobs,
+                    claim.requests,
+                    claim.has_chores,
+                    claim.due_in,
+                    claim.is_at_rest,
+                ));
+                self.memory.windows.insert(queue, claim.window);
+                self.hold(&claim.jobs, claim.attempted_at);
+                Ok(Ok(said))
+            }
+            LimitedOutcome::Unlimited => {
+                let mut said = Vec::new();
+                for priority in [1, 2] {
+                    let lane = LaneName { queue, priority, shard: 0 };
+                    said.push(heard!(self.claim(lane, rows, Some(DELAY_S), acts)?));
+                }
+                Ok(Ok(said.join("\n")))
+            }
+            other => Err(Wrong(format!("an uncontended limited claim ended with {other:?}"))),
+        }
+    }
+
+    fn poll_limited(&mut self, queue: char, acts: &mut Acts) -> Said {
+        let window = self.memory.windows.get(&queue).cloned().unwrap_or_default();
+        let lanes = heard!(self.ask(FindLanes { queue: queue_name(queue)? }, acts));
+        let lanes = lanes.iter().map(|lane| (lane.lane, window.clone())).collect();
+        let polled = heard!(self.ask(LanePoll::of_limited_queues(lanes), acts));
+        Ok(Ok(shown(&polled.map(|polled| (polled.holding, polled.paused)))))
+    }
+
+    fn move_ordered(&mut self, queue: char, acts: &mut Acts) -> Said {
+        let (from, to) = (queue_name(queue)?, queue_name(if queue == 'a' { 'b' } else { 'a' })?);
+        let mut lanes = Vec::new();
+        for queue in [&from, &to] {
+            heard!(self.ask(ClaimLimited::sorting(queue.clone(), Window::default()), acts));
+            lanes.push(heard!(self.ask(FindLanes { queue: queue.clone() }, acts)));
+        }
+        let pairs = lanes[0].iter().filter_map(|old| {
+            Some((old.lane, lanes[1].iter().find(|new| new.priority == old.priority)?.lane))
+        });
+        self.answer(MoveOrdered::new((from, to), pairs.collect(), None), acts)
+    }
+}
+
+fn named(group: usize) -> String {
+    GROUP_NAMES[group].to_owned()
+}
+
+fn limit_of(running: u32, rate: u32) -> Limit {
+    let rate = (rate > 0).then(|| Rate::new(rate, Duration::from_secs(70)).burst(rate + 1));
+    Limit::new((running > 0).then_some(running), rate)
+}
+
+/// `each_group` has the groups' limit, and whether they are fair by running jobs.
+fn limits_of(
+    total: Limit,
+    each_group: Option<(Limit, bool)>,
+    is_ordered: bool,
+    is_nested: bool,
+) -> Option<Limits> {
+    let mut limits = Limits::new().total(total);
+    if let Some((each, is_fair)) = each_group {
+        let fairness = if is_fair { Fairness::Running } else { Fairness::Turn };
+        limits = limits.group_by_arg("g").each_group(each).fair_by(fairness);
+    }
+    if is_ordered {
+        limits = limits.order_by_path(if is_nested { &["g", "o"] } else { &["o"] });
+    }
+    (limits != Limits::new()).then_some(limits)
+}
