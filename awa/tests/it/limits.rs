@@ -2,7 +2,9 @@
 
 mod changes;
 pub mod killed;
+mod moves;
 mod operating;
+mod operators;
 mod ordering;
 mod running;
 mod selecting;
@@ -17,7 +19,7 @@ use awa::{
     Worker, testing,
 };
 use awa_driver::core::ops::{ClaimLimited, Close, LimitedOutcome};
-use awa_driver::core::{ClaimedJob, Ending, Exit, QueueName, Span, Window};
+use awa_driver::core::{ClaimedJob, Ending, Exit, QueueName, Refusal, Span, Window};
 use serde_json::{Value, json};
 
 use crate::common::Bench;
@@ -65,16 +67,27 @@ async fn drain(client: &Client) -> String {
 
 /// Claims up to `rows` jobs as a worker would, and leaves their attempts open.
 async fn claim(client: &Client, rows: i64) -> Vec<ClaimedJob> {
-    let mut jobs = Vec::new();
+    claim_from(client, "q", rows).await.0
+}
+
+/// Also returns how many claims that took.
+async fn claim_from(client: &Client, queue: &str, rows: i64) -> (Vec<ClaimedJob>, u32) {
+    let (mut jobs, mut claims) = (Vec::new(), 0);
     loop {
+        claims += 1;
         let left = rows - jobs.len() as i64;
         let claim =
-            ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), left, None).unwrap();
-        let outcome = client.run(claim.checking_all()).await.unwrap().unwrap();
-        let LimitedOutcome::Claimed(claim) = outcome else { return jobs };
+            ClaimLimited::new(QueueName::new(queue).unwrap(), Window::default(), left, None)
+                .unwrap();
+        let outcome = client.run(claim.checking_all()).await.unwrap();
+        let claim = match outcome {
+            Ok(LimitedOutcome::Claimed(claim)) => claim,
+            Ok(LimitedOutcome::Unlimited) | Err(Refusal::QueuePaused) => return (jobs, claims),
+            other => panic!("an uncontended claim ended with {other:?}"),
+        };
         jobs.extend(claim.jobs);
         if !claim.has_chores {
-            return jobs;
+            return (jobs, claims);
         }
     }
 }

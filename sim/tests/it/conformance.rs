@@ -128,6 +128,25 @@ fn handlers_pauses_and_lists_of_groups_agree() {
     played.unwrap_or_else(|wrong| panic!("{wrong}"));
 }
 
+/// Claims in place and from lines, polls and moves, with a backlog, across a rotation, and with heads in every state.
+#[test]
+fn limited_claims_polls_and_moves_agree() {
+    let mut lines = vec!["beat 1".to_owned()];
+    for keys in
+        ["running=2", "grouped=true each=1 fair=true", "ordered=true", "ordered=true nested=true"]
+    {
+        lines.extend(['a', 'b'].map(|queue| format!("limit queue={queue} {keys}")));
+        let actions = "poll-limited; work; poll-limited; fill jobs=9; poll-limited; work rows=2; cancel any 0; \
+            complete all; rotate queue; fill; work rows=1; move-ordered; snooze all by 50s; move-ordered; \
+            work queue=b; fill; work rows=1; complete all; move-ordered; advance 100s; promote 20; move-ordered queue=b; \
+            work; complete all; work; unlimit; unlimit queue=b; work; work; work queue=b; work queue=b; complete all";
+        lines.extend(actions.split("; ").map(str::to_owned));
+    }
+    let ops = Vec::from_iter(lines.iter().map(|line| line.parse().unwrap()));
+    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
+    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+}
+
 /// The comparison detects a defect: in the answers, and in the tables alone.
 #[test]
 fn a_broken_world_is_told_from_postgres() {

@@ -1,8 +1,8 @@
 //! Limits that change while jobs wait and run.
 
 use awa::{DeactivateOutcome, UserError};
+use awa_driver::core::LaneId;
 use awa_driver::core::ops::{Claim, ClaimOutcome};
-use awa_driver::core::{LaneId, Refusal};
 
 use super::*;
 
@@ -67,7 +67,7 @@ async fn raising_a_limit_or_resuming_unblocks_a_group() {
 #[tokio::test]
 async fn new_keys_apply_to_more_parked_jobs_than_one_page() {
     on_both(async |client| {
-        client.set_limits("q", Limits::new().running(1)).await.unwrap();
+        client.set_limits("q", Limits::new().running(1).group_by_arg("other")).await.unwrap();
         client
             .enqueue_many((0..1_100).map(|n| job(&format!("a{n}"))).chain([job("b1")]))
             .await
@@ -122,6 +122,12 @@ async fn an_invalid_limit_changes_nothing() {
             (Limits::new().rate(Rate::new(1, Duration::ZERO)), "period is 0ns"),
             (Limits::new().each_group(Limit::running(1)), "needs an argument to group by"),
             (Limits::new().group_by_arg(""), "group_by must not be empty"),
+            (Limits::new().order_by_path(&["a", ""]), "order_by must not be empty"),
+            (Limits::new().order_by_path(&["items", "0"]), "cannot contain a number"),
+            (
+                Limits::new().running(1).fair_by(awa::Fairness::Running),
+                "needs an argument to group by",
+            ),
         ] {
             let error = client.set_limits("q", limits).await.unwrap_err().to_string();
             assert!(error.contains(says), "{error}");
@@ -172,6 +178,38 @@ async fn pauses_and_overrides_end_with_their_group_argument() {
             client.wait_reason(ids[2]).await.unwrap(),
             Some(WaitReason::QueueFull { limit: 2 })
         );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_lower_rate_applies_at_once_to_the_queue_and_to_its_groups() {
+    on_both(async |client| {
+        let settings: [fn(Rate) -> Limits; 2] =
+            [|rate| Limits::new().rate(rate), |rate| grouped().each_group(Limit::rate(rate))];
+        for limits in settings {
+            client.set_limits("q", limits(Rate::per_hour(1_000).burst(5))).await.unwrap();
+            enqueue(client, "a a a a a a1 a2").await;
+            complete(client, &claim(client, 5).await).await;
+            client.set_limits("q", limits(Rate::per_hour(1))).await.unwrap();
+            for expected in ["a1", "a2", ""] {
+                testing::advance(client, HOUR).await.unwrap();
+                assert_eq!(drain(client).await, expected);
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn jobs_that_were_parked_run_before_those_that_stay_in_their_lanes() {
+    on_both(async |client| {
+        client.set_limits("q", grouped()).await.unwrap();
+        enqueue(client, "a1 a2").await;
+        claim(client, 0).await;
+        client.set_limits("q", Limits::new().running(1)).await.unwrap();
+        client.enqueue_many([job("a3"), job("urgent").priority(1)]).await.unwrap();
+        assert_eq!(drain(client).await, "urgent a1 a2 a3");
     })
     .await;
 }

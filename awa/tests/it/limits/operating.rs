@@ -84,3 +84,21 @@ async fn a_parked_job_holds_its_unique_key_and_a_paused_queue_serves_nothing() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn attempts_that_ended_in_a_paused_queue_are_not_reported_as_running() {
+    on_both(async |client| {
+        client.set_limits("q", grouped().each_group(Limit::running(1))).await.unwrap();
+        let ids = enqueue(client, "a1 a2 b1").await;
+        let running = claim(client, 9).await;
+        client.pause(Some("q"), "test", "test", None).await.unwrap();
+        complete(client, &running).await;
+        let groups = client.list_groups("q", 9).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(groups.iter().map(|it| (&*it.name, it.waiting, it.running))),
+            [("a", 1, 0)]
+        );
+        assert_eq!(client.wait_reason(ids[1]).await.unwrap(), None);
+    })
+    .await;
+}

@@ -98,3 +98,63 @@ async fn keys_are_scoped_to_their_group() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_path_orders_by_a_nested_argument_and_a_dotted_name_does_not() {
+    on_both(async |client| {
+        let nested = |name| Job::new(name, &json!({"account": {"id": 7}})).queue("q");
+        let dotted = |name| Job::new(name, &json!({"account.id": 7})).queue("q");
+        client.set_limits("q", Limits::new().order_by_arg("account.id")).await.unwrap();
+        assert!(client.missing_limit_args("q").await.unwrap().is_empty());
+        client.enqueue_many([nested("n1"), nested("n2")]).await.unwrap();
+        assert_eq!(client.missing_limit_args("q").await.unwrap(), [["account.id"]]);
+        let limits = Limits::new().order_by_path(&["account", "id"]);
+        client.set_limits("q", limits.clone()).await.unwrap();
+        assert_eq!(client.limited_queues().await.unwrap()[0].limits, Some(limits));
+        client.enqueue_many([dotted("d1"), dotted("d2")]).await.unwrap();
+        assert!(client.missing_limit_args("q").await.unwrap().is_empty());
+        assert_eq!(names(&claim(client, 9).await), "n1 d1 d2");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn older_workers_cannot_ignore_a_nested_argument() {
+    let bench = Bench::new().await;
+    let set = "select S.set_limits('q', order_by => S.arg_path('account', 'id'))";
+    bench
+        .execute(
+            "insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol)
+             values (1, now() + interval '1 hour', 7, 'old', '0.1.0', '{q}', '{*}', 1)",
+        )
+        .await;
+    let limits = Limits::new().order_by_path(&["account", "id"]);
+    let refused = bench.client.set_limits("q", limits).await.unwrap_err().to_string();
+    assert!(refused.contains("process 7 on old"), "{refused}");
+    bench.execute("delete from S.workers").await;
+    bench.execute(set).await;
+    claim(&bench.client, 1).await;
+    // An older worker's claim stores the queue's state without its count of heads.
+    let older = "insert into S.flow_queues
+                 select (jsonb_populate_record(f, '{\"revision\": 99, \"heads\": null}')).* from S.flow_queues f";
+    let error = bench.sql.batch_execute(&bench.spelled(older)).await.unwrap_err();
+    assert!(format!("{error:?}").contains("upgrade this worker"), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_new_job_does_not_wait_for_the_sweep_behind_a_cancelled_head() {
+    on_both(async |client| {
+        client.set_limits("q", ordered()).await.unwrap();
+        let head = enqueue(client, "a1").await;
+        claim(client, 0).await;
+        client.cancel(&head, HOUR).await.unwrap();
+        enqueue(client, "a2").await;
+        let next = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 9, None);
+        let outcome = client.run(next.unwrap()).await.unwrap().unwrap();
+        assert!(
+            matches!(&outcome, LimitedOutcome::Claimed(claim) if names(&claim.jobs) == "a2"),
+            "{outcome:?}"
+        );
+    })
+    .await;
+}

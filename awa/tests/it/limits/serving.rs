@@ -207,12 +207,87 @@ async fn a_job_that_repeats_a_parked_jobs_id_does_not_block_the_queue() {
 async fn groups_whose_jobs_were_cancelled_do_not_hide_a_later_one() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
-        let jobs = (0..40).map(|tenant| Job::new("gone", &json!({"tenant": tenant})).queue("q"));
+        let jobs = (0..400).map(|tenant| Job::new("gone", &json!({"tenant": tenant})).queue("q"));
         let ids = client.enqueue_many(jobs).await.unwrap();
         enqueue(client, "a1").await;
         claim(client, 0).await;
         client.cancel(&ids, HOUR).await.unwrap();
-        assert_eq!(names(&claim(client, 1).await), "a1");
+        let (jobs, claims) = claim_from(client, "q", 1).await;
+        assert_eq!((names(&jobs).as_str(), claims), ("a1", 2));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn only_jobs_that_could_be_overtaken_are_parked() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let parked =
+        async || bench.texts("select kind from S.deferred_jobs order by job_id").await.join(" ");
+    client.set_limits("q", Limits::new().running(2)).await.unwrap();
+    enqueue(client, "a1 a2 a3 b1 b2").await;
+    let first = claim(client, 9).await;
+    assert_eq!((names(&first), parked().await), ("a1 a2".into(), String::new()));
+    let groups = client.list_groups("q", 9).await.unwrap();
+    assert_eq!(Vec::from_iter(groups.iter().map(|it| (it.waiting, it.running))), [(3, 2)]);
+    complete(client, &first).await;
+    client.set_limits("q", ordered()).await.unwrap();
+    assert_eq!((names(&claim(client, 9).await), parked().await), ("a3 b1".into(), "b2".into()));
+    assert_eq!(bench.number("select count(*) from S.ready_entries").await, 5, "a job was copied");
+}
+
+#[tokio::test]
+async fn a_backlog_in_the_lanes_keeps_its_priorities_and_starves_none() {
+    on_both(async |client| {
+        client.set_limits("q", Limits::new().running(1)).await.unwrap();
+        client.enqueue_many([job("x").priority(4), job("y").priority(4)]).await.unwrap();
+        enqueue(client, "a b c d e f g h").await;
+        client.enqueue(job("first").priority(1)).await.unwrap();
+        // One window serves all claims, as in a worker.
+        let (mut window, mut started) = (Window::default(), Vec::new());
+        for _ in 0..12 {
+            let next = ClaimLimited::new(QueueName::new("q").unwrap(), window, 4, None).unwrap();
+            let outcome = client.run(next.checking_all()).await.unwrap().unwrap();
+            let LimitedOutcome::Claimed(claim) = outcome else { panic!("{outcome:?}") };
+            complete(client, &claim.jobs).await;
+            window = claim.window;
+            started.extend(claim.jobs);
+        }
+        assert_eq!(names(&started), "first a b c d e f x g h y");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn fairness_by_running_jobs_gives_a_fast_group_its_share_beside_many_slow_ones() {
+    on_both(async |client| {
+        client.set_limits("q", grouped().fair_by(awa::Fairness::Running)).await.unwrap();
+        let slow = (0..60).map(|n| Job::new("slow", &json!({"tenant": n % 20})).queue("q"));
+        client.enqueue_many(slow).await.unwrap();
+        assert_eq!(claim(client, 20).await.len(), 20);
+        enqueue(client, "f1 f2 f3 f4").await;
+        for expected in ["f1", "f2", "f3"] {
+            let fast = claim(client, 1).await;
+            assert_eq!(names(&fast), expected);
+            complete(client, &fast).await;
+        }
+        assert_eq!(names(&claim(client, 2).await), "slow f4");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn replaced_jobs_spend_no_rate() {
+    on_both(async |client| {
+        let rate = Rate::per_hour(1);
+        client.set_limits("q", grouped().rate(rate).each_group(Limit::rate(rate))).await.unwrap();
+        for _ in 0..3 {
+            client.enqueue(job("a1").key("document").unique(awa::Until::Replaced)).await.unwrap();
+        }
+        enqueue(client, "a4").await;
+        let rows = testing::drain(worker(client, |_| async { Ok(()) })).await.unwrap();
+        let states = Vec::from_iter(rows.iter().map(|row| format!("{} {}", row.kind, row.state)));
+        assert_eq!(states, ["a1 cancelled", "a1 cancelled", "a1 completed"]);
     })
     .await;
 }
