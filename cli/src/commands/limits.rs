@@ -106,7 +106,18 @@ async fn show(client: &Client, queue: &str) -> Result<Output, Failed> {
     }
     let groups: Vec<_> = groups.iter().map(group_json).collect();
     let limits = limits.as_ref().map(limits_json);
-    Ok((text, json!({ "queue": queue, "limits": limits, "groups": groups }), true))
+    let value = json!({ "queue": queue, "limits": limits, "groups": groups });
+    Ok(with_missing_args(client.missing_limit_args(queue).await?, text, value))
+}
+
+fn with_missing_args(paths: Vec<Vec<String>>, mut text: String, mut value: Value) -> Output {
+    for path in &paths {
+        text += &format!("\n{}", report::missing_arg_text(path));
+    }
+    if !paths.is_empty() {
+        value["missing_args"] = json!(paths);
+    }
+    (text, value, true)
 }
 
 async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
@@ -119,7 +130,23 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
         text += &format!("\nPreviously: {}", limits_text(previous));
     }
     let (limits, previous) = (limits_json(&limits), previous.as_ref().map(limits_json));
-    Ok((text, json!({ "queue": queue, "limits": limits, "previous": previous }), true))
+    let value = json!({ "queue": queue, "limits": limits, "previous": previous });
+    // The limits are stored, so the command has succeeded even if this fails.
+    let missing = client.missing_limit_args(queue).await.unwrap_or_else(|error| {
+        text +=
+            &format!("\nThe jobs' arguments could not be checked: {}", shown(&error.to_string()));
+        Vec::new()
+    });
+    for name in [&options.group_by, &options.order_by].into_iter().flatten() {
+        if name.contains('.') && !missing.contains(&vec![name.clone()]) {
+            text += &format!(
+                "\nNote: {} names one top-level argument. {}",
+                quoted(name),
+                report::NESTED_ADVICE
+            );
+        }
+    }
+    Ok(with_missing_args(missing, text, value))
 }
 
 /// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.

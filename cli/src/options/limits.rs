@@ -9,7 +9,7 @@ const SET_HELP: &str = "\
 A rate is COUNT/PERIOD, such as 50/s, 1000/h or 100/5m. The period is any duration.
 A new rate keeps a custom burst; a default burst follows the rate.
 
-  awa limit set hooks --running 200 --group-by tenant --group-running 5
+  awa limit set hooks --running 200 --group-by tenant --fair-by running
   awa limit set hooks --rate 50/s --unset running";
 
 #[derive(Debug, Subcommand)]
@@ -73,6 +73,12 @@ pub(crate) struct Set {
     /// Group jobs by this top-level argument, and serve the groups round robin.
     #[arg(long, value_name = "ARG", group = "changes")]
     pub(crate) group_by: Option<String>,
+    /// Group jobs by a nested argument, such as account.id.
+    #[arg(long, value_name = "PATH", value_parser = path, group = "changes", conflicts_with = "group_by")]
+    pub(crate) group_by_path: Option<String>,
+    /// Which group gets free capacity first.
+    #[arg(long, value_name = "WHAT", value_enum, group = "changes")]
+    pub(crate) fair_by: Option<FairBy>,
     /// Maximum running jobs in each group.
     #[arg(long, value_name = "JOBS", group = "changes")]
     pub(crate) group_running: Option<u32>,
@@ -85,8 +91,11 @@ pub(crate) struct Set {
     /// Run jobs with the same value of this top-level argument one at a time, in order.
     #[arg(long, value_name = "ARG", group = "changes")]
     pub(crate) order_by: Option<String>,
+    /// Order jobs by a nested argument, such as account.id.
+    #[arg(long, value_name = "PATH", value_parser = path, group = "changes", conflicts_with = "order_by")]
+    pub(crate) order_by_path: Option<String>,
     /// Settings to clear before the others apply, separated by commas. Clearing group-by also
-    /// clears the limits of each group.
+    /// clears the limits of each group and fair-by.
     #[arg(long, value_name = "SETTING", value_enum, value_delimiter = ',', group = "changes")]
     pub(crate) unset: Vec<Setting>,
     /// Clear all settings that you don't name, as `Client::set_limits` does.
@@ -128,6 +137,22 @@ pub(crate) enum Setting {
     GroupRate,
     GroupBurst,
     OrderBy,
+    FairBy,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum FairBy {
+    /// The one that has waited longest (default).
+    Turn,
+    /// The one with the fewest running jobs, so that slow jobs cannot fill the queue.
+    Running,
+}
+
+/// Rejects the syntax of other path languages, which would silently match nothing.
+fn path(text: &str) -> Result<String, &'static str> {
+    let is_name = |name: &str| !name.is_empty() && name != "$" && !name.contains(['[', '"']);
+    let expected = "expected the names of object members joined by dots, such as account.id";
+    if text.split('.').all(is_name) { Ok(text.to_owned()) } else { Err(expected) }
 }
 
 /// Parses `COUNT/PERIOD`. The library checks the ranges.
@@ -144,6 +169,14 @@ fn rate(text: &str) -> Result<Rate, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_is_names_joined_by_dots() {
+        assert_eq!(path("account.id").as_deref(), Ok("account.id"));
+        for text in ["", "a..b", ".a", "$.account.id", "items[0].id", r#""account"."id""#] {
+            assert!(path(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn a_rate_is_a_count_per_period() {

@@ -150,3 +150,36 @@ fn commands_on_jobs_select_one_group() {
     assert_eq!(answer(&bench, "move --all-of q --group -7 --to default")["moved"], 2);
     assert_eq!(listed("--queue default"), [jobs[0], jobs[2]]);
 }
+
+#[test]
+fn a_dotted_name_gets_advice_and_a_move_says_what_became_of_the_order() {
+    let bench = Bench::new();
+    let out = |line: &str| run(&bench, line).done().out;
+    assert!(out("limit set q --order-by account.id").contains("--order-by-path"));
+    bench.enqueue(
+        &format!("{}\n", json!({ "kind": "k", "args": { "account": { "id": 7 } } })).repeat(3),
+    );
+    assert!(
+        out("limit show q")
+            .contains("none of the queue's newest jobs has the argument \"account.id\"")
+    );
+    for queue in ["q", "default"] {
+        let set = answer(&bench, &format!("limit set {queue} --order-by-path account.id"));
+        assert_eq!(
+            (&set["limits"]["order_path"], &set["missing_args"]),
+            (&json!(["account", "id"]), &Value::Null)
+        );
+    }
+
+    let worker = bench.start(&["work", "q", "--grace-s=0", "--exec", "sleep 600"]);
+    until("the head runs", || bench.count("running") == 1);
+    assert!(out("move --all-of q --to default").starts_with("Moved 0 jobs. Left 2 jobs behind"));
+    signal(&worker, "TERM");
+    ended(worker).done();
+    assert_eq!(
+        answer(&bench, "move --all-of q --to default"),
+        json!({ "moved": 3, "remaining": 0 })
+    );
+    out("limit remove q");
+    assert!(out("move --all-of default --to q").contains("order no longer holds"));
+}

@@ -1,8 +1,8 @@
 //! Applies the settings that a command names to the stored limits.
 
-use awa::{Limit, Limits, Rate};
+use awa::{Fairness, Limit, Limits, Rate};
 
-use crate::options::limits::{Parts, Set, Setting};
+use crate::options::limits::{FairBy, Parts, Set, Setting};
 
 pub(super) fn limits(stored: Option<&Limits>, set: &Set) -> Result<Limits, String> {
     let stored = stored.filter(|_| !set.replace).cloned().unwrap_or_default();
@@ -30,7 +30,17 @@ pub(super) fn limits(stored: Option<&Limits>, set: &Set) -> Result<Limits, Strin
     if let Some(arg) = set.order_by.as_deref().or(order_arg) {
         limits = limits.order_by_arg(arg);
     }
-    Ok(limits)
+    if let Some(path) = &set.group_by_path {
+        limits = limits.group_by_path(&Vec::from_iter(path.split('.')));
+    }
+    if let Some(path) = &set.order_by_path {
+        limits = limits.order_by_path(&Vec::from_iter(path.split('.')));
+    }
+    Ok(limits.fair_by(match set.fair_by {
+        Some(FairBy::Running) => Fairness::Running,
+        None if keeps(Setting::FairBy) && keeps(Setting::GroupBy) => stored.fairness(),
+        Some(FairBy::Turn) | None => Fairness::Turn,
+    }))
 }
 
 /// A group's override. A burst is part of a rate, so a burst alone copies the inherited rate.
@@ -77,7 +87,12 @@ mod tests {
             ("--group-by u --group-rate 1/h", r#"unlimited; each "u": 2 running, 1/h (burst 1)"#),
             ("--unset group-running,group-rate", r#"unlimited; each "u": unlimited"#),
             ("--group-running 4 --running 8", r#"8 running; each "u": 4 running"#),
-            ("--unset group-by", "8 running"),
+            (
+                "--group-by-path a.b --fair-by running",
+                r#"8 running; each "a"."b": 4 running; fair by running"#,
+            ),
+            ("--running 7", r#"7 running; each "a"."b": 4 running; fair by running"#),
+            ("--unset group-by --running 8", "8 running"),
         ] {
             let words = ["awa", "limit", "set", "q"].into_iter().chain(flags.split(' '));
             let Command::Limit(Action::Set(set)) = Options::parse_from(words).command else {

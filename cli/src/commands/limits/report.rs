@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa::{Client, GroupStatus, Instant, Limit, LimitedQueue, Limits, WaitReason};
+use awa::{Client, Fairness, GroupStatus, Instant, Limit, LimitedQueue, Limits, WaitReason};
 use serde_json::{Value, json};
 
 use crate::commands::shown;
@@ -65,6 +65,21 @@ pub(super) fn limits_text(limits: &Limits) -> String {
     shown(&limits.to_string())
 }
 
+pub(super) const NESTED_ADVICE: &str =
+    "For a nested argument, use --group-by-path or --order-by-path.";
+
+/// Warns about an argument that none of the sampled jobs has.
+pub(super) fn missing_arg_text(path: &[String]) -> String {
+    let advice = match path {
+        [name] if name.contains('.') => NESTED_ADVICE,
+        _ => "Check its spelling.",
+    };
+    let arg = quoted(&path.join("."));
+    format!(
+        "Warning: none of the queue's newest jobs has the argument {arg}, so it neither groups nor orders them. {advice}"
+    )
+}
+
 pub(super) fn limit_json(limit: Limit) -> Value {
     let rate = limit.max_rate().map(|rate| {
         json!({ "count": rate.count(), "period_s": rate.period().as_secs_f64(), "burst": rate.max_burst() })
@@ -74,9 +89,18 @@ pub(super) fn limit_json(limit: Limit) -> Value {
 
 pub(super) fn limits_json(limits: &Limits) -> Value {
     let mut value = limit_json(limits.queue_limit());
-    value["group_by"] = json!(limits.group_arg());
+    value["group_by"] = json!(limits.group_path().map(|path| path.join(".")));
     value["each_group"] = limit_json(limits.group_limit());
-    value["order_by"] = json!(limits.order_arg());
+    value["order_by"] = json!(limits.order_path().map(|path| path.join(".")));
+    for (field, path) in [("group_path", limits.group_path()), ("order_path", limits.order_path())]
+    {
+        if let Some(path) = path.filter(|path| path.len() > 1) {
+            value[field] = json!(path);
+        }
+    }
+    if limits.fairness() != Fairness::Turn {
+        value["fair_by"] = json!(limits.fairness().as_str());
+    }
     value
 }
 
