@@ -17,6 +17,7 @@ from . import (
     catalog,
     dump,
     flags,
+    limits,
     notifications,
     programs,
     python_api,
@@ -49,6 +50,7 @@ CHECKS: dict[str, Check] = {
     "data": upgrades.check_data,
     "workflows": workflows.check,
     "backlog": backlog.check,
+    "limits": limits.check,
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
     "roles": upgrades.check_roles,
     "activation": activation.check,
@@ -61,7 +63,7 @@ def applies(check: str, release: Tree) -> bool:
         return release.name == RELEASES[0]
     if check == "rust-api":
         return release.name == RELEASES[-1]
-    return check not in ("workflows", "backlog") or release.is_since(workflows.SINCE)
+    return check not in ("workflows", "backlog", "limits") or release.is_since(workflows.SINCE)
 
 
 def passes(name: str, old: Tree, new: Tree, server: Database) -> bool:
