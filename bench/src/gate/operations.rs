@@ -2,6 +2,7 @@
 
 mod batch;
 mod later;
+mod limited;
 mod pooled;
 mod summaries;
 
@@ -56,6 +57,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.pooled().await?;
     bench.summaries().await?;
     bench.batch().await?;
+    bench.limited().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop((bench, contender));
     lab.clear(place).await?;

@@ -1,15 +1,18 @@
 //! Limited queues, beside a plain one.
 
+mod idle;
+
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use awa::{Attempt, Client, Failure, Job, Limit, Limits, Worker};
+use awa::{Attempt, Client, ClientOptions, Failure, Job, Limit, Limits, RunningWorker, Worker};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use crate::calls::Times;
-use crate::contender::{Contender, KIND, Ours, queue_name};
+use crate::contender::{Contender, KIND, Ours, SCHEMA, queue_name};
 use crate::meter::Sessions;
 use crate::report::Sample;
 use crate::scenario::workflows::{chunks, complete};
@@ -23,7 +26,11 @@ pub(crate) const NOTE: &str = "costs cover claiming and completing a backlog wit
 const PLAIN: &str = "plain queue";
 const FEW: &str = "4 groups";
 const MANY: &str = "a group for every 10 jobs";
+const WHOLE: &str = "queue-wide limit";
+const WAL: &str = "WAL per job";
 const CONCURRENCY: u32 = 256;
+/// The jobs that arrive together when the worker keeps up.
+const BURST: u64 = 200;
 
 /// A backlog, and what is expected of it.
 struct Case {
@@ -34,7 +41,14 @@ struct Case {
     /// How many groups and how many ordering keys the jobs are spread over.
     spread: (u64, u64),
     handler_ms: u64,
+    concurrency: u32,
+    /// The length of an argument that cannot be compressed.
+    padding: usize,
     is_pinned: bool,
+    /// Whether the worker calls the stored functions, as behind a pooler.
+    calls_functions: bool,
+    /// Whether the jobs are enqueued in bursts, each once the last has completed.
+    keeps_up: bool,
     targets: Vec<Target>,
 }
 
@@ -57,12 +71,35 @@ fn cases(jobs: u64) -> Vec<Case> {
         jobs,
         spread,
         handler_ms: 0,
+        concurrency: CONCURRENCY,
+        padding: 0,
         is_pinned: false,
+        calls_functions: false,
+        keeps_up: false,
         targets: targets.to_vec(),
     };
     let (ordered, two) = (|| Some(grouped().order_by_arg("key")), Some(Limits::new().running(2)));
+    let whole = || Some(Limits::new().running(1_000));
+    let narrow = |case| Case {
+        name: "concurrency 8",
+        jobs: jobs.div_ceil(25),
+        concurrency: 8,
+        handler_ms: 10,
+        ..case
+    };
+    let large =
+        |case| Case { name: "20 kB of args", jobs: jobs.div_ceil(50), padding: 20_000, ..case };
+    let bursts = |case| Case { name: "no backlog", jobs: jobs.div_ceil(5), keeps_up: true, ..case };
+    let pooled = case("queue-wide limit, through functions", whole(), (1, 1), &[cpu(WHOLE, 1.4)]);
     vec![
+        narrow(case(PLAIN, None, (1, 1), &[])),
+        narrow(case(WHOLE, whole(), (1, 1), &[cpu(PLAIN, 2.0)])),
+        narrow(Case { calls_functions: true, ..pooled }),
+        large(case(WHOLE, whole(), (1, 1), &[Target::on_figure(WAL).at_most(1_000.0)])),
+        bursts(case(PLAIN, None, (1, 1), &[])),
+        bursts(case("1,000 groups", Some(grouped()), (1_000, 1), &[cpu(PLAIN, 5.0)])),
         case(PLAIN, None, (1, 1), &[]),
+        case(WHOLE, whole(), (1, 1), &[]),
         case(FEW, Some(grouped()), (4, 1), &[cpu(PLAIN, 3.0), rate(5_000.0)]),
         Case {
             is_pinned: true,
@@ -94,12 +131,20 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     }
     for _ in 0..bench.runs_of_long_cases() {
         fairness(bench).await?;
+        idle::run(bench).await?;
     }
     Ok(())
 }
 
 fn job(tenant: u64, key: u64) -> Job {
     Job::new(KIND, &json!({"tenant": tenant, "key": key})).queue(&queue_name(0))
+}
+
+fn padded_job(bytes: usize) -> Job {
+    let random = RandomState::new();
+    let word = |at: u64| format!("{:016x}", random.hash_one(at));
+    let padding: String = (0..bytes as u64 / 16).map(word).collect();
+    Job::new(KIND, &json!({ "padding": padding })).queue(&queue_name(0))
 }
 
 async fn fill(client: &Client, jobs: u64, (groups, keys): (u64, u64)) -> Result<()> {
@@ -109,35 +154,57 @@ async fn fill(client: &Client, jobs: u64, (groups, keys): (u64, u64)) -> Result<
     Ok(())
 }
 
+/// Enqueues jobs in bursts, and waits for each burst to complete.
+async fn feed(client: &Client, worker: &RunningWorker, jobs: u64, groups: u64) -> Result<()> {
+    for first in (0..jobs).step_by(BURST as usize) {
+        let end = jobs.min(first + BURST);
+        client.enqueue_many((first..end).map(|number| job(number % groups, 0))).await?;
+        worker.watch().wait_for(|stats| stats.completed >= end).await?;
+    }
+    Ok(())
+}
+
 async fn backlog(bench: &mut Bench, case: Case) -> Result<()> {
-    let Case { name, contender, limits, jobs, spread, handler_ms, is_pinned, targets } = case;
+    let Case { name, contender, jobs, spread, handler_ms, concurrency, keeps_up, .. } = case;
     if bench.skips(format!("{SCENARIO}: {name}: {contender}")) {
         return Ok(());
     }
     let place = bench.lab.place().await?;
-    let ours = Ours::install(&place, 1).await?;
-    let client = ours.client().await?;
-    if let Some(limits) = limits {
+    let client = Ours::install(&place, 1).await?.client().await?;
+    if let Some(limits) = case.limits {
         client.set_limits(&queue_name(0), limits).await?;
     }
-    fill(&client, jobs, spread).await?;
+    if case.padding > 0 {
+        client.copy((0..jobs).map(|_| padded_job(case.padding)).collect()).await?;
+    } else if !keeps_up {
+        fill(&client, jobs, spread).await?;
+    }
     drop(client);
-    let pin = if is_pinned { Some(place.pin().await?) } else { None };
+    let pin = if case.is_pinned { Some(place.pin().await?) } else { None };
     let handler = move |_: Attempt| async move {
         if handler_ms > 0 {
             sleep(Duration::from_millis(handler_ms)).await;
         }
         Ok::<(), Failure>(())
     };
+    let (url, mut options) = (place.url.clone(), ClientOptions::default());
+    options.behind_pooler = case.calls_functions;
     let work = || {
         as_in_a_service(async move {
-            let worker = Worker::new(ours.client().await?).queue(&queue_name(0), CONCURRENCY);
-            complete(worker.fallback(handler).start().await?, jobs).await
+            let client = Client::connect_with(&url, SCHEMA, options).await?;
+            let worker = Worker::new(client.clone()).queue(&queue_name(0), concurrency);
+            let worker = worker.fallback(handler).start().await?;
+            if keeps_up {
+                feed(&client, &worker, jobs, spread.0).await?;
+            }
+            complete(worker, jobs).await
         })
     };
     let cost = measured(&bench.lab, &place, jobs, work).await?;
     drop(pin);
-    bench.take(Sample::new(SCENARIO, name, contender, cost).with_targets(targets));
+    let wal = cost.each(cost.wal_bytes).filter(|_| case.padding > 0);
+    let sample = Sample::new(SCENARIO, name, contender, cost).with_targets(case.targets);
+    bench.take(wal.into_iter().fold(sample, |sample, bytes| sample.with(WAL, bytes)));
     bench.lab.clear(place).await
 }
 

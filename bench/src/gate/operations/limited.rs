@@ -1,0 +1,56 @@
+//! Claims and polls of a limited queue.
+
+use anyhow::{Result, bail, ensure};
+use awa::engine::ops::{ClaimLimited, Finished, LanePoll, LimitedOutcome};
+use awa::engine::{ClaimedJob, Window};
+use awa::{Limits, QueueName};
+
+use super::{Gate, TIMES};
+use crate::contender::queue_name;
+
+const ROWS: u64 = 8;
+
+impl Gate<'_> {
+    pub(super) async fn limited(&mut self) -> Result<()> {
+        self.empty().await?;
+        self.window = Window::default();
+        for (name, limits) in [
+            ("8 jobs under a queue-wide limit", Limits::new().running(100)),
+            ("8 jobs of a group", Limits::new().group_by_arg("tenant")),
+        ] {
+            self.observer.client.set_limits(&queue_name(0), limits).await?;
+            let mut closed = Vec::new();
+            let mut life = async |gate: &mut Self| {
+                gate.enqueue(ROWS).await?;
+                closed = gate.claim_limited(&closed, ROWS).await?;
+                gate.finish(closed.iter().map(Finished::completed).collect()).await
+            };
+            // The window needs two samples before claims search one slot.
+            life(self).await?;
+            life(self).await?;
+            self.repeat(name, TIMES, ROWS, &mut life).await?;
+            self.claim_limited(&closed, 0).await?;
+        }
+        self.repeat("poll of an idle limited queue", TIMES, 1, async |gate| {
+            let poll = LanePoll::of_limited_queues(vec![(gate.lane, gate.window.clone())]);
+            let polled = gate.observer.run(poll).await?;
+            ensure!(polled.is_some_and(|polled| polled.holding.is_empty()), "the queue is at rest");
+            Ok(1)
+        })
+        .await
+    }
+
+    /// Always checks all attempts, because the count must not depend on when a second has passed.
+    async fn claim_limited(&mut self, closed: &[ClaimedJob], rows: u64) -> Result<Vec<ClaimedJob>> {
+        let (queue, window) = (QueueName::new(&queue_name(0))?, std::mem::take(&mut self.window));
+        let claim = ClaimLimited::new(queue, window, rows as i64, None)?.checking_all();
+        let claim = claim.releasing(closed.iter().map(|job| job.receipt.id()).collect());
+        match self.observer.run(claim).await? {
+            LimitedOutcome::Claimed(claim) => {
+                self.window = claim.window;
+                Ok(claim.jobs)
+            }
+            other => bail!("a limited claim ended with {other:?}"),
+        }
+    }
+}
