@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use awa::{Attempt, Client, Failure, JobArgs, JobId, Limit, Limits, Rate};
+use awa::{Attempt, Client, Failure, Fairness, JobArgs, JobId, Limit, Limits, Rate};
 use axum::http::Uri;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -48,6 +48,7 @@ pub(crate) async fn declare(jobs: &Client) -> Result<(), awa::Error> {
     let limits = Limits::new()
         .running(200)
         .group_by_arg("tenant")
+        .fair_by(Fairness::Running)
         .each_group(Limit::running(5).and_rate(Rate::per_second(50).burst(10)))
         .order_by_arg("endpoint");
     jobs.set_limits("webhooks", limits).await

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, JobArgs, Limit, Limits, Rate, Worker};
+use awa::{Attempt, Client, Failure, Fairness, JobArgs, Limit, Limits, Rate, Worker};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize, JobArgs)]
@@ -30,6 +30,7 @@ async fn main() -> anyhow::Result<()> {
     let limits = Limits::new()
         .running(1)
         .group_by_arg("tenant")
+        .fair_by(Fairness::Running)
         .each_group(Limit::rate(Rate::per_second(20)));
     jobs.set_limits("reports", limits).await?;
     for (tenant, month) in [("acme", 1), ("acme", 2), ("acme", 3), ("globex", 1)] {
