@@ -13,6 +13,10 @@ use super::*;
 /// The names of the steps that were sent.
 static SENT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
+/// Meets conditions that a sample of random histories can miss.
+const RARE: &str = "beat 1; fill jobs=3; work; progress 1 of all; record kind=Step suspends=false; fail all; rewind fresh=true; \
+    limit running=2; poll-limited; advance 200s; rescue silent; rescue silent";
+
 /// A driver, or one of its own connections, that fills [`SENT`].
 struct Recording<T>(T);
 
@@ -54,6 +58,7 @@ fn play(behind_pooler: bool, plain: u32, mixed: u32) -> BTreeSet<String> {
         postgres.replace(Some(used));
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
     };
+    play(RARE.split("; ").map(|op| op.parse().unwrap()).collect()).unwrap();
     random_tests::run(plain, REGRESSIONS, &history(Clock::Goes, 10..=40), play);
     random_tests::try_run(mixed, None, &mixed_history(5), play)
         .unwrap_or_else(|why| panic!("{why}"));
