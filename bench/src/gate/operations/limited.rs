@@ -6,19 +6,20 @@ use awa::engine::{ClaimedJob, Window};
 use awa::{Limits, QueueName};
 
 use super::{Gate, TIMES};
-use crate::contender::queue_name;
+use crate::contender::{lane, queue_name};
 
 const ROWS: u64 = 8;
 
 impl Gate<'_> {
     pub(super) async fn limited(&mut self) -> Result<()> {
-        self.empty().await?;
-        self.window = Window::default();
+        // The first queue has open attempts, which would count against the limit.
+        self.observer.client.declare_queue(&queue_name(1), 1).await?;
+        (self.lane, self.window) = (lane(&self.observer.client, 1).await?, Window::default());
         for (name, limits) in [
             ("8 jobs under a queue-wide limit", Limits::new().running(100)),
             ("8 jobs of a group", Limits::new().group_by_arg("tenant")),
         ] {
-            self.observer.client.set_limits(&queue_name(0), limits).await?;
+            self.observer.client.set_limits(&queue_name(1), limits).await?;
             let mut closed = Vec::new();
             let mut life = async |gate: &mut Self| {
                 gate.enqueue(ROWS).await?;
@@ -42,7 +43,7 @@ impl Gate<'_> {
 
     /// Always checks all attempts, because the count must not depend on when a second has passed.
     async fn claim_limited(&mut self, closed: &[ClaimedJob], rows: u64) -> Result<Vec<ClaimedJob>> {
-        let (queue, window) = (QueueName::new(&queue_name(0))?, std::mem::take(&mut self.window));
+        let (queue, window) = (QueueName::new(&queue_name(1))?, std::mem::take(&mut self.window));
         let claim = ClaimLimited::new(queue, window, rows as i64, None)?.checking_all();
         let claim = claim.releasing(closed.iter().map(|job| job.receipt.id()).collect());
         match self.observer.run(claim).await? {

@@ -1,6 +1,6 @@
 //! What idle limited queues cost, as `pg_stat_statements` counts it on a server of their own.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use awa::engine::Window;
@@ -28,9 +28,10 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
     for (contender, limits) in [("plain", None), ("limited", Some(Limits::new().running(10)))] {
         if !bench.skips(format!("{SCENARIO}: {QUEUES}: {contender}")) {
             let target = Target::on_figure(STATEMENTS).relative_to("plain").at_most(1.5);
-            let sample = Sample::new(SCENARIO, QUEUES, contender, Cost::default());
-            let sample = sample.with_targets(limits.as_ref().map(|_| target));
-            bench.take(sample.with(STATEMENTS, idle_worker(limits, unit).await?));
+            let target = limits.as_ref().map(|_| target);
+            let Counted { cost, statements, .. } = idle_worker(limits, unit).await?;
+            let sample = Sample::new(SCENARIO, QUEUES, contender, cost).with_targets(target);
+            bench.take(sample.with(STATEMENTS, statements));
         }
     }
     let few = bench.jobs.div_ceil(100);
@@ -38,9 +39,10 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
         let name = |keys| format!("after {keys} keys");
         if !bench.skips(format!("{SCENARIO}: {PINNED}: {}", name(keys))) {
             let target = Target::on_figure(BUFFERS).relative_to(&name(few)).at_most(1.5);
-            let sample = Sample::new(SCENARIO, PINNED, &name(keys), Cost::default());
+            let Counted { cost, buffers, .. } = idle_claim(keys).await?;
+            let sample = Sample::new(SCENARIO, PINNED, &name(keys), cost);
             let sample = sample.with_targets((keys > few).then_some(target));
-            bench.take(sample.with(BUFFERS, idle_claim(keys).await?));
+            bench.take(sample.with(BUFFERS, buffers));
         }
     }
     Ok(())
@@ -55,13 +57,20 @@ async fn install(lab: &Lab, queues: usize) -> Result<(Place, Client)> {
     Ok((place, client))
 }
 
-/// The statements and the buffers of `work`.
-async fn counted(place: &Place, work: impl Future<Output = Result<()>>) -> Result<(f64, f64)> {
+struct Counted {
+    cost: Cost,
+    statements: f64,
+    buffers: f64,
+}
+
+async fn counted(place: &Place, work: impl Future<Output = Result<()>>) -> Result<Counted> {
     place.sql.batch_execute("select pg_stat_statements_reset()").await?;
+    let begun = Instant::now();
     work.await?;
+    let cost = Cost { jobs: 1, seconds: begun.elapsed().as_secs_f64(), ..Cost::default() };
     let sums = "select sum(calls)::float8, sum(shared_blks_hit + shared_blks_read)::float8 from pg_stat_statements";
     let row = place.sql.query_one(sums, &[]).await?;
-    Ok((row.try_get(0)?, row.try_get(1)?))
+    Ok(Counted { cost, statements: row.try_get(0)?, buffers: row.try_get(1)? })
 }
 
 async fn nothing(_: Attempt) -> Result<(), Failure> {
@@ -69,7 +78,7 @@ async fn nothing(_: Attempt) -> Result<(), Failure> {
 }
 
 /// The statements of a worker in four `unit`s of time, after one in which its polls slow down.
-async fn idle_worker(limits: Option<Limits>, unit: Duration) -> Result<f64> {
+async fn idle_worker(limits: Option<Limits>, unit: Duration) -> Result<Counted> {
     let lab = Lab::quiet(None).await?;
     let (place, client) = install(&lab, 10).await?;
     let mut worker = Worker::new(client.clone()).fallback(nothing);
@@ -85,13 +94,13 @@ async fn idle_worker(limits: Option<Limits>, unit: Duration) -> Result<f64> {
         sleep(4 * unit).await;
         Ok(())
     };
-    let (statements, _) = counted(&place, wait).await?;
+    let idle = counted(&place, wait).await?;
     complete(worker, 0).await?;
-    Ok(statements)
+    Ok(idle)
 }
 
 /// The buffers of a claim with all its checks, after one job of each of `keys` ordering keys has finished.
-async fn idle_claim(keys: u64) -> Result<f64> {
+async fn idle_claim(keys: u64) -> Result<Counted> {
     let lab = Lab::quiet(None).await?;
     let (place, client) = install(&lab, 1).await?;
     let queue = queue_name(0);
@@ -109,5 +118,5 @@ async fn idle_claim(keys: u64) -> Result<f64> {
     };
     // These release the last attempts, and load the catalogs.
     let window = claim(claim(Window::default()).await?).await?;
-    Ok(counted(&place, async { claim(window).await.map(drop) }).await?.1)
+    counted(&place, async { claim(window).await.map(drop) }).await
 }
