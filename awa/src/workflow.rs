@@ -7,6 +7,7 @@ mod downstream;
 mod failures;
 mod inspect;
 pub(crate) mod journal;
+mod overlap;
 pub(crate) mod polls;
 mod race;
 pub(crate) mod relations;

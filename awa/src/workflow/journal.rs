@@ -10,6 +10,7 @@ use awa_driver::core::promise::{Promise, Settlement, Watch};
 
 use super::calls::Calls;
 use super::failures::Failures;
+use super::overlap::InFlight;
 use crate::failure::Failure;
 
 /// A suspension that drops a running step is this short at most, because the wait may depend on the step's effect.
@@ -32,6 +33,7 @@ pub(super) struct State {
     pub(super) has_children: bool,
     pub(super) calls: Calls,
     pub(super) failures: Failures,
+    pub(super) in_flight: InFlight,
     #[cfg(feature = "testing")]
     pub(super) trace: Option<super::trace::Trace>,
     waits_in_place: i32,

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 use super::calls::{Call, CallId};
 use super::journal::State;
+use super::overlap::{Side, Writing};
 use super::values::reads_back;
 use super::writes::Turn;
 use super::{decode, encode};
@@ -208,6 +209,7 @@ impl Attempt {
     }
 
     async fn store_step(&self, entry: Entry) -> Result<Promise, StepError> {
+        let _writing = Writing::begin(self.journal(), Side::Step).await;
         let _alone = match self.worker().step_writes.join(
             self.client(),
             self.claimed().attempt_id(),

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::calls::{Awaited, Call};
+use super::overlap::{Side, Writing};
 use super::steps::named;
 use super::{JobResult, StepError, decode};
 use crate::attempt::Attempt;
@@ -179,6 +180,10 @@ impl Attempt {
         self.check_running()?;
         let checked = span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX);
         entry.timeout = Some(checked.map_err(named(entry.kind, &entry.name))?.into());
+        let _writing = match entry.awaits {
+            Some(_) => Some(Writing::begin(self.journal(), Side::Wait).await),
+            None => None,
+        };
         let Ok(recorded) = self.try_record(&self.record_of(entry)).await? else {
             return Ok(Wait::Pending { remaining: BEHIND_SENDER });
         };

@@ -365,3 +365,31 @@ async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_th
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_step_beside_a_failed_wait_does_not_hide_the_child_from_a_downstream_retry() {
+    on_both(async |client| {
+        let (root, seen) = (client.track(job("order")).await.unwrap().id(), Seen::default());
+        let handler = |attempt: Attempt, seen: Seen| async move {
+            if attempt.kind() == "ship" {
+                seen.push("ship");
+                return if seen.count("ship") == 1 {
+                    Err(Failure::permanent("outage"))
+                } else {
+                    Ok(())
+                };
+            }
+            let child = attempt.spawn_job::<()>("ship", job("ship")).await?;
+            attempt.sleep("until the child has failed", HOUR).await?;
+            tokio::try_join!(child.result(), attempt.step("mail", || seen.effect("mail")))?;
+            Ok(())
+        };
+        drain_seen(client, &seen, handler).await;
+        testing::advance(client, HOUR).await.unwrap();
+        drain_seen(client, &seen, handler).await;
+        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried.len(), 2);
+        drain_seen(client, &seen, handler).await;
+        assert_eq!(row(client, root).await.state, Completed);
+    })
+    .await;
+}
