@@ -179,6 +179,7 @@ impl Auditor {
             }
             Change::Undeferred { .. }
             | Change::Parked { .. }
+            | Change::Keyed { .. }
             | Change::Claimed { .. }
             | Change::Carried { .. }
             | Change::Closed { .. }
@@ -281,6 +282,7 @@ impl Auditor {
             | Change::Ready { .. }
             | Change::Deferred { .. }
             | Change::Parked { .. }
+            | Change::Keyed { .. }
             | Change::Ended { .. }
             | Change::Emptied { .. }
             | Change::Pruned { .. }

@@ -39,7 +39,9 @@ pub(crate) enum Change {
     /// A job waits for a time; one that had been tried before is `retried`, and the last error says why.
     Deferred { job: i64, lane: i64, retried: bool, kind: String, error: Option<String> },
     /// The deferred row of this job is a parked one: it waits for a limited claim.
-    Parked { job: i64, keys: Keys },
+    Parked { job: i64 },
+    /// The args of this job's ready row have these keys. The audit does not rely on those that Awa derives.
+    Keyed { job: i64, keys: Keys },
     /// A job no longer waits for a time.
     Undeferred { job: i64 },
     /// An attempt began. Its receipt lies in slot `claim_slot` of the claim ring.
@@ -97,14 +99,19 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
         "queue_lanes" => vec![Change::Lane { lane: row.get("lane_id")?, queue: row.get("queue")? }],
         "ready_entries" => {
             let (seq, moved): (i64, Option<i64>) = (row.get("lane_seq")?, row.get("moved_job_id")?);
-            vec![Change::Ready {
-                job: moved.unwrap_or(seq),
+            let job = moved.unwrap_or(seq);
+            let ready = Change::Ready {
+                job,
                 lane: row.get("lane_id")?,
                 slot: row.get("ready_slot")?,
                 seq,
                 moved: moved.is_some(),
                 kind: row.get("kind")?,
-            }]
+            };
+            let Raw(args) = row.get("args")?;
+            // Only the jobs of the limited queue have keys.
+            let keys = serde_json::from_slice(args.get(1..).unwrap_or_default()).ok();
+            [ready].into_iter().chain(keys.map(|keys| Change::Keyed { job, keys })).collect()
         }
         "deferred_jobs" => deferred(row)?,
         "lease_claim_batches" => claimed(row)?,
@@ -209,10 +216,7 @@ fn deferred(row: &Row) -> Result<Vec<Change>> {
         error: last_error(row)?,
     }];
     if row.get::<Option<&str>>("flow_queue")?.is_some() {
-        // The keys come from the args, so the audit does not rely on those that Awa derived.
-        let Raw(args) = row.get("args")?;
-        let keys = serde_json::from_slice(args.get(1..).unwrap_or_default())?;
-        changes.push(Change::Parked { job, keys });
+        changes.push(Change::Parked { job });
     }
     Ok(changes)
 }

@@ -60,9 +60,9 @@ pub(crate) async fn install(client: &Client) -> Result<()> {
 pub(crate) struct Audit {
     /// The lanes of the limited queue.
     lanes: BTreeSet<i64>,
-    /// Its unfinished jobs that have been in a lane, with their keys if they are parked.
+    /// Its unfinished jobs that have been in a lane, with their keys.
     jobs: HashMap<i64, Option<Keys>>,
-    /// The unfinished jobs of each ordering key, in the order in which they were first parked.
+    /// The unfinished jobs of each ordering key, in the order in which claims first parked or took them.
     lines: HashMap<Keys, VecDeque<i64>>,
     /// The tenant of each open attempt, by receipt.
     open: HashMap<i64, u64>,
@@ -76,7 +76,7 @@ pub(crate) struct Audit {
 impl Audit {
     /// Judges the next transaction.
     pub(crate) fn commit(&mut self, commit: &Commit) -> Vec<Violation> {
-        let (mut positions, mut parked) = (HashMap::new(), Vec::new());
+        let (mut withdrawn, mut placed) = (HashMap::new(), Vec::new());
         for change in &commit.changes {
             if let Change::Lane { lane, queue } = change {
                 self.lanes.extend((queue == FEATURES_QUEUE).then_some(*lane));
@@ -84,21 +84,26 @@ impl Audit {
                 && self.lanes.contains(lane)
             {
                 self.jobs.entry(*job).or_default();
+            } else if let Change::Keyed { job, keys } = change {
+                self.jobs.entry(*job).and_modify(|own| *own = Some(*keys));
             } else if let Change::Withdrawn { job, seq, .. } = change {
-                positions.insert(*job, *seq);
-            } else if let Change::Parked { job, keys } = change {
-                parked.push((*job, *keys));
+                withdrawn.insert(*job, *seq);
+            } else if let Change::Parked { job } = change {
+                placed.push((None, *job));
+            } else if let Change::Claimed { job, seq, .. } = change {
+                placed.push((Some(*seq), *job));
             } else if let Change::Closed { receipt } = change {
                 self.open.remove(receipt);
             }
         }
-        // One claim parks its jobs by position, whatever their lanes.
-        parked.sort_by_key(|(job, _)| positions.get(job));
-        for (job, keys) in parked {
-            self.jobs.insert(job, Some(keys));
-            if keys.topic.is_some() {
-                let line = self.lines.entry(keys).or_default();
-                // A retry and a successor that becomes head are parked again, and keep their places.
+        // One claim places its jobs by position, whatever their lanes, and whether it parks them or takes them where they are.
+        placed.sort_by_key(|(claimed_at, job)| withdrawn.get(job).copied().or(*claimed_at));
+        for (_, job) in placed {
+            if let Some(Some(keys)) = self.jobs.get(&job)
+                && keys.topic.is_some()
+            {
+                let line = self.lines.entry(*keys).or_default();
+                // A retry and a successor that becomes head are placed again, and keep their places.
                 line.extend((!line.contains(&job)).then_some(job));
             }
         }
@@ -118,8 +123,10 @@ impl Audit {
 
     /// Counts an attempt, and returns what is wrong with it.
     fn claim(&mut self, job: i64, receipt: i64) -> Option<String> {
-        let Some(keys) = self.jobs.get_mut(&job)?.take() else {
-            return Some("was claimed from a limited queue without being parked".to_owned());
+        let Some(keys) = *self.jobs.get(&job)? else {
+            return Some(
+                "was claimed from the limited queue, but its args have no keys".to_owned(),
+            );
         };
         self.open.insert(receipt, keys.tenant);
         self.served += 1;
@@ -156,17 +163,25 @@ mod tests {
     use crate::soak::change::End;
     use crate::soak::clock::At;
 
-    /// Enqueues and parks jobs, whose rows come in reverse order.
-    fn park(jobs: std::ops::RangeInclusive<i64>, tenant: u64, topic: Option<u64>) -> Vec<Change> {
+    fn enqueue(
+        jobs: std::ops::RangeInclusive<i64>,
+        tenant: u64,
+        topic: Option<u64>,
+    ) -> Vec<Change> {
         let rows = |job| {
             let (slot, seq, kind) = (0, job, String::new());
             [
                 Change::Ready { job, lane: 1, slot, seq, moved: false, kind },
-                Change::Withdrawn { job, slot, seq },
-                Change::Parked { job, keys: Keys { tenant, topic } },
+                Change::Keyed { job, keys: Keys { tenant, topic } },
             ]
         };
-        jobs.rev().flat_map(rows).collect()
+        jobs.flat_map(rows).collect()
+    }
+
+    /// Enqueues and parks jobs, whose rows come in reverse order.
+    fn park(jobs: std::ops::RangeInclusive<i64>, tenant: u64, topic: Option<u64>) -> Vec<Change> {
+        let rows = |job| [Change::Withdrawn { job, slot: 0, seq: job }, Change::Parked { job }];
+        enqueue(jobs.clone(), tenant, topic).into_iter().chain(jobs.rev().flat_map(rows)).collect()
     }
 
     fn claim(jobs: impl IntoIterator<Item = i64>) -> Vec<Change> {
@@ -214,7 +229,15 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_bypasses_parking_is_reported() {
-        assert_eq!(reported([park(1..=1, 1, None), claim([1]), close(1), claim([1])]), [1]);
+    fn jobs_that_are_claimed_in_place_obey_limits_and_order() {
+        assert_eq!(reported([enqueue(1..=5, 0, None), claim(1..=5)]), [5]);
+        let (enqueue, park) = (|jobs| enqueue(jobs, 1, Some(0)), |jobs| park(jobs, 1, Some(0)));
+        assert_eq!(reported([enqueue(1..=2), claim(1..=2)]), [2]);
+        assert_eq!(reported([park(1..=1), enqueue(2..=2), claim([2])]), [2]);
+        assert_eq!(reported([enqueue(2..=2), [claim([2]), park(1..=1)].concat()]), [2]);
+        assert!(
+            reported([enqueue(1..=1), [park(2..=2), claim([1])].concat(), end(1), claim([2])])
+                .is_empty()
+        );
     }
 }

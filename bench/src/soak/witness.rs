@@ -97,6 +97,7 @@ impl Witness {
                 }
                 Change::Lane { .. }
                 | Change::Parked { .. }
+                | Change::Keyed { .. }
                 | Change::Undeferred { .. }
                 | Change::Carried { .. }
                 | Change::Closed { .. }
