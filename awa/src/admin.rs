@@ -8,11 +8,14 @@ pub use awa_driver::core::ops::{
 };
 #[doc(inline)]
 pub use awa_driver::core::{
-    ContentFilter, DeactivateOutcome, FoundJob, Histogram, JobFilter, JobTimes, ListFilter, Pause,
-    RequestId, StoredRetention, TerminalFilter, UnreadableJob,
+    ArgMatch, ContentFilter, DeactivateOutcome, FoundJob, Histogram, JobFilter, JobQuery, JobTimes,
+    ListFilter, Pause, RequestId, StoredRetention, TerminalFilter, UnreadableJob,
 };
 
+pub use crate::attempt::AttemptLog;
 pub use crate::client::{
-    Bulk, ContentSearch, HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus, RunNowOutcome, Search,
+    Bulk, ContentSearch, HoldLost, JobMatch, JobSearch, OnJobs, OnQueue, PruningHold, QueueStatus,
+    RunNowOutcome, Search,
 };
 pub use crate::installations::*;
+pub use crate::timeline::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};

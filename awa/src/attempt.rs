@@ -3,6 +3,7 @@
 pub(crate) mod cancels;
 mod context;
 pub(crate) mod extend;
+mod log;
 mod progress;
 mod progress_store;
 mod stop;
@@ -11,6 +12,9 @@ mod transaction;
 
 pub use context::Attempt;
 pub(crate) use context::WorkerContext;
+pub use log::AttemptLog;
+#[cfg(feature = "logs")]
+pub use log::layer::LogLayer;
 pub use stop::StopReason;
 pub(crate) use stop::StopSignal;
 pub use transaction::{AttemptTransaction, CommitError};

@@ -20,6 +20,7 @@ mod cancel;
 pub(crate) mod coalesce;
 mod commits;
 mod copies;
+mod find;
 mod hold;
 mod installation;
 mod moves;
@@ -49,6 +50,7 @@ use crate::workflow::polls::Polls;
 
 pub use bulk::{Bulk, RunNowOutcome};
 pub(crate) use drivers::Dedicated;
+pub use find::{JobMatch, JobSearch};
 pub use hold::{HoldLost, PruningHold};
 pub use inspect::ContentSearch;
 pub use installation::{

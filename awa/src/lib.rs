@@ -147,6 +147,7 @@
 //! | Feature | Enables |
 //! |---|---|
 //! | `cron` | `Worker::cron` and `Client::set_schedule`; workers fire all stored schedules |
+//! | `logs` | `LogLayer`, which stores the `tracing` events of handlers with their jobs |
 //! | `metrics` | reporting through the `metrics` crate |
 //! | `parse` | the `parse` module: times and durations as people type them |
 //! | `testing` | the `testing` module: an in-memory queue and per-test databases |
@@ -194,9 +195,12 @@ pub mod schedule;
 pub mod schema;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod timeline;
 pub mod worker;
 pub mod workflow;
 
+#[cfg(feature = "logs")]
+pub use attempt::LogLayer;
 pub use attempt::{Attempt, AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{EnqueueOutcome, KeyConflict};
 #[doc(inline)]

@@ -11,6 +11,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::attempt::AttemptLog;
+
 pub(crate) const DEADLINE: &str = "deadline_us";
 pub(crate) const METADATA: &str = "metadata";
 pub(crate) const TAGS: &str = "tags";
@@ -20,6 +22,7 @@ const DEATHS: &str = "deaths";
 const DUE: &str = "due_us";
 const ERRORS: &str = "errors";
 const HOOK_OF: &str = "hook_of";
+const LOGS: &str = "logs";
 const PREDECESSORS: &str = "predecessors";
 const PROGRESS: &str = "progress";
 const SNOOZED: &str = "snoozed";
@@ -125,7 +128,23 @@ impl<'a> Payload<'a> {
     /// The most recent failed attempts, oldest first.
     #[must_use]
     pub fn errors(&self) -> Vec<AttemptError> {
-        let entries: Vec<&RawValue> = self.get(ERRORS).unwrap_or_default();
+        self.entries(ERRORS)
+    }
+
+    /// The logs of the most recent attempts that wrote any, oldest first.
+    #[must_use]
+    pub fn logs(&self) -> Vec<AttemptLog> {
+        self.entries(LOGS)
+    }
+
+    /// The payload without its logs, as JSON text. `None` if it has none.
+    #[must_use]
+    pub fn without_logs(&self) -> Option<String> {
+        self.json(LOGS).map(|_| object(self.members().filter(|(name, _)| *name != LOGS)))
+    }
+
+    fn entries<T: Deserialize<'a>>(&self, name: &str) -> Vec<T> {
+        let entries: Vec<&RawValue> = self.get(name).unwrap_or_default();
         entries.iter().filter_map(|entry| serde_json::from_str(entry.get()).ok()).collect()
     }
 

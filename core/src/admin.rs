@@ -10,6 +10,7 @@ pub(crate) mod filter;
 pub(crate) mod move_job;
 pub(crate) mod pause;
 pub(crate) mod pause_queue;
+pub(crate) mod query;
 pub(crate) mod queue;
 pub(crate) mod remove_queue;
 pub(crate) mod request;

@@ -64,6 +64,7 @@ pub use admin::cancel_request::*;
 pub use admin::content::*;
 pub use admin::filter::*;
 pub use admin::pause::*;
+pub use admin::query::{ArgMatch, JobQuery, SoughtValue};
 pub use admin::queue::*;
 pub use admin::request::*;
 pub use attempt::identity::*;

@@ -777,4 +777,15 @@ steps! {
     /// Find the deferred heads and the successors of these ordering keys: by key, and then in their order.
     FindOrdered { queue: QueueName, keys: Vec<OrderKey> } -> ParkedFound [reads]:
         "find the jobs of {} ordering keys of queue {queue}", keys.len();
+
+    // --- Finding jobs, and their logs ---
+    /// Find the highest ids between two exclusive bounds whose jobs, in any state, meet the query's conditions. It may also
+    /// return jobs that are no longer stored.
+    FindJobs { query: Box<crate::JobQuery>, between: (JobId, JobId), limit: i64 } -> JobsFound [reads]:
+        "find up to {limit} jobs between {} and {}", between.0, between.1;
+    /// Let the next ends of this transaction replace the logs in their jobs' payloads, as JSON text.
+    LeaveLogs { of: Vec<(Receipt, String)> } -> Marked: "leave the logs of {} attempts", of.len();
+    /// As `StoreRetention`, for completed and cancelled jobs.
+    StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
+        "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
 }

@@ -709,11 +709,13 @@ proved as materialized (
 closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
          case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
-         case when e.ending = 'completed' then null
+         case when e.ending = 'completed' and ((select nullif(current_setting('awa.logs', true), '')::jsonb) -> (p.job_id || ':' || p.run_lease)) is null then null
               else (case when r.payload is null then '{}'
                          when jsonb_typeof(r.payload) = 'object' then r.payload
                          else jsonb_build_object('payload', r.payload) end)
-                   || case when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
+                   || coalesce(((select nullif(current_setting('awa.logs', true), '')::jsonb) -> (p.job_id || ':' || p.run_lease)), '{}')
+                   || case when e.ending = 'completed' then '{}'
+                      when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
                         'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
                       else jsonb_build_object('errors', (
                         select jsonb_agg(kept.error order by kept.place)
@@ -729,7 +731,7 @@ closing as materialized (
                                        with ordinality as listed (error, place)
                                  order by listed.place desc
                                  limit $10) as kept)) end
-                   || case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
+                   || case when e.ending = 'completed' or (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
                            else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
     from proved p
@@ -943,7 +945,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload, r.rejoins
                   from %2$s.ready_entries%7$s r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -963,10 +965,10 @@ taken as materialized (
 select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
        (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
        (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name
+       null::text as group_name, null::text as order_name, null::boolean as rejoins
   from bounds b
  union all
-select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name
+select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins
   from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
  cross join keys k
  cross join lateral (select coalesce(case when octet_length(v.of_group) > 200
@@ -986,7 +988,7 @@ $sql$,
   execute pg_catalog.format($sql$
     create or replace function %s.cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)
     returns table (seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
-      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text)
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1084,7 +1086,7 @@ found as materialized (
               then false
               else not exists (
                 select from (select r.ready_slot, r.lane_id, r.lane_seq from %2$s.ready_entries r
-                              where r.moved_job_id = o.head offset 0) as r
+                              where r.moved_job_id = o.head and r.rejoins is null offset 0) as r
                  where r.lane_id = any ((select ids from lanes)::bigint[])
                    and not exists (select from %2$s.ready_claim_attempt_batches e
                                     where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq

@@ -90,12 +90,13 @@ fn leases() -> Result<[Step; 4], UserError> {
     ])
 }
 
-fn retention() -> [Step; 3] {
+fn retention() -> [Step; 4] {
     let span = Some(Span::from_secs(60));
     [
         Step::ReadRetention,
         Step::LockRetention { timeout_ms: 50 },
         Step::StoreRetention { dead_letters: false, span, only_raises: true },
+        Step::StoreCompletedRetention { span, only_raises: true },
     ]
 }
 
@@ -285,6 +286,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         Step::FailUnclaimable { lane: LANE, limit: 512 },
         Step::Fence { batches: vec![receipt.batch] },
         Step::FenceAttempt { receipt, worker: Some(WorkerId(7)) },
+        Step::LeaveLogs { of: vec![(receipt, "[]".to_owned())] },
         Step::LeaveProgress { of: vec![(receipt, Some("{}".to_owned())), (elsewhere, None)] },
         Step::WaitBriefly,
         Step::CompleteCompact { receipts: vec![receipt] },
@@ -446,13 +448,18 @@ fn schedules_and_removals() -> Result<[Step; 7], UserError> {
 }
 
 fn searches() -> impl IntoIterator<Item = Step> {
-    JobState::ALL.map(|state| Step::SearchJobs {
+    let query: awa_core::JobQuery =
+        "ada order.id=17 tag:red key:k kind:send queue:mail".parse().unwrap_or_default();
+    let mut content =
+        awa_core::ContentFilter::default().args_contain("ada").tagged("red").in_group("acme");
+    content.exact_args.clone_from(&query.args);
+    let search = |state| Step::SearchJobs {
         filter: ListFilter::newest(state, 50),
-        content: awa_core::ContentFilter::default()
-            .args_contain("ada")
-            .tagged("red")
-            .in_group("acme"),
-    })
+        content: content.clone(),
+    };
+    let find =
+        Step::FindJobs { query: Box::new(query), between: (JobId(0), JobId(2_000)), limit: 50 };
+    JobState::ALL.map(search).into_iter().chain([find])
 }
 
 fn handlers_pause() -> Result<Step, UserError> {

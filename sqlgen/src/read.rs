@@ -168,6 +168,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             stored.failed = row.get::<Option<i64>>("failed_us")?.map(|us| span(us).into());
             stored.dead_letter =
                 row.get::<Option<i64>>("dead_letter_us")?.map(|us| span(us).into());
+            stored.completed = row.get::<Option<i64>>("completed_us")?.map(|us| span(us).into());
             Reply::RetentionRead(stored)
         }
         Kind::ReadersFound => Reply::ReadersFound(yielding::readers(only(rows)?)?),

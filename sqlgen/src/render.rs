@@ -3,6 +3,7 @@
 mod attempts;
 mod carry;
 mod deaths;
+mod find;
 mod identity;
 mod jobs;
 mod keys;
@@ -199,6 +200,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(attempt, "LeaveProgress"),
             workers::progress(Values::default(), of),
         ),
+        Step::LeaveLogs { of } => sql.bind(sql!(attempt, "LeaveLogs"), workers::logs(of)),
+        Step::FindJobs { query, between, limit } => find::find_jobs(sql, query, *between, *limit),
         Step::WaitBriefly => sql.bind(sql!(installation, "WaitBriefly"), values![]),
         Step::CompleteCompact { receipts } => attempts::complete_compact(sql, receipts),
         Step::CloseAttempts { exits } => attempts::close_attempts(sql, exits),
@@ -315,6 +318,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
                 values![jobs, span.map(|s| s.us()), *only_raises],
             )
         }
+        Step::StoreCompletedRetention { span, only_raises } => sql.bind(
+            sql!(ring, "StoreCompletedRetention"),
+            values!["completed", span.map(|s| s.us()), *only_raises],
+        ),
         Step::RefreshActivity => sql.bind(sql!(worker, "RefreshActivity"), values![]),
         Step::FindReaders => sql.bind(sql!(ring, "FindReaders"), values![]),
         Step::ReadYields => sql.bind(sql!(ring, "ReadYields"), values![]),

@@ -93,6 +93,9 @@ const LEAVES: &[(&str, &str)] = &[
     ("released", include_str!("../sql/leaf/released.sql")),
     ("given_progress", include_str!("../sql/leaf/given_progress.sql")),
     ("left_progress", include_str!("../sql/leaf/left_progress.sql")),
+    ("left_logs", include_str!("../sql/leaf/left_logs.sql")),
+    ("store_retention", include_str!("../sql/leaf/store_retention.sql")),
+    ("fits_query", include_str!("../sql/leaf/fits_query.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),
     ("requested", include_str!("../sql/leaf/requested.sql")),
     ("forgotten", include_str!("../sql/leaf/forgotten.sql")),
@@ -163,6 +166,7 @@ impl Template {
             ("wanted_args", &"null::text"),
             ("wanted_tag", &"null::text"),
             ("wanted_group", &"null::text"),
+            ("wanted_path", &"null::text"),
         ];
         self.spell_with(schema, words)
     }

@@ -6,6 +6,7 @@ use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::{Instant, JobId, WorkerId};
 
 use super::cancels::Cancels;
+use super::log::Log;
 use super::progress_store::{Progress, ProgressStore};
 use super::stop::{Deadline, StopSignal, Stopping};
 use crate::client::Client;
@@ -58,6 +59,7 @@ pub(crate) struct Shared {
     own_end: Mutex<OwnEnd>,
     journal: Journal,
     pub(super) progress: Progress,
+    pub(super) log: Log,
     pub(super) stopping: Stopping,
     pub(crate) deadline: Deadline,
 }
@@ -79,16 +81,24 @@ impl Attempt {
         deadline: Option<tokio::time::Instant>,
         signal: Option<StopSignal>,
     ) -> Self {
-        let (own_end, journal, progress) = Default::default();
+        let (own_end, journal, progress, log) = Default::default();
         let (stopping, deadline) =
             (Stopping { signal, ..Stopping::default() }, Deadline::new(deadline));
         Self {
             claimed,
-            shared: Arc::new(Shared { worker, own_end, journal, progress, stopping, deadline }),
+            shared: Arc::new(Shared {
+                worker,
+                own_end,
+                journal,
+                progress,
+                log,
+                stopping,
+                deadline,
+            }),
         }
     }
 
-    pub(crate) fn shared(&self) -> &Shared {
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.shared
     }
 

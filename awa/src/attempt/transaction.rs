@@ -192,6 +192,7 @@ impl<T: Begun> AttemptTransaction<T> {
         let worker = attempt.worker().id();
         let job = attempt.claimed();
         let end = CommitAttempt::new(job, Some(worker)).claimed_at(job.claimed_at);
+        let end = end.leaving_logs(attempt.logs_to_store());
         let settlement = attempt.journal().settlement(job.receipt, job.payload().is_tracked());
         let settles = settlement.is_some();
         let ended = if attempt.journal().suspension().is_some() {

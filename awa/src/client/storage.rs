@@ -55,9 +55,7 @@ fn warn_overridden(reader: &Yield) {
 impl Client {
     /// Returns the stored retention.
     ///
-    /// Each process that starts with a non-default
-    /// [`Maintenance::failed_retention`](crate::Maintenance::failed_retention) or
-    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention) raises the stored
+    /// Each process that starts with a non-default retention in its [`Maintenance`](crate::Maintenance) raises the stored
     /// value to its own. Automatic pruning uses the longer of the stored value and the leader's setting.
     ///
     /// # Errors
@@ -90,6 +88,18 @@ impl Client {
         retention: Option<Duration>,
     ) -> Result<StoredRetention, Error> {
         self.run_settled(ChangeRetention::set_dead_letter(retention)).await
+    }
+
+    /// Like [`Client::set_failed_retention`], for completed and cancelled jobs. The ring keeps them for
+    /// less if it needs the space, and a manual prune ignores this value.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn set_completed_retention(
+        &self,
+        retention: Option<Duration>,
+    ) -> Result<StoredRetention, Error> {
+        self.run_settled(ChangeRetention::set_completed(retention)).await
     }
 
     /// Like [`Client::prune`], with the longer of the stored and the default retention.

@@ -26,7 +26,8 @@ impl Maintenance {
         let floor = stored.floor(ring, self.floor(ring));
         match ring {
             Ring::Queue => {
-                let completed = self.completed_retention.into();
+                let completed =
+                    self.completed_retention.max(stored.completed.unwrap_or_default()).into();
                 RingPolicyConfig::queue(limits::QUEUE_SLOTS as usize, completed, floor)
             }
             Ring::DeadLetter => {
@@ -67,12 +68,17 @@ impl Maintenance {
         };
         let mut own = StoredRetention::default();
         (own.failed, own.dead_letter) = (chosen(Ring::Queue), chosen(Ring::DeadLetter));
+        own.completed = Some(self.completed_retention)
+            .filter(|&own| own != Self::default().completed_retention);
         if own == StoredRetention::default() {
             return Ok(());
         }
         // Most starts find their values stored, and need no lock.
         let stored = client.retention().await?;
-        if own.failed > stored.failed || own.dead_letter > stored.dead_letter {
+        if own.failed > stored.failed
+            || own.dead_letter > stored.dead_letter
+            || own.completed > stored.completed
+        {
             client.run_settled(ChangeRetention::raise(own)).await?;
         }
         Ok(())

@@ -8,8 +8,8 @@ use awa_driver::core::runtime::policy::RingPolicyConfig;
 
 /// Retention settings for the maintenance leader.
 ///
-/// A non-default `failed_retention` or `dead_letter_retention` is [stored](crate::Client::retention) when
-/// the process starts, unless a longer one is. Every leader then keeps jobs at least that long.
+/// A non-default value is [stored](crate::Client::retention) when the process starts, unless a longer one
+/// is. Every leader then applies the longer of the stored value and its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Maintenance {
     /// The minimum time for which a failed job can be retried. Default: 72 hours.

@@ -48,7 +48,7 @@ impl Ends {
 
     /// Waits while the flushers are full. `false`: the worker was dropped.
     pub(crate) async fn send(&self, outcome: Outcome) -> bool {
-        let way = if outcome.end.path() == Path::General { &self.general } else { &self.others };
+        let way = if outcome.path() == Path::General { &self.general } else { &self.others };
         way.send(outcome).await.is_ok()
     }
 }

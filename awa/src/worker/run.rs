@@ -14,7 +14,6 @@ use awa_driver::core::{JobState, QueueName, Span};
 pub(crate) use report::Reporter;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-use tracing::Instrument as _;
 
 use crate::attempt::stopping::StopOnDrop;
 use crate::attempt::{Attempt, StopReason, StopSignal, WorkerContext};
@@ -106,8 +105,8 @@ impl Runner {
                 (Run::NotStarted, None)
             }
             Ok(_) => {
-                let span = span(&attempt, queue_name, &payload);
-                (self.watched(&attempt, stop).instrument(span).await, Some(now))
+                let span = || span(&attempt, queue_name, &payload);
+                (attempt.logging(span, self.watched(&attempt, stop)).await, Some(now))
             }
         };
 
@@ -168,6 +167,7 @@ impl Runner {
             is_tracked,
             has_advanced: attempt.journal().has_advanced(),
             progress: attempt.end_progress(),
+            logs: attempt.logs_to_store(),
             unsupported_before: payload.deferrals(Deferral::Unsupported, receipt.run_lease),
             unsupported_limit: self.unsupported_limit,
         }

@@ -3,8 +3,10 @@
 mod content;
 mod deprecated;
 mod filters;
+pub mod find;
 mod job_types;
 mod operate;
 mod run_now;
 mod surface;
 mod testing;
+mod timeline;

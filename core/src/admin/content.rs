@@ -1,8 +1,10 @@
 //! Selects jobs by their args and tags.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 
+use super::query::ArgMatch;
 use crate::fault::{Field, UserError};
 use crate::flow::check_group;
 use crate::job::JobRow;
@@ -23,6 +25,8 @@ pub struct ContentFilter {
     /// Only jobs in this group, by the argument that their queue is grouped by now. The empty name
     /// selects jobs in which it is missing or `null`. Needs a filter by a queue that has groups.
     pub group: Option<String>,
+    /// Only jobs with all these arguments.
+    pub exact_args: Vec<ArgMatch>,
 }
 
 impl ContentFilter {
@@ -30,6 +34,13 @@ impl ContentFilter {
     #[must_use]
     pub fn args_contain(self, text: &str) -> Self {
         Self { args: Some(text.into()), ..self }
+    }
+
+    /// Adds to [`ContentFilter::exact_args`].
+    #[must_use]
+    pub fn with_arg(mut self, arg: ArgMatch) -> Self {
+        self.exact_args.push(arg);
+        self
     }
 
     /// Sets [`ContentFilter::tag`].
@@ -50,6 +61,7 @@ impl ContentFilter {
     /// Fails if a text is too long or contains NUL, or is empty and not a group's name.
     pub fn check(&self) -> Result<(), UserError> {
         self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
+        ArgMatch::check_count(&self.exact_args)?;
         self.group.iter().try_for_each(|name| check_group(name))?;
         self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))
     }
@@ -58,7 +70,8 @@ impl ContentFilter {
 /// Omits the values of args, since steps are logged.
 impl fmt::Display for ContentFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let args = if self.args.is_some() { " by their args" } else { "" };
+        let args =
+            if self.args.is_some() || !self.exact_args.is_empty() { " by their args" } else { "" };
         let group = if self.group.is_some() { " of one group" } else { "" };
         write!(f, "{group}{args}{}", If(" with tag ", self.tag.as_ref()))
     }

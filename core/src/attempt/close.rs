@@ -26,8 +26,8 @@ use crate::rules::{
     unsupported_pause,
 };
 use crate::step::ask::{
-    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveProgress, PauseGroupsOf,
-    SetAttempts,
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveLogs, LeaveProgress,
+    PauseGroupsOf, SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::operations::{settle, watch};
@@ -56,11 +56,11 @@ pub struct Outcome {
     pub end: Finished,
     /// The time of its claim, which identifies the attempt across a failover.
     pub claimed_at: Instant,
-    /// `None` for a job that uses neither promises nor pauses.
+    /// `None` for a job that uses no promises, pauses or logs.
     pub effects: Option<Box<Effects>>,
 }
 
-/// What an outcome changes besides its own job.
+/// What an outcome stores besides its ending.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Effects {
     /// The result of a success.
@@ -75,9 +75,25 @@ pub struct Effects {
     pub queue_pause: Option<(QueueName, Span)>,
     /// The number of attempts that a deferred job has used, if that starts over.
     pub attempts: Option<Attempt>,
+    /// The job's logs as JSON text, if this attempt has added to them.
+    pub logs: Option<String>,
+}
+
+/// The first path to try. The compact path stores no payload, and so no logs.
+pub(super) fn first_path(end: &Finished, has_logs: bool) -> Path {
+    match end.path() {
+        Path::Compact if has_logs => Path::General,
+        path => path,
+    }
 }
 
 impl Outcome {
+    /// The first path to try.
+    #[must_use]
+    pub fn path(&self) -> Path {
+        first_path(&self.end, self.effects.as_ref().is_some_and(|effects| effects.logs.is_some()))
+    }
+
     /// How long the outcome pauses its job's queue.
     #[must_use]
     pub fn queue_pause(&self) -> Option<Span> {
@@ -88,7 +104,7 @@ impl Outcome {
     #[must_use]
     pub fn into_finish(self) -> Finish {
         let receipt = self.end.receipt;
-        Finish::new(alloc::vec![self.end])
+        Finish::on_paths(alloc::vec![(self.path(), self.end)])
             .of_claims([ClaimId::new(receipt.batch, self.claimed_at)])
             .with_effects(Vec::from_iter(self.effects.map(|effects| (receipt, *effects))))
     }
@@ -230,6 +246,7 @@ pub struct Close {
     pauses: Vec<(Receipt, Span)>,
     queue_pauses: Vec<(Receipt, (JobId, QueueName, Span))>,
     counts: Vec<(Receipt, (JobId, Attempt))>,
+    logs: Vec<(Receipt, String)>,
 }
 
 /// The result of closing attempts.
@@ -267,7 +284,7 @@ impl Close {
 
     fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
         let (progress, claims, settlements, watches, counts) = Default::default();
-        let (pauses, queue_pauses) = Default::default();
+        let (pauses, queue_pauses, logs) = Default::default();
         Self {
             path,
             exits,
@@ -279,6 +296,7 @@ impl Close {
             pauses,
             queue_pauses,
             counts,
+            logs,
         }
     }
 
@@ -317,6 +335,7 @@ impl Close {
         let of_queue = effects.queue_pause.clone();
         self.queue_pauses
             .extend(of_queue.map(|(queue, span)| (receipt, (receipt.job, queue, span))));
+        self.logs.extend(effects.logs.clone().map(|it| (receipt, it)));
         self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 
@@ -363,6 +382,7 @@ impl Operation for Close {
             pauses,
             queue_pauses,
             counts,
+            logs,
         } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
@@ -374,7 +394,10 @@ impl Operation for Close {
         } else {
             (None, Some(FenceClaims { batches, claims }))
         };
-        let leave = (!progress.is_empty()).then_some(LeaveProgress { of: progress });
+        let leave = (
+            (!progress.is_empty()).then_some(LeaveProgress { of: progress }),
+            (!logs.is_empty()).then_some(LeaveLogs { of: logs }),
+        );
         let commits = settlements.is_empty()
             && watches.is_empty()
             && pauses.is_empty()

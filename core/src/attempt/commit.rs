@@ -1,14 +1,17 @@
 //! Ends an attempt in a transaction that also has its handler's own rows.
 
+use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::attempt::close::{Finished, Path};
+use crate::attempt::close::{Finished, Path, first_path};
 use crate::attempt::identity::AttemptId;
 use crate::ids::WorkerId;
 use crate::job::{ClaimedJob, Ending, Exit};
 use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{CloseAttempts, CompleteCompact, FenceAttempt, FenceClaimedAttempt};
+use crate::step::ask::{
+    CloseAttempts, CompleteCompact, FenceAttempt, FenceClaimedAttempt, LeaveLogs,
+};
 use crate::time::Instant;
 use crate::workflow::operations::settle;
 use crate::workflow::promise::Settlement;
@@ -26,19 +29,33 @@ pub struct CommitAttempt {
     worker: Option<WorkerId>,
     claimed_at: Option<Instant>,
     settlement: Option<Settlement>,
+    logs: Option<String>,
 }
 
 impl CommitAttempt {
     /// Ends the attempt on `job`, which `worker` claimed.
     #[must_use]
     pub const fn new(job: &ClaimedJob, worker: Option<WorkerId>) -> Self {
-        Self { end: Finished::completed(job), worker, claimed_at: None, settlement: None }
+        Self {
+            end: Finished::completed(job),
+            worker,
+            claimed_at: None,
+            settlement: None,
+            logs: None,
+        }
     }
 
     /// Also settles the job's promise.
     #[must_use]
     pub fn settling(self, settlement: Option<Settlement>) -> Self {
         Self { settlement, ..self }
+    }
+
+    /// Also replaces the job's logs, given as JSON text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leaving_logs(self, logs: Option<String>) -> Self {
+        Self { logs, ..self }
     }
 
     /// Names the `attempted_at` that the claim returned. The attempt then counts as ended if a failover
@@ -54,20 +71,22 @@ impl Operation for CommitAttempt {
     type Outcome = bool;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
-        let Self { end, worker, claimed_at, settlement } = self;
-        let receipt = end.receipt;
+        let Self { end, worker, claimed_at, settlement, logs } = self;
+        let (receipt, path) = (end.receipt, first_path(&end, logs.is_some()));
         let fence = match claimed_at.map(|at| AttemptId::new(receipt, at)) {
             Some(attempt) => (None, Some(FenceClaimedAttempt { attempt, worker })),
             None => (Some(FenceAttempt { receipt, worker }), None),
         };
         let general = || CloseAttempts { exits: vec![Exit { receipt, ending: Ending::Completed }] };
-        let ((by_id, by_time), mut closed) = if end.path() == Path::Compact {
+        let ((by_id, by_time), mut closed) = if path == Path::Compact {
             tx.ask((fence, CompleteCompact { receipts: vec![receipt] })).await?
         } else {
-            tx.ask((fence, general())).await?
+            let leave = logs.map(|logs| LeaveLogs { of: vec![(receipt, logs)] });
+            let (fenced, _, closed) = tx.ask((fence, leave, general())).await?;
+            (fenced, closed)
         };
         let is_own = by_id.or(by_time) == Some(true);
-        if is_own && closed.is_empty() && end.path() == Path::Compact {
+        if is_own && closed.is_empty() && path == Path::Compact {
             closed = tx.ask(general()).await?;
         }
         if !is_own || closed.is_empty() {

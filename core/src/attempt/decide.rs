@@ -131,6 +131,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
     let mut effects =
         failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
+    effects.logs = facts.logs;
     match end.ending {
         Ending::Completed => effects.settlement = facts.settlement,
         Ending::Snooze { .. } => {

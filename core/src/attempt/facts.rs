@@ -31,6 +31,8 @@ pub struct Facts {
     pub has_advanced: bool,
     /// The last progress value, as JSON text.
     pub progress: Option<String>,
+    /// The job's logs as JSON text, if this attempt has added to them.
+    pub logs: Option<String>,
     /// How many times in a row the job has been deferred as unsupported.
     pub unsupported_before: u32,
     /// How long such deferrals may last in total.

@@ -178,7 +178,8 @@ impl Operation for ClaimLimited {
         let mut flow = stored.clone();
         (flow.clock, flow.read_at) = (flow.clock_at(read.now), read.now);
         let mut chores = Chores::find(tx, &self.queue, &settings, &mut flow, checked).await?;
-        if self.checks_all || flow.is_check_due() {
+        // A head that was retried by hand is replaced only once its last attempt is released.
+        if self.checks_all || found.has_rejoining || flow.is_check_due() {
             chores.check_all(tx, &self.queue, &mut flow).await?;
         }
         // Jobs that are parked under other keys arrived first.

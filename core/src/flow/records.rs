@@ -223,6 +223,8 @@ records! {
         left_from: Option<LaneSeq>,
         /// The state of the queue ring, read after the snapshot.
         open: Option<Opening>,
+        /// Whether a job with an ordering key was retried by hand.
+        has_rejoining: bool,
     }
 
     /// A group, with the settings that apply to it alone.

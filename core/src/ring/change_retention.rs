@@ -9,21 +9,31 @@ use core::time::Duration;
 
 use crate::job::SlotLoad;
 use crate::operation::{End, Ended, Operation, Transaction};
+use crate::ring::RingView;
 use crate::ring::read::MeasureRings;
 use crate::ring::retention::StoredRetention;
-use crate::ring::{Ring, RingView};
 use crate::rules::Floor;
-use crate::step::ask::{LockRetention, ReadRetention, StoreRetention};
+use crate::step::ask::{LockRetention, ReadRetention, StoreCompletedRetention, StoreRetention};
+use crate::time::Span;
 
 /// How long a change waits for a prune that is truncating.
 const CHANGE_WAITS_MS: u32 = 2_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Jobs {
+    Failed,
+    DeadLetters,
+    Completed,
+}
+
+const NONE: StoredRetention = StoredRetention { failed: None, dead_letter: None, completed: None };
 
 /// Changes the stored retention, in whole seconds, and returns the new values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChangeRetention {
     to: StoredRetention,
-    /// The ring whose value is replaced. `None`: values are only raised.
-    replaces: Option<Ring>,
+    /// The jobs whose value is replaced. `None`: values are only raised.
+    replaces: Option<Jobs>,
 }
 
 impl ChangeRetention {
@@ -36,24 +46,26 @@ impl ChangeRetention {
     /// Replaces the retention of failed jobs; `None` removes it.
     #[must_use]
     pub const fn set_failed(failed: Option<Duration>) -> Self {
-        Self { to: StoredRetention { failed, dead_letter: None }, replaces: Some(Ring::Queue) }
+        Self { to: StoredRetention { failed, ..NONE }, replaces: Some(Jobs::Failed) }
     }
 
     /// Replaces the retention of dead letters; `None` removes it.
     #[must_use]
     pub const fn set_dead_letter(dead_letter: Option<Duration>) -> Self {
-        Self { to: StoredRetention { failed: None, dead_letter }, replaces: Some(Ring::DeadLetter) }
+        Self { to: StoredRetention { dead_letter, ..NONE }, replaces: Some(Jobs::DeadLetters) }
     }
 
-    fn step(&self, ring: Ring) -> Option<StoreRetention> {
-        let span = self.to.of(ring).map(|to| Floor::new(to.into()).span());
-        let only_raises = self.replaces != Some(ring);
-        let dead_letters = ring == Ring::DeadLetter;
-        (span.is_some() || !only_raises).then_some(StoreRetention {
-            dead_letters,
-            span,
-            only_raises,
-        })
+    /// Replaces the retention of completed and cancelled jobs; `None` removes it.
+    #[must_use]
+    pub const fn set_completed(completed: Option<Duration>) -> Self {
+        Self { to: StoredRetention { completed, ..NONE }, replaces: Some(Jobs::Completed) }
+    }
+
+    /// The value to store for these jobs and whether it only raises, unless nothing changes.
+    fn change(&self, jobs: Jobs, to: Option<Duration>) -> Option<(Option<Span>, bool)> {
+        let span = to.map(|to| Floor::new(to.into()).span());
+        let only_raises = self.replaces != Some(jobs);
+        (span.is_some() || !only_raises).then_some((span, only_raises))
     }
 }
 
@@ -62,8 +74,16 @@ impl Operation for ChangeRetention {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<StoredRetention> {
         let lock = LockRetention { timeout_ms: CHANGE_WAITS_MS };
-        let (failed, dead_letter) = (self.step(Ring::Queue), self.step(Ring::DeadLetter));
-        let (_, _, _, stored) = tx.last((lock, failed, dead_letter, ReadRetention)).await?;
+        let store = |dead_letters| {
+            move |(span, only_raises)| StoreRetention { dead_letters, span, only_raises }
+        };
+        let changes = (
+            self.change(Jobs::Failed, self.to.failed).map(store(false)),
+            self.change(Jobs::DeadLetters, self.to.dead_letter).map(store(true)),
+            self.change(Jobs::Completed, self.to.completed)
+                .map(|(span, only_raises)| StoreCompletedRetention { span, only_raises }),
+        );
+        let (_, _, stored) = tx.last((lock, changes, ReadRetention)).await?;
         Ok(stored)
     }
 }

@@ -14,6 +14,8 @@ pub struct StoredRetention {
     pub failed: Option<Duration>,
     /// The retention of dead letters and of retained completed jobs.
     pub dead_letter: Option<Duration>,
+    /// The retention of completed and cancelled jobs. It is a target: the ring shortens it when it needs space.
+    pub completed: Option<Duration>,
 }
 
 impl StoredRetention {

@@ -264,8 +264,8 @@ impl Outcome {
     /// Adds the outcome to `batcher`, or returns it while that is full.
     #[must_use]
     pub fn offer(self, batcher: &mut Batcher, now: Tick) -> Option<Self> {
-        let Self { end, claimed_at, effects } = self;
-        let item = Item { path: end.path(), end, claimed_at: Some(claimed_at), effects };
+        let (path, Self { end, claimed_at, effects }) = (self.path(), self);
+        let item = Item { path, end, claimed_at: Some(claimed_at), effects };
         batcher.add(item, now).map(|Item { end, effects, .. }| Self { end, claimed_at, effects })
     }
 }

@@ -43,6 +43,13 @@ impl SearchRanges {
         self.rest.after.filter(|_| self.rest.limit > 0 && low.0.saturating_add(1) < high.0)
     }
 
+    /// Whether it has found as many jobs as were wanted.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.rest.limit == 0
+    }
+
     /// The next range, with its time limit, in a turn whose ranges have taken `spent` so far. `None`: the turn is over.
     #[must_use]
     pub fn next(&self, spent: Span) -> Option<(ListFilter, Option<Span>)> {

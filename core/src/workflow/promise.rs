@@ -179,6 +179,8 @@ pub struct Promise {
     pub value: Option<String>,
     /// When the wait for it times out, once the wait has begun.
     pub deadline: Option<Instant>,
+    /// When it was settled. Only reads of all of a job's promises return this.
+    pub settled_at: Option<Instant>,
 }
 
 impl Promise {
@@ -186,7 +188,16 @@ impl Promise {
     #[must_use]
     pub fn new(job: JobId, name: String, kind: PromiseKind, secret: Option<u128>) -> Self {
         let handle = secret.map(|secret| Handle { job, kind, secret });
-        Self { job, name, kind, handle, outcome: None, value: None, deadline: None }
+        Self {
+            job,
+            name,
+            kind,
+            handle,
+            outcome: None,
+            value: None,
+            deadline: None,
+            settled_at: None,
+        }
     }
 
     /// The name of the step, if this is an [`Entry::failure`].

@@ -25,6 +25,7 @@ fn error(how: Again, pauses: bool) -> HandlerError {
 
 fn facts(run: Run) -> Facts {
     Facts {
+        logs: None,
         run,
         is_cancelled: false,
         suspension: None,

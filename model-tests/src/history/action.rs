@@ -176,4 +176,6 @@ actions! {
     Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150], only_raises: bool = EITHER }
     /// Reads what users can see of queues, keys, groups and recent jobs.
     Inspect "inspect" {}
+    /// Finds jobs by their arguments, tags and queues.
+    Find "find" {}
 }

@@ -45,6 +45,10 @@ impl Also {
                 results
                     .push((receipt, Settlement::completed(receipt.job, receipt.run_lease, value)));
             }
+            if close.path() != Path::Compact && receipt.id().0 % 3 == 0 {
+                let logs = Some(format!(r#"[{{"text": "receipt {}"}}]"#, receipt.id().0));
+                effects.push((receipt, Effects { logs, ..Effects::default() }));
+            }
             let divisor = if receipt.job.0 % 2 == 0 { 1 } else { 3 };
             let varied = |span: &Span| Span::from_secs(span.whole_secs() as u64 / divisor);
             match self {

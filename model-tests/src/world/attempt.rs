@@ -156,7 +156,8 @@ impl World {
         let ids = plan.iter().map(|(id, ..)| *id).collect();
         self.remove_cancels(s, &plan.iter().map(|(_, receipt, ..)| *receipt).collect::<Vec<_>>())?;
         for (receipt, _, ending, claim, taken, body) in plan {
-            let body = self.progressed(s, &taken, &body);
+            let body =
+                if ending == Ending::Completed { body } else { self.progressed(s, &taken, &body) };
             self.close(s, &view, receipt, &claim, &taken);
             self.end_attempt(s, &ending, &claim, &taken, &body)?;
         }
@@ -228,7 +229,7 @@ impl World {
         let failed_with =
             |error: &str| Some(with_error(body.payload.as_deref(), taken.attempt, times, error));
         let (state, payload) = match ending {
-            Ending::Completed => (JobState::Completed, None),
+            Ending::Completed => (JobState::Completed, self.logged(s, taken, body)),
             Ending::Failed { error } => (JobState::Failed, failed_with(error)),
             Ending::Cancelled { error } => (JobState::Cancelled, failed_with(error)),
             Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } => {

@@ -90,6 +90,8 @@ impl World {
             Step::FindLostClaims { claims } => self.find_lost_claims(s, claims),
             Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
             Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
+            Step::LeaveLogs { of } => Ok(self.leave_logs(s, of)),
+            Step::FindJobs { query, between, limit } => self.find_jobs(s, query, *between, *limit),
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
             Step::WaitBriefly => Ok(self.wait_briefly(s)),
             Step::LimitTime { .. } => Ok(Reply::Marked),
@@ -156,7 +158,11 @@ impl World {
             Step::ReadRetention => Ok(self.read_retention(s)),
             Step::LockRetention { .. } => self.lock_retention(s, step),
             Step::StoreRetention { dead_letters, span, only_raises } => {
-                Ok(self.store_retention(s, *dead_letters, *span, *only_raises))
+                let jobs = if *dead_letters { "dead_letter" } else { "failed" };
+                Ok(self.store_retention(s, jobs, *span, *only_raises))
+            }
+            Step::StoreCompletedRetention { span, only_raises } => {
+                Ok(self.store_retention(s, "completed", *span, *only_raises))
             }
             Step::RefreshActivity => Ok(Reply::Marked),
             Step::FindReaders => Ok(self.find_readers(s)),

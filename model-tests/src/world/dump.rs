@@ -190,7 +190,7 @@ impl World {
             lane_seq = r.seq.0, job_id = r.job.0,
             moved_job_id = or_null((r.job.0 != r.seq.0).then_some(r.job.0)),
             attempt = r.attempt.0, run_lease = r.run_lease.0, kind = r.body.kind,
-            payload = payload(r.body.payload.as_ref()) }
+            rejoins = or_null(r.rejoins.then_some(true)), payload = payload(r.body.payload.as_ref()) }
         }
         for r in t.tombstones.seen(&view) {
             row! { out, "ready_tombstones", at(r.at, r.lane); lane_seq = r.seq.0, job_id = r.job.0,
@@ -434,7 +434,7 @@ impl World {
             counter_bucket = c.bucket.0, state = c.state, count = c.count }
         }
         for r in t.retentions.seen(&view) {
-            row! { out, "retentions"; jobs = if r.dead_letters { "dead_letter" } else { "failed" },
+            row! { out, "retentions"; jobs = r.jobs,
             retention_us = r.span.us() }
         }
         for y in t.yields.seen(&view) {

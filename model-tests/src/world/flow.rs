@@ -3,7 +3,7 @@
 mod lanes;
 mod limits;
 pub(super) mod parking;
-mod sha256;
+pub(super) mod sha256;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -222,7 +222,7 @@ impl World {
         if self.mutation != Mutation::ReturningHeadUnseen {
             let unclaimed =
                 lanes.iter().flat_map(|lane| self.unclaimed(&view, *lane, &Window::default()));
-            waiting.extend(unclaimed.map(|row| row.job));
+            waiting.extend(unclaimed.filter(|row| !row.rejoins).map(|row| row.job));
         }
         let mut orders = Vec::new();
         for (key, searches) in keys {

@@ -7,7 +7,7 @@ use std::str::Chars;
 use awa_core::death::Deaths;
 use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::rules::BodyTraits;
-use awa_core::{Attempt, Instant, RunLease};
+use awa_core::{ArgMatch, Attempt, Instant, JobQuery, RunLease, SoughtValue};
 
 /// A JSON value. Scalars keep their spelling, strings with their quotes; objects are in `jsonb`'s order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -218,6 +218,41 @@ pub(crate) fn path_text(json: &str, path: &[&str]) -> Option<String> {
         Json::Plain(text) if text.starts_with('"') => Some(unquoted(text)),
         other => Some(other.to_string()),
     }
+}
+
+fn equals(json: &Json, value: &SoughtValue) -> bool {
+    let Json::Plain(text) = json else { return false };
+    if text.starts_with('"') {
+        return unquoted(text) == value.text();
+    }
+    let short =
+        if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text };
+    value.literal() == Some(short)
+}
+
+/// An array's elements, or else the value itself.
+fn unwrapped(json: &Json) -> &[Json] {
+    if let Json::List(items) = json { items } else { std::slice::from_ref(json) }
+}
+
+pub(crate) fn has_arg(args: &str, arg: &ArgMatch) -> bool {
+    let Some(args @ Json::Map(_)) = Json::parse(args) else { return false };
+    let found = arg.path().iter().fold(vec![&args], |found, name| {
+        found.into_iter().flat_map(unwrapped).filter_map(|json| json.field(name)).collect()
+    });
+    found.into_iter().flat_map(unwrapped).any(|json| equals(json, arg.value()))
+}
+
+pub(crate) fn has_value(args: &str, value: &SoughtValue) -> bool {
+    fn within(json: &Json, value: &SoughtValue, levels: usize) -> bool {
+        let below = |inner| levels > 0 && within(inner, value, levels - 1);
+        match json {
+            Json::Plain(_) => equals(json, value),
+            Json::List(items) => items.iter().any(below),
+            Json::Map(fields) => fields.iter().map(|(_, inner)| inner).any(below),
+        }
+    }
+    Json::parse(args).is_some_and(|args| within(&args, value, JobQuery::DEPTH_MAX))
 }
 
 pub(crate) fn has_tag(payload: &str, tag: &str) -> bool {

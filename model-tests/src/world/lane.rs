@@ -132,10 +132,14 @@ impl World {
         job: JobId,
         body: Arc<Body>,
     ) {
-        if at != self.open_segment && self.mutation != Mutation::StrayUncounted {
+        self.append_row(by, Ready { lane, seq, at, job, attempt, run_lease, rejoins: false, body });
+    }
+
+    pub(crate) fn append_row(&mut self, by: Xid, row: Ready) {
+        if row.at != self.open_segment && self.mutation != Mutation::StrayUncounted {
             self.strays += 1;
         }
-        self.tables.ready.insert(by, Ready { lane, seq, at, job, attempt, run_lease, body });
+        self.tables.ready.insert(by, row);
     }
 
     /// Runs one act of a producer, so that others can be interleaved. Mutation B2 assigns the

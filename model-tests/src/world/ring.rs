@@ -5,8 +5,6 @@ mod prune;
 mod retention;
 mod yielding;
 
-use std::sync::Arc;
-
 use awa_core::{
     Gate, Instant, Reply, Ring, RingView, Segment, Slot, SlotLoad, SlotState, SlotView, Span,
     WaitingJobs, Xid, limits,
@@ -254,8 +252,7 @@ impl World {
                 _ => r.seq,
             };
             if self.mutation != Mutation::WaitingLeftBehind {
-                let life = (r.attempt, r.run_lease);
-                self.append(by, to, (r.lane, seq), life, r.job, Arc::clone(&r.body));
+                self.append_row(by, Ready { at: to, seq, ..Ready::clone(r) });
             }
         }
         Ok(Reply::WaitingCarried { rows: rows.len() as i64, passed_over })

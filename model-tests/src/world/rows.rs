@@ -34,8 +34,9 @@ row! {
     Cursor { ring: Ring, current: Segment, slots: i32 }
     SlotRow { ring: Ring, slot: Slot, generation: Generation, state: SlotState,
         opened_at: Instant, sealed_at: Option<Instant> }
+    /// It `rejoins` if a manual retry appended it.
     Ready { lane: LaneId, seq: LaneSeq, at: Segment, job: JobId, attempt: Attempt,
-        run_lease: RunLease, body: Arc<Body> }
+        run_lease: RunLease, rejoins: bool, body: Arc<Body> }
     /// A spent position without an attempt, or a compact success that is hidden.
     Tombstone { at: Segment, lane: LaneId, seq: LaneSeq, job: JobId }
     /// `spent_to`: no position of the lane up to there can ever hold an unclaimed row.
@@ -80,7 +81,7 @@ row! {
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
         address: Option<Arc<str>> }
     Trust { trusted: bool }
-    Retention { dead_letters: bool, span: Span }
+    Retention { jobs: &'static str, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last
     /// of those that run one after another. `call`: only for a token, the jobs that it
     /// was given for, and those that the call returned.

@@ -27,6 +27,8 @@ pub(crate) struct Txn {
     released: Option<Xid>,
     /// The progress that `LeaveProgress` has named, for the next ends.
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
+    /// The logs that `LeaveLogs` has named, for the next ends.
+    pub(crate) left_logs: BTreeMap<(JobId, RunLease), String>,
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,
     /// The leases that the last `WaitBriefly` saw.

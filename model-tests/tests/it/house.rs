@@ -64,6 +64,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "sha2",
             "tokio",
             "tracing",
+            "tracing-subscriber",
         ],
     ),
     (

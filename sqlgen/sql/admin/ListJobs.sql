@@ -166,7 +166,7 @@ select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attemp
            and case when d.state <> $10 or {unfit_ended} then false
                     when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
                      and d.job_id is distinct from {last_of_key} then false
-                    when coalesce({wanted_args}, {wanted_tag}, {wanted_group}) is not null
+                    when coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is not null
                      and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
                     else $1::text is null
                       or d.lane_id = any (array(select lane_id from {schema}.queue_lanes where queue = $1)) end
@@ -195,7 +195,7 @@ bound as materialized (
                     from {schema}.receipt_completion_batches b
                    where b.{in_lanes} and b.job_ids is null
                      and b.first_seq > $6 and b.last_seq < $7 and (b.finalized_at < $4 or b.finalized_at > $5) is not true
-                     and $2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}) is null
+                     and $2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is null
                    order by 1 desc
                    limit $8 + (select n from hidden)) as b) as b
 ),
@@ -214,7 +214,7 @@ compact as (
      and ((select n from hidden) = 0
           or not exists (select from {schema}.receipt_completion_tombstones t
                           where t.ready_slot = b.ready_slot and t.lane_id = b.lane_id and t.lane_seq = u.lane_seq))
-     and ($2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}) is null
+     and ($2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is null
           or (select (r.kind <> $2 or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $3) = 0) is not true
                      and {unfit_content} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
                 from {schema}.ready_entries r
@@ -231,7 +231,7 @@ general as (
                    or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $3) = 0 then false
               when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
                      and d.job_id is distinct from {last_of_key} then false
-              when coalesce({wanted_args}, {wanted_tag}, {wanted_group}) is not null
+              when coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is not null
                      and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
               else d.{in_lanes} end
    order by d.job_id {order}

@@ -42,9 +42,9 @@ covered as (
 appended as (
   insert into {schema}.ready_entries
          (ready_slot, max_attempts, attempt, ready_generation, lane_id, moved_job_id, run_lease, run_at,
-          created_at, kind, args, payload, unique_key, unique_states)
+          created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, t.max_attempts, t.attempt, s.generation, $2, t.job_id, t.run_lease, t.run_at, t.created_at,
-         t.kind, t.args, t.payload, t.unique_key, t.unique_states
+         t.kind, t.args, t.payload, t.unique_key, t.unique_states, t.rejoins
     from taken t
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true

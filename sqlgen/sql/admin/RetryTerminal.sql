@@ -1,7 +1,7 @@
 -- Moves rows of retryable history to fresh positions of their lanes in the open segment, ordered by job,
 -- due now and with attempt 0; the run lease counts on (R026-19, H52). Rows that are gone, or whose body
 -- is missing, are left out. Negative deltas are appended in the rows' old slots (R026-22). The jobs' outcomes are
--- pending again.
+-- pending again, and a job that was the head of an ordering key joins the back.
 --
 -- $1 bigint[], $2 bigint[], $3 bigint[]: job, lane and position of each. $4 jsonb: args that replace theirs, or NULL.
 -- $5 bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
@@ -20,9 +20,9 @@ removed as (
 enqueued as (
   insert into {schema}.ready_entries
          (ready_slot, max_attempts, attempt, ready_generation, lane_id, moved_job_id, run_lease, run_at,
-          created_at, kind, args, payload, unique_key, unique_states)
+          created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, d.max_attempts, 0, s.generation, d.lane_id, d.job_id, d.run_lease,
-         statement_timestamp(), d.created_at, d.kind, coalesce($4, d.args), d.payload, d.unique_key, d.unique_states
+         statement_timestamp(), d.created_at, d.kind, coalesce($4, d.args), d.payload, d.unique_key, d.unique_states, true
     from removed d
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true

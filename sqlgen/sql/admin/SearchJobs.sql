@@ -1,9 +1,9 @@
 -- Lists a page of jobs by their args and tags, with the beginning of their args. {listed} is a variant of ListJobs.sql that
--- returns args and has $11, $12 and $15 as its conditions on content.
+-- returns args and has $11, $12, $15 and $16 as its conditions on content.
 --
 -- $1 to $10: as in ListJobs. $11 text: only jobs whose args contain this, $12 text: only jobs with this tag, each NULL for all.
 -- $13 bigint: characters of args to return. $14 bigint: stored bytes of args above which they are not read for that.
--- $15 text: only jobs in this group of the queue $1, NULL for all.
+-- $15 text: only jobs in this group of the queue $1, NULL for all. $16 text: a jsonpath that the args satisfy, or NULL.
 -- Columns: as those of ListJobs, and args_start text.
 select j.job_id, j.state, j.queue, j.priority, j.enqueue_shard, j.kind, j.attempt, j.run_lease, j.max_attempts,
        j.run_at, j.created_at, j.attempted_at, j.finalized_at, null::jsonb as args, j.payload, j.last_error,

@@ -34,11 +34,13 @@ proved as materialized (
 closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
          case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
-         case when e.ending = 'completed' then null
+         case when e.ending = 'completed' and {left_logs} is null then null
               else (case when r.payload is null then '{}'
                          when jsonb_typeof(r.payload) = 'object' then r.payload
                          else jsonb_build_object('payload', r.payload) end)
-                   || case when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
+                   || coalesce({left_logs}, '{}')
+                   || case when e.ending = 'completed' then '{}'
+                      when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
                         'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
                       else jsonb_build_object('errors', (
                         select jsonb_agg(kept.error order by kept.place)
@@ -54,7 +56,7 @@ closing as materialized (
                                        with ordinality as listed (error, place)
                                  order by listed.place desc
                                  limit $10) as kept)) end
-                   || case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
+                   || case when e.ending = 'completed' or (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
                            else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
     from proved p

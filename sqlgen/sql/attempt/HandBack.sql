@@ -20,11 +20,13 @@ proved as materialized (
 ),
 closing as materialized (
   select p.*, r.max_attempts, r.run_at, r.created_at, r.kind, r.args, r.unique_key, r.unique_states,
-         case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then r.payload
+         case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null and {left_logs} is null then r.payload
               else (case when r.payload is null then '{}'
                          when jsonb_typeof(r.payload) = 'object' then r.payload
                          else jsonb_build_object('payload', r.payload) end)
-                   || jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease))
+                   || coalesce({left_logs}, '{}')
+                   || case when (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
+                           else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
     from proved p
    cross join lateral (

@@ -7,7 +7,7 @@
 -- Columns, in the one row where seen is not NULL: seen text; lanes bigint; epoch bigint, NULL without limits; open_segment
 -- bigint and strays bigint, as in ReadPosition.sql; left_from bigint, the first position that a limit left behind, or NULL;
 -- lane_id bigint: a lane with a job that cannot be claimed, or NULL. In one row a job, by position: job_id bigint, lane_id
--- bigint, ready_slot int, lane_seq bigint, group_name text, order_name text.
+-- bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean.
 --
 -- A low priority's backlog holds the window back, so each lane also starts from its newest evidence. Only a large job, or one
 -- whose counters are at their end, can be unreadable (H87).
@@ -57,7 +57,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload, r.rejoins
                   from {schema}.ready_entries{in_slot} r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -77,10 +77,10 @@ taken as materialized (
 select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
        (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
        (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name
+       null::text as group_name, null::text as order_name, null::boolean as rejoins
   from bounds b
  union all
-select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name
+select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins
   from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
  cross join keys k
  cross join {flow_keys}

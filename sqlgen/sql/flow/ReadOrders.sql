@@ -1,7 +1,8 @@
 -- Reads ordering keys, and for some searches the head and its successor.
 --
 -- A head that is not running is deferred, or back in a lane as a moved row. One snapshot covers both tables, so a job that is
--- promoted meanwhile is never missed. A successor that is being cancelled is found, and not skipped: that may roll back.
+-- promoted meanwhile is never missed. A head that was retried by hand has left. A successor that is being cancelled is found,
+-- and not skipped: that may roll back.
 --
 -- $1 text: the queue. $2 and $3 text[]: groups and ordering keys. $4 bool[]: whether to search.
 -- Columns, by key: group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left bool;
@@ -15,7 +16,7 @@ found as materialized (
               then false
               else not exists (
                 select from (select r.ready_slot, r.lane_id, r.lane_seq from {schema}.ready_entries r
-                              where r.moved_job_id = o.head offset 0) as r
+                              where r.moved_job_id = o.head and r.rejoins is null offset 0) as r
                  where r.lane_id = any ((select ids from lanes)::bigint[])
                    and not exists (select from {schema}.ready_claim_attempt_batches e
                                     where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq

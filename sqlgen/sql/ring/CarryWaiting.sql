@@ -56,13 +56,13 @@ hidden as materialized (
 carried as (
   insert into {schema}.ready_entries
          (ready_slot, ready_generation, lane_id, lane_seq, moved_job_id, run_lease, attempt, max_attempts, run_at,
-          created_at, kind, args, payload, unique_key, unique_states)
+          created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select $1, $2, w.*
     from stretches s
     join spent p on p.lane_id = s.lane_id
    cross join lateral (
      select r.lane_id, r.lane_seq, r.moved_job_id, r.run_lease, r.attempt, r.max_attempts, r.run_at, r.created_at,
-            r.kind, r.args, r.payload, r.unique_key, r.unique_states
+            r.kind, r.args, r.payload, r.unique_key, r.unique_states, r.rejoins
        from {schema}.ready_entries_{slot} r
       where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
         and not p.positions @> r.lane_seq

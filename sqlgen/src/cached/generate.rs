@@ -66,7 +66,7 @@ fn limited_columns(file: &str) -> &'static str {
         }
         "FindWaiting" => {
             "seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
-      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text"
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean"
         }
         "CheckAttempts" => {
             "receipt_id bigint, job_id bigint, group_name text, order_name text, is_open boolean"

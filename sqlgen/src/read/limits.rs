@@ -134,6 +134,10 @@ pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshap
         let (open, strays): (i64, _) = (head.get("open_segment")?, head.get("strays")?);
         let segment =
             Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
+        for (row, job) in rows.iter().zip(&found.jobs) {
+            found.has_rejoining |=
+                job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
+        }
         found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
         (found.bounded, found.open) =
             (found.left_from.is_some(), Some(Opening { segment, strays }));

@@ -72,6 +72,9 @@ fn promise<R: Row>(row: &R) -> Result<Promise, Misshapen> {
     promise.outcome = word(row, "outcome", PromiseOutcome::from_word)?;
     promise.value = row.get::<Option<JsonText>>("value")?.map(|JsonText(text)| text);
     promise.deadline = instant(row, "deadline")?;
+    if row.place("settled_at").is_some() {
+        promise.settled_at = instant(row, "settled_at")?;
+    }
     Ok(promise)
 }
 

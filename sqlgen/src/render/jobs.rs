@@ -193,6 +193,7 @@ pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFil
     let values = values.one(content.args.as_deref()).one(content.tag.as_deref());
     let values = values.one(FoundJob::ARGS_START_CHARS as i64);
     let values = values.one(FoundJob::ARGS_READ_BYTES_MAX as i64).one(content.group.as_deref());
+    let values = values.one(super::find::has_args(&content.exact_args).as_deref());
     let [order, nearest, farthest] = order_words(filter.oldest_first);
     let words: &Words<'_> = &[
         ("order", &order),
@@ -203,6 +204,7 @@ pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFil
         ("wanted_args", &"$11::text"),
         ("wanted_tag", &"$12::text"),
         ("wanted_group", &"$15::text"),
+        ("wanted_path", &"$16::text"),
     ];
     let listed = sql!(admin, "ListJobs").part(part).template.spell_with(&sql.schema, words);
     let words: &Words<'_> = &[("listed", &listed.trim_end()), ("order", &order)];

@@ -93,6 +93,8 @@ const READS: &[Case] = cases! { |s|
     "Client::list_matching", Waiting, Nothing => s.client.list_matching(available(), &first_job());
     "Client::search Search::advance", Waiting, Nothing => search(s);
     "Client::search_content ContentSearch::advance", Waiting, Nothing => search_content(s);
+    "Client::find Client::start_find JobSearch::advance", Waiting, Nothing => s.client.find("0".parse().unwrap(), 5);
+    "Client::timeline", Waiting, Nothing => s.client.timeline(s.job);
     "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
     "Client::retention", Any, Nothing => s.client.retention();
     "Client::counts_many", Any, Nothing => s.client.counts_many(["q"]);
@@ -142,7 +144,7 @@ const SETTINGS: &[Case] = cases! { |s|
         => s.client.keep_dead_letters("other", true);
     "Client::keep_completed", Sql("delete from S.dead_letter_queues"), Atomic
         => s.client.keep_completed("other", true);
-    "Client::set_failed_retention Client::set_dead_letter_retention", Sql("delete from S.retentions"), Atomic
+    "Client::set_failed_retention Client::set_dead_letter_retention Client::set_completed_retention", Sql("delete from S.retentions"), Atomic
         => s.client.set_failed_retention(Some(HOUR));
     "Client::is_incomplete_copy", Any, Nothing => s.client.is_incomplete_copy();
     "Client::accept_copy", Any, Nothing => s.client.accept_copy();

@@ -192,12 +192,6 @@ impl Model {
             16 => self.cancel(client).await,
             17 => {
                 let Some((key, job)) = self.take(|model| &mut model.ended) else { return };
-                // A head that is retried before a claim has noticed its end keeps its place.
-                let notice = ClaimLimited::sorting(
-                    QueueName::new(QUEUES[key.0]).unwrap(),
-                    Window::default(),
-                );
-                client.run(notice).await.unwrap().unwrap();
                 client.retry(job).await.unwrap();
                 self.keys.entry(key).or_default().push(job);
             }

@@ -158,3 +158,29 @@ async fn a_new_job_does_not_wait_for_the_sweep_behind_a_cancelled_head() {
     })
     .await;
 }
+
+/// No claim sees the head end, and the claim that follows knows nothing of its receipt.
+#[tokio::test]
+async fn a_head_that_is_retried_at_once_joins_the_back() {
+    on_both(async |client| {
+        client.set_limits("q", ordered()).await.unwrap();
+        let jobs = enqueue(client, "a1 a2 b1 b2").await;
+        let [failed] = &claim(client, 1).await[..] else { panic!("one job was asked for") };
+        end(client, failed, Ending::Failed { error: "no".into() }).await;
+        client.cancel(&[jobs[2]], Duration::ZERO).await.unwrap();
+        for head in [jobs[0], jobs[2]] {
+            assert_eq!(client.retry(head).await.unwrap().retried, [head]);
+        }
+        client.rotate(awa::engine::Ring::Queue).await.unwrap();
+        crate::api::find::prune(client).await;
+
+        let plain = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 8, None);
+        let Ok(LimitedOutcome::Claimed(next)) = client.run(plain.unwrap()).await.unwrap() else {
+            panic!("not claimed")
+        };
+        assert_eq!(names(&next.jobs), "a2 b2");
+        complete(client, &next.jobs).await;
+        assert_eq!(names(&claim(client, 8).await), "a1 b1");
+    })
+    .await;
+}

@@ -203,3 +203,28 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
     set(&bench, Ring::Queue, None).await;
     assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }
+
+/// The leader's own setting alone would prune the job at once.
+#[tokio::test(start_paused = true)]
+async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
+    let client = awa::testing::client(&["q"]).await.unwrap();
+    let completing =
+        |completed_retention| Maintenance { completed_retention, ..Maintenance::default() };
+    worker(&client, completing(days(2))).await.shutdown(WAIT_MAX).await.unwrap();
+    let leader = worker(&client, completing(Duration::from_secs(1))).await;
+    assert_eq!(client.retention().await.unwrap().completed, Some(days(2)));
+    let pass_minutes = async || {
+        for _ in 0..5 {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            awa::testing::advance(&client, Duration::from_secs(60)).await.unwrap();
+        }
+    };
+    let job = client.enqueue(common::job(1)).await.unwrap();
+    pass_minutes().await;
+    assert_eq!(client.load(job).await.unwrap().unwrap().state, awa::JobState::Completed);
+
+    assert_eq!(client.set_completed_retention(None).await.unwrap().completed, None);
+    pass_minutes().await;
+    assert_eq!(client.load(job).await.unwrap(), None);
+    leader.shutdown(WAIT_MAX).await.unwrap();
+}

@@ -1,9 +1,13 @@
-//! Lists jobs by their args and tags.
+//! Lists and finds jobs by their args, tags and keys.
 
-use awa_core::{ContentFilter, FoundJob, JobRow, ListFilter, Reply};
+use std::collections::BTreeSet;
+
+use awa_core::{ContentFilter, FoundJob, JobId, JobKey, JobQuery, JobRow, ListFilter, Reply};
 
 use crate::world::flow::parking::keys_of;
-use crate::world::json::{has_tag, member_text, printed};
+use crate::world::flow::sha256::sha256;
+use crate::world::job::Found;
+use crate::world::json::{has_arg, has_tag, has_value, member_text, printed};
 use crate::world::lock::SessionId;
 use crate::world::{Done, World};
 
@@ -30,10 +34,56 @@ fn fits(content: &ContentFilter, row: &JobRow) -> bool {
         args.contains(text) && without_secrets(&args).contains(text)
     };
     let in_tags = |tag: &String| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
-    content.args.as_ref().is_none_or(in_args) && content.tag.as_ref().is_none_or(in_tags)
+    let args = row.args.as_deref().unwrap_or_default();
+    content.args.as_ref().is_none_or(in_args)
+        && content.tag.as_ref().is_none_or(in_tags)
+        && content.exact_args.iter().all(|arg| has_arg(args, arg))
+}
+
+fn digest(kind: &str, key: &str) -> JobKey {
+    let hex = sha256(&format!("{kind}\n{key}"));
+    JobKey(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap_or(0)))
 }
 
 impl World {
+    /// Judges each job by its current state, where the SQL reads bodies that may be out of date.
+    pub(crate) fn find_jobs(
+        &mut self,
+        s: SessionId,
+        query: &JobQuery,
+        (low, high): (JobId, JobId),
+        limit: i64,
+    ) -> Done<Reply> {
+        let (all, view) =
+            (self.found(s, |found| low < found.job && found.job < high)?, self.view(s));
+        let fits = |Found { job, key, row, .. }: &&Found| {
+            let Some(row) = row else { return false };
+            let args = printed(row.args.as_deref().unwrap_or_default());
+            let is_tagged =
+                |tag: &str| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
+            let has_key = |text: &str| {
+                let sought = digest(&row.kind, text);
+                *key == Some(sought)
+                    || self
+                        .tables
+                        .keys
+                        .one(&view, |k| k.key == sought)
+                        .is_some_and(|k| k.job == Some(*job))
+            };
+            query.queue.as_ref().is_none_or(|queue| queue.as_str() == row.queue)
+                && query.kind.as_ref().is_none_or(|kind| kind.as_str() == row.kind)
+                && !(query.reads_content() && query.hidden_kinds.contains(&row.kind))
+                && query.args.iter().all(|arg| has_arg(&args, arg))
+                && query.tag.as_deref().is_none_or(is_tagged)
+                && query.key.as_deref().is_none_or(has_key)
+                && query.word.as_ref().is_none_or(|word| {
+                    has_value(&args, word) || is_tagged(word.text()) || has_key(word.text())
+                })
+        };
+        let jobs: BTreeSet<_> = all.iter().filter(fits).map(|found| found.job).collect();
+        Ok(Reply::JobsFound(jobs.into_iter().rev().take(limit.max(0) as usize).collect()))
+    }
+
     pub(crate) fn search(
         &mut self,
         s: SessionId,

@@ -65,11 +65,11 @@ impl World {
             self.spend(s, &taken);
         }
         let mut moved = Vec::new();
-        for Ready { seq, job, attempt, run_lease, body, .. } in taken {
+        for row in taken {
             let keeps = self.mutation == Mutation::MoveKeepsPosition;
-            let (by, new) = (self.xid(s), if keeps { seq } else { self.draw_position() });
-            self.append(by, open, (to, new), (attempt, run_lease), job, body);
-            moved.push((job, to));
+            let (by, seq) = (self.xid(s), if keeps { row.seq } else { self.draw_position() });
+            moved.push((row.job, to));
+            self.append_row(by, Ready { at: open, lane: to, seq, ..row });
         }
         moved.sort();
         Ok(Reply::Moved(moved))

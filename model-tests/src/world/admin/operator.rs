@@ -26,7 +26,11 @@ fn fits(jobs: &JobFilter, kind: &str, at: Instant, last_error: Option<&str>) -> 
 }
 
 impl World {
-    fn found(&mut self, s: SessionId, fits: impl Fn(&Found) -> bool) -> Done<Vec<Found>> {
+    pub(super) fn found(
+        &mut self,
+        s: SessionId,
+        fits: impl Fn(&Found) -> bool,
+    ) -> Done<Vec<Found>> {
         self.read(s, PLACES)?;
         Ok(self.places(&self.view(s)).into_iter().filter(fits).collect())
     }
@@ -358,7 +362,11 @@ impl World {
             let args = args.map_or_else(|| body.args.clone(), printed);
             let body = Arc::new(Body { run_at: self.now, args, ..(*body).clone() });
             let key = body.key;
-            self.append(by, at, (d.lane, seq), (Attempt(0), d.run_lease), d.job, body);
+            let (lane, job, attempt, run_lease) = (d.lane, d.job, Attempt(0), d.run_lease);
+            self.append_row(
+                by,
+                Ready { lane, seq, at, job, attempt, run_lease, rejoins: true, body },
+            );
             if let Some(key) = key {
                 self.hold_again(s, key, (d.job, d.lane));
             }

@@ -1,11 +1,11 @@
-//! Progress that attempts leave to the next ones.
+//! The progress and logs that attempts leave in their jobs' payloads.
 
 use std::sync::Arc;
 
 use awa_core::{Receipt, Reply, WorkerId};
 
 use crate::world::World;
-use crate::world::json::{printed, with_progress};
+use crate::world::json::{printed, with_member, with_progress};
 use crate::world::lock::SessionId;
 use crate::world::rows::{Body, Saved, Taken};
 
@@ -29,6 +29,19 @@ impl World {
         Reply::Marked
     }
 
+    pub(crate) fn leave_logs(&mut self, s: SessionId, of: &[(Receipt, String)]) -> Reply {
+        let left =
+            of.iter().map(|(attempt, logs)| ((attempt.job, attempt.run_lease), logs.clone()));
+        self.txn(s).left_logs = left.collect();
+        Reply::Marked
+    }
+
+    /// The payload with the logs that the attempt leaves, if there are any.
+    pub(crate) fn logged(&mut self, s: SessionId, taken: &Taken, body: &Body) -> Option<String> {
+        let logs = self.txn(s).left_logs.get(&(taken.job, taken.run_lease))?;
+        Some(with_member(body.payload.as_deref(), "logs", logs))
+    }
+
     pub(crate) fn save_progress(
         &mut self,
         s: SessionId,
@@ -47,19 +60,21 @@ impl World {
         Reply::Tried { locked }
     }
 
-    /// The body of a job whose attempt ends without success, with the progress that the attempt leaves.
+    /// The body of a job whose attempt ends without success, with the progress and logs that the attempt leaves.
     pub(crate) fn progressed(
         &mut self,
         s: SessionId,
         taken: &Taken,
         body: &Arc<Body>,
     ) -> Arc<Body> {
-        match self.txn(s).left_progress.get(&(taken.job, taken.run_lease)) {
-            Some(progress) => {
-                let payload = Some(with_progress(body.payload.as_deref(), progress));
-                Arc::new(Body { payload, ..(**body).clone() })
-            }
-            None => Arc::clone(body),
+        let mut payload = self.logged(s, taken, body);
+        if let Some(progress) = self.txn(s).left_progress.get(&(taken.job, taken.run_lease)) {
+            payload = Some(with_progress(payload.as_deref().or(body.payload.as_deref()), progress));
+        }
+        if payload.is_some() {
+            Arc::new(Body { payload, ..(**body).clone() })
+        } else {
+            Arc::clone(body)
         }
     }
 }

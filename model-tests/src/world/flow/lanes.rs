@@ -71,6 +71,7 @@ impl World {
         for row in taken {
             let at = ReadyRef { slot: row.at.slot, lane: row.lane, lane_seq: row.seq };
             let (group, order) = keys_of(&row.body.args, &limits);
+            found.has_rejoining |= rows.is_some() && row.rejoins && order.is_some();
             found.jobs.push(Arrival::new(row.job, row.lane, Some(at), group, order));
         }
         Ok(Reply::ArrivalsFound(found))

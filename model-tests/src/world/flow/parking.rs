@@ -199,7 +199,16 @@ impl World {
             (self.xid(s), self.open(&self.view(s), Ring::Queue), self.draw_position());
         let body = Arc::new(Body { run_at: d.due_at(), ..(*d.body).clone() });
         self.append(by, at, (lane, seq), (d.attempt, d.run_lease), d.job, Arc::clone(&body));
-        Ready { lane, seq, at, job: d.job, attempt: d.attempt, run_lease: d.run_lease, body }
+        Ready {
+            lane,
+            seq,
+            at,
+            job: d.job,
+            attempt: d.attempt,
+            run_lease: d.run_lease,
+            rejoins: false,
+            body,
+        }
     }
 
     pub(in crate::world) fn move_parked(

@@ -616,7 +616,11 @@ impl World {
             Some(name) => {
                 self.promises_read(all.map(|row| &row.promise).filter(|p| p.name == name).cloned())
             }
-            None => self.promises_read(all.map(reported)),
+            None => self.promises_read(all.map(|row| {
+                let mut promise = reported(row);
+                promise.settled_at = row.settled_at;
+                promise
+            })),
         }
     }
 

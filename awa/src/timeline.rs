@@ -1,0 +1,222 @@
+//! Puts what is stored about a job in chronological order.
+
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::promise::{Promise, PromiseOutcome};
+use awa_driver::core::{Instant, JobId, JobRow, JobState, Span};
+
+use crate::attempt::AttemptLog;
+use crate::client::Client;
+use crate::payload::{AttemptError, Payload};
+use crate::workflow::Workflow;
+
+/// One entry of a job's timeline. See [`Client::timeline`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TimelineEntry {
+    /// When it happened; for an attempt, when it began. `None` for a wait that is not over.
+    pub at: Option<Instant>,
+    /// What happened.
+    pub event: TimelineEvent,
+}
+
+/// What a [`TimelineEntry`] records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TimelineEvent {
+    /// The job was enqueued.
+    Enqueued,
+    /// An attempt ran.
+    Attempt(AttemptRecord),
+    /// An error without a known attempt, such as the reason why a waiting job was cancelled.
+    Error(String),
+    /// A durable step, signal, wait or sleep. It contains tokens, like [`Workflow`].
+    Step(Promise),
+    /// The job finished.
+    Finished {
+        /// Completed, failed or cancelled.
+        state: JobState,
+        /// The result of a completed job as JSON text, if it set one.
+        result: Option<String>,
+    },
+}
+
+/// One attempt in a timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AttemptRecord {
+    /// The attempt's number. It starts over after a manual retry.
+    pub number: i64,
+    /// How it ended.
+    pub end: AttemptEnd,
+    /// The time from its claim to its end, if that is stored.
+    pub duration: Option<Duration>,
+    /// Its error.
+    pub error: Option<String>,
+    /// Its log.
+    pub log: Option<AttemptLog>,
+}
+
+/// How an attempt in a timeline ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AttemptEnd {
+    /// It is still running.
+    Running,
+    /// It succeeded.
+    Succeeded,
+    /// It ended with an error.
+    Failed,
+    /// It was cancelled, which ended the job.
+    Cancelled,
+    /// It snoozed, suspended or was released, and so did not count.
+    Deferred,
+}
+
+impl AttemptEnd {
+    /// The name in lower case.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+            Self::Deferred => "deferred",
+        }
+    }
+}
+
+impl Client {
+    /// Returns what happened to a job, oldest first: its enqueue, its attempts with their errors and logs, its steps and
+    /// waits, and its result. It is empty if nothing is stored about the job.
+    ///
+    /// A job keeps its last 16 errors. A run that snoozed, suspended or was released appears only if it wrote a log.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn timeline(&self, job: JobId) -> Result<Vec<TimelineEntry>, Error> {
+        Ok(TimelineEntry::all(self.load(job).await?.as_ref(), &self.workflow(job).await?))
+    }
+}
+
+impl TimelineEntry {
+    /// The timeline of a job that has been [loaded](Client::load), with its [workflow](Client::workflow).
+    #[must_use]
+    pub fn all(job: Option<&JobRow>, workflow: &Workflow) -> Vec<Self> {
+        let mut all = Vec::from_iter(
+            job.map(|job| Self { at: Some(job.created_at), event: TimelineEvent::Enqueued }),
+        );
+        all.extend(job.into_iter().flat_map(attempts));
+        all.extend(
+            workflow
+                .steps
+                .iter()
+                .map(|step| Self { at: step.settled_at, event: TimelineEvent::Step(step.clone()) }),
+        );
+        if let Some(job) = job.filter(|job| job.state.is_terminal()) {
+            let own =
+                workflow.own.as_ref().filter(|own| own.outcome == Some(PromiseOutcome::Completed));
+            let result = own.and_then(|own| own.value.clone());
+            all.push(Self {
+                at: job.finalized_at,
+                event: TimelineEvent::Finished { state: job.state, result },
+            });
+        }
+        all.sort_by_key(|entry| (entry.at.is_none(), entry.at));
+        all
+    }
+
+    fn attempt(began: Instant, record: AttemptRecord) -> Self {
+        Self { at: Some(began), event: TimelineEvent::Attempt(record) }
+    }
+}
+
+fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
+    let payload = Payload::parse(job.payload.as_deref());
+    let mut logs = payload.logs();
+    let mut all =
+        Vec::from_iter(payload.errors().into_iter().map(|failed| error(job, failed, &mut logs)));
+    let end = match job.state {
+        JobState::Completed => Some(AttemptEnd::Succeeded),
+        JobState::Running => Some(AttemptEnd::Running),
+        JobState::Available
+        | JobState::Scheduled
+        | JobState::Retryable
+        | JobState::WaitingExternal => None,
+        JobState::Failed | JobState::Cancelled => None,
+    };
+    let last = end.zip(job.attempted_at).map(|(end, began)| {
+        let (number, duration) =
+            (job.attempt.0.into(), job.finalized_at.map(|at| at.since(began).into()));
+        let log =
+            if end == AttemptEnd::Succeeded { take_log(&mut logs, number, began) } else { None };
+        TimelineEntry::attempt(began, AttemptRecord { number, end, duration, error: None, log })
+    });
+    all.extend(logs.into_iter().map(|log| {
+        let (number, end, began) = (log.attempt, AttemptEnd::Deferred, log.began());
+        TimelineEntry::attempt(
+            began,
+            AttemptRecord { number, end, duration: None, error: None, log: Some(log) },
+        )
+    }));
+    all.extend(last);
+    all
+}
+
+fn error(job: &JobRow, failed: AttemptError, logs: &mut Vec<AttemptLog>) -> TimelineEntry {
+    let ended = failed.at.as_deref().and_then(instant);
+    let (Some(number), Some(ms), Some(ended)) = (failed.attempt, failed.ms, ended) else {
+        return TimelineEntry {
+            at: ended,
+            event: TimelineEvent::Error(failed.error.unwrap_or_default()),
+        };
+    };
+    let began = Instant::from_unix_us(ended.unix_us().saturating_sub(ms.saturating_mul(1_000)));
+    let is_cancelled = job.state == JobState::Cancelled && job.finalized_at == Some(ended);
+    let end = if is_cancelled { AttemptEnd::Cancelled } else { AttemptEnd::Failed };
+    let (duration, log) =
+        (u64::try_from(ms).ok().map(Duration::from_millis), take_log(logs, number, began));
+    TimelineEntry::attempt(began, AttemptRecord { number, end, duration, error: failed.error, log })
+}
+
+/// Removes an attempt's log. Durations are stored in whole milliseconds, so `began` may be up to one late.
+fn take_log(logs: &mut Vec<AttemptLog>, number: i64, began: Instant) -> Option<AttemptLog> {
+    let is_own = |log: &AttemptLog| {
+        log.attempt == number && (began.before(Span::from_ms(1))..=began).contains(&log.began())
+    };
+    logs.iter().rposition(is_own).map(|at| logs.remove(at))
+}
+
+/// Parses a time as errors store it: `2026-11-30T08:15:00.000000Z`.
+fn instant(text: &str) -> Option<Instant> {
+    let parts = text.strip_suffix('Z').filter(|text| text.len() == 26)?.split(['-', 'T', ':', '.']);
+    let parts: Vec<i64> =
+        parts.map(|part| part.parse().ok().filter(|n| *n < 1_000_000)).collect::<Option<_>>()?;
+    let [year @ ..10_000, month @ 1..=12, day, hour, minute, second, us] = parts[..] else {
+        return None;
+    };
+    // Counting from March puts the leap day last.
+    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+    let days =
+        365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
+    Some(Instant::from_unix_us((((days * 24 + hour) * 60 + minute) * 60 + second) * 1_000_000 + us))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_times_are_read_back() {
+        for day in 0..60_000 {
+            let at = Instant::from_unix_us(day * 86_400_000_000 + day * 1_234_567 / 2 * 2 + 1);
+            assert_eq!(instant(&at.rfc3339()), Some(at));
+        }
+        assert_eq!(
+            ["", "soon", "2026-13-30T08:15:00.000000Z", "2026-11-30T08:15:00Z"].map(instant),
+            [None; 4]
+        );
+    }
+}

@@ -1,0 +1,3 @@
+-- As StoreRetention.sql, with `completed` for $1.
+-- Columns: as those of StoreRetention.
+{store_retention}
