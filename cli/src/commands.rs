@@ -9,6 +9,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod doctor;
 pub(crate) mod drain;
 mod enqueue;
+pub(crate) mod find;
 pub(crate) mod hold;
 mod installations;
 mod limits;
@@ -140,6 +141,7 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Drain(options) => drain::drain(&place, &options).await,
         Command::Workers => workers::list(&place).await,
         Command::List(list) => self::list(&place, list).await,
+        Command::Find(options) => find::find(&place, &options).await,
         Command::Show { job } => show::show(&place, JobId(job)).await,
         Command::Cancel(cancel) => cancel::cancel(&place, &cancel).await,
         Command::Reschedule { job, at } => reschedule(&place, JobId(job), at).await,

@@ -157,7 +157,10 @@ pub(crate) enum Command {
     Workers,
     /// List jobs with their last errors, newest first.
     List(List),
-    /// Show one job: its args, what it is waiting for, its steps, result, dependencies and children.
+    /// Find jobs in any state by id, handle, key, tag or argument.
+    #[command(after_help = crate::commands::find::HELP)]
+    Find(crate::commands::find::Find),
+    /// Show one job: its args, its timeline with logs, what it is waiting for, its dependencies and children.
     Show {
         /// Id of a job or a batch.
         #[arg(value_parser = installations::job_id)]
@@ -204,7 +207,7 @@ pub(crate) enum Command {
         #[arg(long)]
         off: bool,
     },
-    /// Show, change or reset the stored retention of failed jobs and dead letters.
+    /// Show, change or reset the stored retention of finished jobs.
     ///
     /// Workers with a non-default retention raise the stored value when they start, and only this
     /// command lowers it. Automatic pruning uses the longer of the stored value and the leader's.

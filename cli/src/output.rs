@@ -227,6 +227,9 @@ fn run_at(row: &JobRow) -> Option<Instant> {
 pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
     let name = |text: &str| draw::shown(text, usize::MAX, style);
     let body = |text: &str| json_shown(text, style);
+    // The timeline shows the logs.
+    let payload = awa::engine::Payload::parse(row.payload.as_deref()).without_logs();
+    let payload = payload.or_else(|| row.payload.clone()).filter(|payload| payload != "{}");
     let fields = [
         ("job", Some(row.job.0.to_string())),
         ("state", Some(row.state.as_str().to_owned())),
@@ -242,7 +245,7 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
         ("finalized_at", row.finalized_at.map(instant)),
         ("last_error", row.last_error.as_deref().map(|error| error_lines(error, style))),
         ("args", row.args.as_deref().map(body)),
-        ("payload", row.payload.as_deref().map(body)),
+        ("payload", payload.as_deref().map(body)),
     ];
     let shown = fields.into_iter().filter_map(|(key, value)| Some(format!("{key:<13} {}", value?)));
     shown.collect::<Vec<_>>().join("\n")
@@ -290,7 +293,7 @@ pub(crate) fn listed_line(
 }
 
 /// The line of an error that names its cause.
-fn error_line(error: &str, style: Style) -> String {
+pub(crate) fn error_line(error: &str, style: Style) -> String {
     draw::shown(awa::error_summary(error), ERROR_WIDTH, style)
 }
 
@@ -300,7 +303,7 @@ fn error_lines(error: &str, style: Style) -> String {
     error.trim_end().lines().map(line).collect::<Vec<_>>().join(&format!("\n{:14}", ""))
 }
 
-fn job_line(row: &JobRow, style: Style) -> String {
+pub(crate) fn job_line(row: &JobRow, style: Style) -> String {
     let when = match row.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => None,
         JobState::Running => row.attempted_at,

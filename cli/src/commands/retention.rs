@@ -17,6 +17,10 @@ pub(crate) struct ChangeRetention {
     /// Store this retention for dead letters and retained completed jobs, even if it is shorter.
     #[arg(long, value_name = "SECONDS", value_parser = crate::options::times::seconds)]
     dead_letter_retention_s: Option<u64>,
+    /// Store this retention for completed and cancelled jobs, even if it is shorter. The ring keeps
+    /// them for less when it needs the space.
+    #[arg(long, value_name = "SECONDS", value_parser = crate::options::times::seconds)]
+    completed_retention_s: Option<u64>,
     /// Remove the stored values, except those given by the other flags.
     #[arg(long)]
     reset: bool,
@@ -32,15 +36,21 @@ pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done 
     if options.reset || dead_letter.is_some() {
         client.set_dead_letter_retention(dead_letter).await?;
     }
+    let completed = options.completed_retention_s.map(Duration::from_secs);
+    if options.reset || completed.is_some() {
+        client.set_completed_retention(completed).await?;
+    }
     let (stored, default) = (client.retention().await?, Maintenance::default());
     let text = format!(
-        "Failed jobs:  {}\nDead letters: {}",
+        "Failed jobs:  {}\nDead letters: {}\nCompleted:    {}",
         described(stored.failed, default.failed_retention),
         described(stored.dead_letter, default.dead_letter_retention),
+        described(stored.completed, default.completed_retention),
     );
     let value = json!({
         "failed_retention_s": stored.failed.map(|kept| kept.as_secs()),
         "dead_letter_retention_s": stored.dead_letter.map(|kept| kept.as_secs()),
+        "completed_retention_s": stored.completed.map(|kept| kept.as_secs()),
     });
     place.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)

@@ -1,10 +1,12 @@
-//! `awa show`: one job, with what it waits for, its steps, its result, dependencies and children.
+//! `awa show`: one job, with its timeline, what it waits for, its result, dependencies and children.
+
+mod timeline;
 
 use std::process::ExitCode;
 
 use awa::{
     BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Promise, PromiseKind,
-    PromiseOutcome, Workflow,
+    PromiseOutcome, TimelineEntry, Workflow,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -35,6 +37,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         wait_reason: Option<serde_json::Value>,
         #[serde(flatten)]
         extras: Option<Extras>,
+        timeline: Vec<timeline::EntryView<'a>>,
     }
     let client = place.client().await?;
     let (row, mut workflow) = (client.load(job).await?, client.workflow(job).await?);
@@ -67,7 +70,10 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     if let Some(reason) = &reason {
         text += &format!("\n{:<13} {}", "wait_reason", reason_text(reason));
     }
-    for (label, lines) in sections(&workflow, style) {
+    let entries = TimelineEntry::all(row.as_ref(), &workflow);
+    let timeline =
+        ("timeline", entries.iter().flat_map(|entry| timeline::lines(entry, style)).collect());
+    for (label, lines) in sections(&workflow, style).into_iter().chain([timeline]) {
         for (index, line) in lines.iter().enumerate() {
             text += &format!("\n{:<13} {line}", if index == 0 { label } else { "" });
         }
@@ -77,6 +83,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         workflow: workflow.own.as_ref().map(|own| WorkflowView::of(own, &workflow)).transpose()?,
         wait_reason: reason.as_ref().map(reason_json),
         extras,
+        timeline: entries.iter().map(timeline::EntryView::of).collect::<Result<_, _>>()?,
     };
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
@@ -128,7 +135,6 @@ fn sections(workflow: &Workflow, style: Style) -> Vec<(&'static str, Vec<String>
     vec![
         ("handle", own.handle.iter().map(Handle::to_string).collect()),
         ("waiting_for", workflow.awaited.iter().flat_map(|on| awaited_text(on, style)).collect()),
-        ("steps", workflow.steps.iter().map(|step| step_text(step, style)).collect()),
         ("result", result.into_iter().collect()),
         ("batch", batch.unwrap_or_default()),
         ("dependencies", picture(own, workflow)),

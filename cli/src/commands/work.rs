@@ -178,7 +178,7 @@ fn configure(
     let maintenance = Maintenance {
         failed_retention: options.retention.of(Ring::Queue),
         dead_letter_retention: options.retention.of(Ring::DeadLetter),
-        ..Maintenance::default()
+        completed_retention: Duration::from_secs(options.completed_retention_s),
     };
     let Work { deadline_s, concurrency, heartbeat_timeout, .. } = *options;
     let (direct_url, queues) = (direct_url(options)?, options.queues.clone());

@@ -1,7 +1,7 @@
 //! Options that select jobs: for lists, cancels, retries and discards.
 
 use awa::parse::When;
-use awa::{Client, ContentFilter, Instant, JobFilter, JobId, JobState, Kind, QueueName};
+use awa::{ArgMatch, Client, ContentFilter, Instant, JobFilter, JobId, JobState, Kind, QueueName};
 use clap::{ArgGroup, Args};
 
 use super::{Retention, state, times};
@@ -19,6 +19,9 @@ pub(crate) struct Conditions {
     /// Only jobs of this kind.
     #[arg(long)]
     pub(crate) kind: Option<String>,
+    /// Only jobs with exactly this argument, such as order=17 or customer.id=7. Can be repeated.
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(crate) arg: Vec<ArgMatch>,
     /// Only jobs whose last error contains this text (case-sensitive).
     #[arg(long, value_name = "TEXT")]
     pub(crate) error: Option<String>,
@@ -38,12 +41,12 @@ pub(crate) fn content(group: Option<&str>) -> ContentFilter {
 
 impl Conditions {
     pub(crate) fn content(&self) -> ContentFilter {
-        content(self.group.as_deref())
+        self.arg.iter().cloned().fold(content(self.group.as_deref()), ContentFilter::with_arg)
     }
 
     /// The filter. Times that are given as ages are counted from the database's clock.
     pub(crate) async fn filter(&self, client: &Client) -> Result<JobFilter, Failed> {
-        let Self { queue, kind, error, since, until, group: _ } = self;
+        let Self { queue, kind, error, since, until, group: _, arg: _ } = self;
         let has_ages = [since, until].into_iter().flatten().any(|when| when.absolute().is_none());
         let now = if has_ages { client.database_time().await? } else { Instant::FIRST };
         let [since, until] = [since, until].map(|when| when.map(|when| when.resolve(now)));
@@ -90,15 +93,15 @@ pub(crate) struct List {
 
 /// The jobs that a command changes: named ones, or all that match.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "error", "all"]))]
+#[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "arg", "error", "all"]))]
 pub(crate) struct Which {
     /// Job ids.
-    #[arg(conflicts_with_all = ["queue", "group", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["queue", "group", "kind", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     #[arg(value_parser = super::installations::job_id)]
     pub(crate) jobs: Vec<i64>,
     #[command(flatten)]
     pub(crate) conditions: Conditions,
-    /// Select all jobs. Required if no ids, --queue, --kind or --error are given.
+    /// Select all jobs. Required if no ids, --queue, --kind, --arg or --error are given.
     #[arg(long)]
     pub(crate) all: bool,
     /// Count the matching jobs without changing them.
@@ -125,7 +128,7 @@ impl Which {
 pub(crate) struct JobFlag {
     /// Deprecated: pass the job id as an argument.
     #[arg(long, hide = true, group = "selected")]
-    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) job: Option<i64>,
 }
 
@@ -189,7 +192,7 @@ pub(crate) struct Cancel {
     #[arg(long, value_parser = open)]
     pub(crate) state: Option<JobState>,
     /// Cancel the job that holds this unique key. Requires --kind.
-    #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "group", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "group", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) key: Option<String>,
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]

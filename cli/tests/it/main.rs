@@ -11,6 +11,7 @@ mod damage;
 mod demo;
 mod deprecated;
 mod doctor;
+mod find;
 mod guards;
 mod imports;
 mod incidents;

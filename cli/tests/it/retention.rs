@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::common::Bench;
 
 fn stored(failed: Option<u64>, dead_letter: Option<u64>) -> Value {
-    json!({ "failed_retention_s": failed, "dead_letter_retention_s": dead_letter })
+    json!({ "failed_retention_s": failed, "dead_letter_retention_s": dead_letter, "completed_retention_s": null })
 }
 
 #[test]
@@ -48,6 +48,9 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
     );
     assert!(json(&["explain", "prune", "--slot=1"])["prune_plan"].is_null(), "the slot is open");
     assert_eq!(json(&["prune", "--failed-retention-s=0"])["folded_failed"], 1);
+    bench.run(&["work", "q", "--drain", "--exec", "true", "--completed-retention-s=604800"]).done();
+    assert_eq!(json(&["retention"])["completed_retention_s"], 604_800);
+    assert_eq!(json(&["retention", "--completed-retention-s=60"])["completed_retention_s"], 60);
     assert_eq!(json(&["retention", "--reset"]), stored(None, None));
 }
 
