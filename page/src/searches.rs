@@ -1,11 +1,13 @@
 //! Searches that go on, a turn at a time, for as long as somebody asks for them.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa::{
-    Client, ContentFilter, ContentSearch, Error, FoundJob, JobId, ListFilter, UnreadableJob,
+    Client, ContentFilter, ContentSearch, Error, FoundJob, JobId, JobQuery, JobSearch, ListFilter,
+    UnreadableJob,
 };
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -20,19 +22,45 @@ const KEEP_FOR: Duration = Duration::from_secs(5);
 /// Jobs per search when all matches are wanted.
 const PAGE: u16 = 1_000;
 
+/// Jobs per page of a search of all states.
+const FOUND_MAX: u16 = 50;
+
 /// Searches that aren't over, each with the end of its last turn.
-type Unfinished = HashMap<(ListFilter, ContentFilter), (Instant, ContentSearch)>;
+struct Unfinished<K, S>(Mutex<HashMap<K, (Instant, S)>>);
+
+impl<K: Eq + Hash, S: Clone> Unfinished<K, S> {
+    fn new() -> Arc<Self> {
+        Arc::new(Self(Mutex::default()))
+    }
+
+    fn get(&self, key: &K) -> Option<S> {
+        self.all().get(key).map(|(_, search)| search.clone())
+    }
+
+    /// Keeps a search that isn't over. The state before the last turn stays, so that other viewers get to its end, too.
+    fn keep(&self, key: K, search: &S) {
+        self.all().insert(key, (Instant::now(), search.clone()));
+    }
+
+    fn all(&self) -> MutexGuard<'_, HashMap<K, (Instant, S)>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, (at, _)| at.elapsed() < KEEP_FOR);
+        all
+    }
+}
 
 /// The searches of all viewers.
 #[derive(Clone)]
 pub(crate) struct Searches {
-    unfinished: Arc<Mutex<Unfinished>>,
+    of_one_state: Arc<Unfinished<(ListFilter, ContentFilter), ContentSearch>>,
+    of_all_states: Arc<Unfinished<(JobQuery, Option<JobId>), JobSearch>>,
     turns: Arc<Semaphore>,
 }
 
 impl Default for Searches {
     fn default() -> Self {
-        Self { unfinished: Arc::default(), turns: Arc::new(Semaphore::new(TURNS_MAX)) }
+        let turns = Arc::new(Semaphore::new(TURNS_MAX));
+        Self { of_one_state: Unfinished::new(), of_all_states: Unfinished::new(), turns }
     }
 }
 
@@ -43,11 +71,31 @@ impl Searches {
         client: &Client,
         filters: (ListFilter, ContentFilter),
     ) -> Result<ContentSearch, Error> {
-        let known = self.unfinished().get(&filters).map(|(_, search)| search.clone());
-        let search = self.turn(client, filters.clone(), known).await?;
-        // The state before the last turn stays, so that other viewers of the same search get to its end, too.
+        let search = self.turn(client, filters.clone(), self.of_one_state.get(&filters)).await?;
         if search.reached().is_some() {
-            self.unfinished().insert(filters, (Instant::now(), search.clone()));
+            self.of_one_state.keep(filters, &search);
+        }
+        Ok(search)
+    }
+
+    /// The same for a search of all states, below an id.
+    pub(crate) async fn find(
+        &self,
+        client: &Client,
+        sought: (JobQuery, Option<JobId>),
+    ) -> Result<JobSearch, Error> {
+        let (client, known, (query, before)) =
+            (client.clone(), self.of_all_states.get(&sought), sought.clone());
+        let advanced = self.in_turn(async move {
+            let mut search = match known {
+                Some(search) => search,
+                None => client.start_find(query, before, FOUND_MAX).await?,
+            };
+            search.advance().await.map(|()| search)
+        });
+        let search = advanced.await?;
+        if !search.is_finished() {
+            self.of_all_states.keep(sought, &search);
         }
         Ok(search)
     }
@@ -81,25 +129,29 @@ impl Searches {
         (filter, content): (ListFilter, ContentFilter),
         known: Option<ContentSearch>,
     ) -> Result<ContentSearch, Error> {
-        // It is never closed, so a search always gets its turn.
-        let (turn, client) = (Arc::clone(&self.turns).acquire_owned().await, client.clone());
-        // A task of its own: a turn that is dropped with its request would cost the connection.
-        let advanced = tokio::spawn(async move {
-            let _turn = turn;
+        let client = client.clone();
+        let advanced = self.in_turn(async move {
             let mut search = match known {
                 Some(search) => search,
                 None => client.search_content(filter, content, TURN).await?,
             };
-            search.advance().await?;
-            Ok(search)
+            search.advance().await.map(|()| search)
         });
-        advanced.await.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()))
+        advanced.await
     }
 
-    fn unfinished(&self) -> MutexGuard<'_, Unfinished> {
-        let mut all = self.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, (at, _)| at.elapsed() < KEEP_FOR);
-        all
+    async fn in_turn<T: Send + 'static>(
+        &self,
+        step: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        // It is never closed, so a search always gets its turn.
+        let turn = Arc::clone(&self.turns).acquire_owned().await;
+        // A task of its own: a turn that is dropped with its request would cost the connection.
+        let advanced = tokio::spawn(async move {
+            let _turn = turn;
+            step.await
+        });
+        advanced.await.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()))
     }
 }
 

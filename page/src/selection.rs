@@ -1,6 +1,6 @@
 //! The jobs that an address selects. A list and a change of its jobs read the same fields.
 
-use awa::{ContentFilter, JobState, ListFilter};
+use awa::{ArgMatch, ContentFilter, JobState, ListFilter};
 
 use crate::App;
 use crate::conditions::{Conditions, Fields, text};
@@ -11,6 +11,9 @@ pub(crate) struct Selection<'a> {
     pub(crate) state: JobState,
     pub(crate) jobs: Conditions<'a>,
     pub(crate) key: &'a str,
+    /// Exact arguments, such as `order=17`.
+    pub(crate) arg: &'a str,
+    /// A substring of the args.
     pub(crate) args: &'a str,
     pub(crate) tag: &'a str,
 }
@@ -23,14 +26,17 @@ impl<'a> Selection<'a> {
                 JobState::from_word(word).ok_or_else(|| format!("Unknown job state {word:?}."))?
             }
         };
-        let [key, args, tag] = ["key", "args", "tag"].map(|name| text(from, name));
-        Ok(Self { state, jobs: Conditions::read(from), key, args, tag })
+        let [key, arg, args, tag] = ["key", "arg", "args", "tag"].map(|name| text(from, name));
+        Ok(Self { state, jobs: Conditions::read(from), key, arg, args, tag })
     }
 
     /// The fields that select the same jobs, except for the state.
     pub(crate) fn fields(&self) -> Vec<(&'a str, &'a str)> {
-        [self.jobs.fields(), vec![("key", self.key), ("args", self.args), ("tag", self.tag)]]
-            .concat()
+        [
+            self.jobs.fields(),
+            vec![("key", self.key), ("arg", self.arg), ("args", self.args), ("tag", self.tag)],
+        ]
+        .concat()
     }
 
     /// The filters for the newest `limit` jobs.
@@ -58,6 +64,7 @@ impl<'a> Selection<'a> {
         let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let mut content = ContentFilter::default();
         (content.args, content.tag) = (given(self.args), given(self.tag));
+        content.exact_args = ArgMatch::parse_all(self.arg).map_err(|error| error.to_string())?;
         if content == ContentFilter::default() || app.settings.hidden_kinds.is_empty() {
             Ok(content)
         } else if self.jobs.kind.is_empty() {
@@ -73,7 +80,12 @@ impl<'a> Selection<'a> {
 
     /// The selection in words, such as `failed jobs of kind resize with the tag eu`.
     pub(crate) fn described(&self) -> String {
-        let parts = [("the key", self.key), ("args containing", self.args), ("the tag", self.tag)];
+        let parts = [
+            ("the key", self.key),
+            ("the arguments", self.arg),
+            ("args containing", self.args),
+            ("the tag", self.tag),
+        ];
         let given = parts.into_iter().filter(|(_, text)| !text.is_empty());
         let rest: String =
             given.map(|(name, text)| format!(" with {name} {}", shown(text))).collect();

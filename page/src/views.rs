@@ -2,6 +2,7 @@
 
 mod activity;
 mod failures;
+mod find;
 mod job;
 mod jobs;
 mod limits;
@@ -10,6 +11,7 @@ mod queue;
 mod queues;
 mod ring;
 mod schedules;
+mod timeline;
 mod workers;
 mod workflow;
 
@@ -104,13 +106,19 @@ pub(crate) async fn job(
     answer(app, viewer, Section::Jobs, Updates::EachSecond, render).await
 }
 
-/// Redirects to the job whose id was typed.
 pub(crate) async fn find_job(
     State(app): State<Arc<App>>,
     viewer: Viewer,
     Query(asked): Query<Fields>,
 ) -> Response {
-    jobs::find_by_id(&app, &viewer, &asked)
+    if let Some(redirect) = find::redirect(&app, &viewer, &asked) {
+        return redirect;
+    }
+    let render = move |app: Arc<App>, viewer| {
+        let asked = asked.clone();
+        async move { find::page(&app, &viewer, &asked).await }
+    };
+    answer(app, viewer, Section::Jobs, Updates::UntilDone, render).await
 }
 
 pub(crate) async fn schedules(

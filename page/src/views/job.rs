@@ -1,24 +1,15 @@
-//! One job: its state, attempts with their errors, and args.
+//! One job: its state, timeline and args.
 
-use std::time::Duration;
-
-use awa::engine::{AttemptError, Payload};
+use awa::engine::Payload;
 use awa::{Instant, JobId, JobRow, JobState, PromiseKind, Workflow};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::{limits, query, workers, workflow};
+use super::{limits, query, timeline, workers, workflow};
 use crate::feed::OneJob;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{
-    JSON_LEN_MAX, counted, indented, shown, shown_lines, span, stamped, start_of, time,
-};
+use crate::words::{JSON_LEN_MAX, counted, indented, shown, span, stamped, start_of, time};
 use crate::{App, Retention};
-
-/// Bytes of one error that are shown.
-const ERROR_LEN_MAX: usize = 8 * 1_024;
-/// Attempts that are shown: the last ones. A payload can be written by hand, and hold any number.
-const ATTEMPTS_MAX: usize = 100;
 
 pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let section = Section::Jobs;
@@ -34,11 +25,16 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             let main = html! {
                 h1 { (title) }
                 @if app.settings.may_write && workflow::has_stopped(flow) { div.do { (workflow::retries(viewer, flow, false)) } }
-                (workflow::sections(viewer, flow, false, now))
+                (workflow::sections(viewer, flow, false))
             };
             return Page { status: StatusCode::OK, section, title, main, now: Some(now) };
         }
-        let why = "It never existed, or it has been pruned or discarded.";
+        let why = match flow.own.as_ref().and_then(|own| own.outcome) {
+            Some(outcome) => {
+                &format!("It has been pruned or discarded. Its outcome was: {outcome}.")
+            }
+            None => "It never existed, or it has been pruned or discarded.",
+        };
         return layout::failed(section, StatusCode::NOT_FOUND, &format!("Job {id} not found"), why);
     };
     let waits = workflow::waits_for(job, flow);
@@ -59,17 +55,19 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         }
         @if app.settings.may_write { (actions(app, viewer, job, flow)) }
         (facts(viewer, job, &read))
-        (workflow::sections(viewer, flow, app.is_hidden(&job.kind), now))
-        (attempts(app, job))
+        (timeline::section(app, job, flow, now))
+        (workflow::sections(viewer, flow, app.is_hidden(&job.kind)))
         @if app.is_hidden(&job.kind) { h2 { "Args" } p.soft { "Hidden for jobs of this kind." } }
         @else { (folded(app, "Args", id, job.args.as_deref())) (folded(app, "Metadata, tags and errors", id, payload(app, job).as_deref())) }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(now) }
 }
 
-/// A failure hook's payload quotes the error of another job, whose kind may be hidden.
+/// The payload without the logs, which the timeline shows. A failure hook's quotes the error of another job, whose kind may be hidden.
 fn payload(app: &App, job: &JobRow) -> Option<String> {
-    let payload = job.payload.as_deref()?;
+    let without_logs = Payload::parse(job.payload.as_deref()).without_logs();
+    let payload =
+        without_logs.as_deref().or(job.payload.as_deref()).filter(|payload| *payload != "{}")?;
     if app.settings.hidden_kinds.is_empty() {
         return Some(payload.to_owned());
     }
@@ -137,36 +135,6 @@ fn facts(viewer: &Viewer, job: &JobRow, read: &OneJob) -> Markup {
             @if let Some(at) = job.finalized_at { div { dt { "Finished" } dd { (time(at, now)) } } }
             @if let (JobState::Completed, Some(began), Some(ended)) = (job.state, job.attempted_at, job.finalized_at) {
                 div { dt { "Duration" } dd { (span(ended.since(began).into())) } }
-            }
-        }
-    }
-}
-
-fn attempts(app: &App, job: &JobRow) -> Markup {
-    // Payloads may hold anything, so errors of another form are only in the text below.
-    let errors = Payload::parse(job.payload.as_deref()).errors();
-    let last = &errors[errors.len().saturating_sub(ATTEMPTS_MAX)..];
-    // Tracebacks of earlier attempts are folded.
-    let error_of = |failed: &AttemptError, is_last: bool| {
-        let error = failed.error.as_deref().unwrap_or("no error message");
-        let error = start_of(app.error_of(&job.kind, error), ERROR_LEN_MAX).trim_end();
-        html! {
-            @if error.contains('\n') {
-                details.trace open[is_last] { summary { code { (shown(awa::error_summary(error))) } } pre { (shown_lines(error)) } }
-            } @else { code { (shown(error)) } }
-        }
-    };
-    html! {
-        @if !last.is_empty() {
-            h2 { "Failed attempts" }
-            table.attempts {
-                thead { tr { th.n { "#" } th { "Finished (UTC)" } th.n { "Duration" } th { "Error" } } }
-                tbody { @for (place, failed) in last.iter().enumerate() { tr {
-                    td.n { (failed.attempt.map_or("–".to_owned(), |n| n.to_string())) }
-                    td { (failed.at.as_deref().map_or(String::new(), |at| shown(start_of(at, 19)).replace('T', " "))) }
-                    td.n { (failed.ms.and_then(|ms| u64::try_from(ms).ok()).map_or("–".to_owned(), |ms| span(Duration::from_millis(ms)))) }
-                    td.wide { (error_of(failed, place + 1 == last.len())) }
-                } } }
             }
         }
     }

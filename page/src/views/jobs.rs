@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use awa::{ContentFilter, FoundJob, JobId, JobRef, JobRow, JobState, ListFilter, UnreadableJob};
+use awa::{ContentFilter, FoundJob, JobId, JobRow, JobState, ListFilter, UnreadableJob};
 use axum::http::StatusCode;
-use axum::response::Response;
 use maud::{Markup, html};
 
-use super::query;
+use super::{find, query};
 use crate::act::pauses;
 use crate::conditions::{Conditions, Fields, text};
 use crate::feed::{Found, Queues};
@@ -22,7 +21,7 @@ const LIMIT: u16 = 50;
 
 /// Whether the address has conditions that neither counts nor indexes know, so that jobs must be read one by one.
 pub(super) fn is_search(asked: &Fields) -> bool {
-    ["kind", "error", "key", "args", "tag", "from", "to"]
+    ["kind", "error", "key", "arg", "args", "tag", "from", "to"]
         .iter()
         .any(|by| !text(asked, by).is_empty())
 }
@@ -120,10 +119,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let title = heading(&asked, &queues, rows.len(), reached.is_none());
     let main = html! {
-        form.jump method="get" action={ (viewer.root) "jobs/find" } {
-            input type="text" name="id" inputmode=[app.listed.is_none().then_some("numeric")] placeholder="Job id" aria-label="Job id" required;
-            button { "Go to job" }
-        }
+        (find::search_box(viewer))
         h1 { (title) }
         @if let Some(queue) = queues.all.iter().find(|queue| queue.queue.as_str() == asked.of.jobs.queue) {
             @if !queue.pauses.is_empty() { p.lede.soon { "This queue is paused." } }
@@ -141,6 +137,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         } @else if rows.is_empty() {
             p.lede {
                 "No matching jobs."
+                @if asked.is_search { " This list covers one state: the search box covers all." }
                 @if period.is_some_and(|(since, until)| until < since) { " The period ends before it begins." }
                 @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }
@@ -177,25 +174,6 @@ fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -
     }
 }
 
-pub(super) fn find_by_id(app: &App, viewer: &Viewer, asked: &Fields) -> Response {
-    let typed = text(asked, "id");
-    let job = typed.trim().trim_start_matches('#').replace(',', "").parse::<JobRef>().ok();
-    let path = job.and_then(|job| match (job.installation(), &app.listed) {
-        (None, _) => Some(format!("jobs/{}", job.job().0)),
-        (Some(name), Some(listed)) => listed.path_of(name, &format!("jobs/{}", job.job().0)),
-        (Some(_), None) => None,
-    });
-    match path {
-        Some(path) => layout::redirect(viewer, &path),
-        None => {
-            let why = format!("{typed:?} is not a job id. Enter a number, such as 17.");
-            let page =
-                layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job id", &why);
-            layout::whole(app, viewer, &page, false)
-        }
-    }
-}
-
 /// The jobs in a state: exactly, unless they must be searched for.
 fn count(asked: &Asked<'_>, queues: &Queues, state: JobState) -> Option<i64> {
     let of = queues.all.iter().filter(|queue| {
@@ -218,11 +196,12 @@ fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> S
     };
     // The form below has the texts, which may be long.
     let conditions = Conditions { error: "", ..asked.of.jobs }.told();
-    let Selection { key, args, tag, .. } = asked.of;
+    let Selection { key, arg, args, tag, .. } = asked.of;
     let texts = [
         ("this error", asked.of.jobs.error),
         ("this key", key),
-        ("these args", args),
+        ("these arguments", arg),
+        ("this text in their args", args),
         ("this tag", tag),
     ];
     let given: Vec<_> =
@@ -267,7 +246,8 @@ fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
             }
             label { "Kind" input type="text" name="kind" value=(asked.of.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
             label { "Error contains" input type="text" name="error" value=(asked.of.jobs.error) spellcheck="false" autocapitalize="off"; }
-            label { "Args contain" input type="text" name="args" value=(asked.of.args) spellcheck="false" autocapitalize="off"; }
+            label { "Argument equals" input type="text" name="arg" value=(asked.of.arg) placeholder="order=17" spellcheck="false" autocapitalize="off"; }
+            label { "Args contain (substring)" input type="text" name="args" value=(asked.of.args) spellcheck="false" autocapitalize="off"; }
             label { "Tag" input type="text" name="tag" value=(asked.of.tag) spellcheck="false" autocapitalize="off"; }
             label { "Unique key" input type="text" name="key" value=(asked.of.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
             label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.of.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
@@ -338,7 +318,7 @@ pub(super) fn retry_within(until: awa::Instant, now: awa::Instant) -> Markup {
 }
 
 /// The time that matters in a job's state: when it is due, began or ended.
-fn instant_of(row: &JobRow) -> awa::Instant {
+pub(super) fn instant_of(row: &JobRow) -> awa::Instant {
     let at = match row.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => None,
         JobState::Running => row.attempted_at,

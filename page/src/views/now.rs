@@ -26,6 +26,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let has_notes = read.all.iter().any(|finding| finding.severity == Severity::Note);
     let main = html! {
+        (super::find::search_box(viewer))
         h1 { @if read.urgent() == 0 { span.well { "✓ " } } (title) }
         (told(app, viewer, &read, |_| true))
         p.lede {

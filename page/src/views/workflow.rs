@@ -1,4 +1,4 @@
-//! What a job waits for, its steps, its result, its batch, its dependencies and its children. Handles
+//! What a job waits for, its result, its batch, its dependencies and its children. Handles
 //! and tokens are never rendered.
 
 use std::collections::BTreeSet;
@@ -11,12 +11,10 @@ use maud::{Markup, html};
 use crate::App;
 use crate::layout::Viewer;
 use crate::secrets::secrets;
-use crate::words::{counted, indented, shown, start_of, thousands, time};
+use crate::words::{counted, indented, shown, thousands, time};
 
 /// How many parents and dependants the picture has.
 const DRAWN_MAX: usize = 8;
-/// Bytes of a step's value that are shown. A job can have 1,000 values of 64 KiB.
-const VALUE_LEN_MAX: usize = 200;
 
 /// The signal, job, batch or sleep that the job is waiting for now.
 pub(super) fn waits_for<'a>(job: &JobRow, flow: &'a Workflow) -> Option<&'a Promise> {
@@ -76,8 +74,8 @@ pub(super) fn batch_title(batch: &Promise, flow: &Workflow) -> String {
     format!("Batch {} {state}", batch.job)
 }
 
-/// Empty for a plain job. `is_hidden` withholds the values of steps and the result.
-pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool, now: Instant) -> Markup {
+/// Empty for a plain job. `is_hidden` withholds the result.
+pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool) -> Markup {
     let Some(own) = &flow.own else { return html! {} };
     html! {
         @if let Some(result) = value_of(own) {
@@ -85,7 +83,6 @@ pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool, now: I
             @if is_hidden { p.soft { "Hidden for jobs of this kind." } }
             @else { pre.value tabindex="0" { (indented(result)) } }
         }
-        @if !flow.steps.is_empty() { (steps(&flow.steps, is_hidden, now)) }
         @if let Some((batch, progress)) = flow.batch {
             h2 { @if batch.id() == own.job { "Progress" } @else { a href={ (viewer.root) "jobs/" (batch.id().0) } { "Batch " (batch.id().0) } } }
             (progress_bar(progress))
@@ -192,42 +189,18 @@ fn family(viewer: &Viewer, flow: &Workflow) -> Markup {
 }
 
 /// The value of a promise that completed. A wait's value belongs to another job, whose kind may be hidden.
-fn value_of(promise: &Promise) -> Option<&str> {
+pub(super) fn value_of(promise: &Promise) -> Option<&str> {
     let has_value = promise.outcome == Some(PromiseOutcome::Completed);
     promise.value.as_deref().filter(|_| has_value && promise.kind != PromiseKind::Wait)
 }
 
-fn steps(steps: &[Promise], is_hidden: bool, now: Instant) -> Markup {
-    html! {
-        h2 { "Steps" }
-        table.steps {
-            thead { tr { th { "Name" } th { "State" } th { "Value" } } }
-            tbody { @for step in steps { tr {
-                td { (shown(&step.name)) small { (step.kind.as_str()) } }
-                td {
-                    (state(step))
-                    @if let (None, Some(at)) = (step.outcome, step.deadline) {
-                        small { @if step.kind == PromiseKind::Sleep { "ends " } @else { "times out " } (time(at, now)) }
-                    }
-                }
-                // A step whose failure is replayed has the error as its value.
-                td.wide { @match value_of(step).or(step.value.as_deref().filter(|_| step.kind == PromiseKind::Step)) {
-                    Some(_) if is_hidden => span.soft { "Hidden for jobs of this kind." },
-                    Some(value) => code { (shown(start_of(value, VALUE_LEN_MAX))) @if value.len() > VALUE_LEN_MAX { "…" } },
-                    None => {}
-                } }
-            } } }
-        }
-    }
-}
-
-fn state(promise: &Promise) -> Markup {
+pub(super) fn state(promise: &Promise) -> Markup {
     // A sleep is stored as a wait that times out.
     let is_over = promise.kind == PromiseKind::Sleep && promise.outcome.is_some();
     outcome(if is_over { Some(PromiseOutcome::Completed) } else { promise.outcome })
 }
 
-fn outcome(outcome: Option<PromiseOutcome>) -> Markup {
+pub(super) fn outcome(outcome: Option<PromiseOutcome>) -> Markup {
     html! {
         @match outcome {
             None => "pending",

@@ -3,6 +3,7 @@
 
 mod incident;
 mod shop;
+mod support;
 mod webdriver;
 
 use std::path::{Path, PathBuf};

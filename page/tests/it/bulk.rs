@@ -104,7 +104,11 @@ async fn lists_show_and_search_args_except_those_of_hidden_kinds() {
     let site = bench.page(Settings::default()).await;
     let list = |filter: &str| format!("/jobs?state=available&{filter}");
     site.get(&list("")).await.has(&["card 4111", "ééésignal_7_…"]).lacks(&["9f8", "tail"]);
-    site.until(&list("args=tail&tag=vip"), "1 available job with these args and this tag").await;
+    site.until(
+        &list("args=tail&tag=vip"),
+        "1 available job with this text in their args and this tag",
+    )
+    .await;
     site.until(&list("args=signal_7_9"), "No matching jobs").await;
     assert_eq!(site.get(&list("args=%00")).await.status, 400);
 

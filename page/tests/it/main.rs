@@ -7,6 +7,7 @@ mod browser;
 mod bulk;
 mod characters;
 mod common;
+mod find;
 mod health;
 mod installations;
 mod limits;

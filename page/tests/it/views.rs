@@ -217,7 +217,7 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
     site.get(&format!("/jobs/{job}")).await.has(&["<dt>Worker", &process]).lacks(&["Unique key"]);
     site.post(&cancel, "").await;
     assert!(!site.get("/workers").await.body.contains(&cancel));
-    site.get(&format!("/jobs/{job}")).await.has(&["Duration", "s</td>"]);
+    site.get(&format!("/jobs/{job}")).await.has(&["Attempt 1 ", "<small>after ", "s</small>"]);
     for worker in workers {
         worker.shutdown(WAIT_MAX).await.unwrap();
     }

@@ -149,6 +149,13 @@ impl Site {
         Answer { status, head, body }
     }
 
+    pub async fn finished(self, path: &str) -> Answer {
+        let mut last = None;
+        wait::until("the search's end", async || last.insert(self.get(path).await).status != 202)
+            .await;
+        last.unwrap()
+    }
+
     pub async fn get(self, path: &str) -> Answer {
         self.send("GET", path, &[], "").await
     }
