@@ -2,6 +2,7 @@
 
 mod day;
 mod paused;
+mod search;
 
 use std::time::Duration;
 
@@ -47,6 +48,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
         }
     }
     day::run(bench).await?;
+    search::run(bench).await?;
     paused::run(bench).await
 }
 

@@ -26,7 +26,7 @@ use crate::target::{Metric, Target};
 const NAME: &str = "history";
 const GROWTH: &str = "× a tenth of the history";
 /// Queues that finish jobs. One more is paused.
-const QUEUES: usize = 4;
+pub(super) const QUEUES: usize = 4;
 /// By default a slot is open for two hours, and the open one is half full on average.
 const SEALED: u64 = 12;
 /// A claim slot is open for ten minutes, so it has half of this share of a day's jobs on average.
@@ -133,7 +133,7 @@ async fn ours(bench: &Bench, jobs: u64) -> Result<Vec<Sample>> {
 }
 
 /// Returns the first id and the number of the generated jobs of each slot.
-async fn write_day(place: &Place, ours: &Ours, jobs: u64) -> Result<Vec<(i64, u64)>> {
+pub(super) async fn write_day(place: &Place, ours: &Ours, jobs: u64) -> Result<Vec<(i64, u64)>> {
     let client = ours.client().await?;
     let job = |queue| Job::from_json(KIND, args(SMALL, 0)).queue(&queue_name(queue));
     client.pause(Some(&queue_name(QUEUES)), "bench", "an ordinary day", None).await?;

@@ -1,0 +1,110 @@
+//! An exact search of a day's history, beside plain scans of the same args.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use awa::Client;
+use awa::engine::Ring;
+use awa::engine::ops::{Prune, PruneOutcome};
+use awa::engine::rules::Floor;
+
+use super::SCENARIO;
+use super::day::{QUEUES, write_day};
+use crate::calls::Times;
+use crate::contender::{Contender, Ours};
+use crate::meter::Cost;
+use crate::report::{Sample, short};
+use crate::scenario::Bench;
+use crate::target::{Metric, Target};
+
+const NAME: &str = "exact search";
+const SCAN: &str = "plain scan";
+const PARALLEL_SCAN: &str = "parallel scan";
+/// Rounds of one call by each contender, after one that is not counted.
+const ROUNDS: u64 = 9;
+const SCAN_SQL: &str = "select job_id from awa.ready_entries where args ->> 'n' = $1";
+
+pub(super) async fn run(bench: &mut Bench) -> Result<()> {
+    if bench.skips(format!("{SCENARIO}: {NAME}")) {
+        return Ok(());
+    }
+    let (jobs, place) = (10 * bench.jobs, bench.lab.place().await?);
+    let ours = Ours::install(&place, QUEUES + 1).await?;
+    let client = ours.client().await?;
+    // Each job's argument is its id. The second slot survives the prune below.
+    let (sought, _) = write_day(&place, &ours, jobs).await?[1];
+    place.sql.batch_execute("vacuum analyze awa.ready_entries").await?;
+    let scan = async |workers: &str| {
+        place
+            .sql
+            .batch_execute(&format!("set max_parallel_workers_per_gather = {workers}"))
+            .await?;
+        let begun = Instant::now();
+        ensure!(
+            place.sql.query(SCAN_SQL, &[&sought.to_string()]).await?.len() == 1,
+            "one job has the argument"
+        );
+        Ok(begun.elapsed())
+    };
+
+    let (times, mut totals, mut steps) =
+        ([(); 3].map(|()| Times::new()), [Duration::ZERO; 3], Vec::new());
+    for round in 0..=ROUNDS {
+        steps = search(&client, sought).await?;
+        let took = [steps.iter().sum(), scan("0").await?, scan("default").await?];
+        for (place, took) in took.into_iter().enumerate().filter(|_| round > 0) {
+            times[place].record(took);
+            totals[place] += took;
+        }
+    }
+    let prune = async {
+        tokio::time::sleep(steps[0] + Duration::from_millis(10)).await;
+        let begun = Instant::now();
+        let outcome = client.run(Prune::oldest(Ring::Queue, Floor::DEFAULT).with_backlog()).await?;
+        ensure!(
+            matches!(outcome, Ok(PruneOutcome::Pruned { .. })),
+            "a search held up a prune: {outcome:?}"
+        );
+        Ok(begun.elapsed())
+    };
+    let (_, pruned_in) = tokio::try_join!(search(&client, sought), prune)?;
+
+    let [ours, references @ ..] =
+        [(0, Ours::NAME), (1, SCAN), (2, PARALLEL_SCAN)].map(|(place, name)| {
+            let cost =
+                Cost { jobs: ROUNDS, seconds: totals[place].as_secs_f64(), ..Cost::default() };
+            Sample::new(SCENARIO, format!("{NAME} of {}", short(jobs as f64)), name, cost)
+                .with_latency(times[place].latency())
+        });
+    let (ms, median) =
+        (|took: Duration| took.as_secs_f64() * 1e3, || Target::on(Metric::MedianLatency));
+    let ours = ours
+        .with("steps", steps.len() as f64)
+        .with("longest step ms", ms(steps.iter().copied().max().unwrap_or_default()))
+        .with("ms to prune meanwhile", ms(pruned_in))
+        .with_targets([
+            median().relative_to(SCAN).at_most(2.0),
+            median().relative_to(PARALLEL_SCAN),
+        ]);
+    [ours].into_iter().chain(references).for_each(|sample| bench.take(sample));
+    drop(client);
+    bench.lab.clear(place).await
+}
+
+/// Searches all jobs for one, and returns how long the start and each step took.
+async fn search(client: &Client, job: i64) -> Result<Vec<Duration>> {
+    let begun = Instant::now();
+    let mut search = client.start_find(format!("n={job}").parse()?, None, 50).await?;
+    let mut steps = vec![begun.elapsed()];
+    while !search.is_finished() {
+        let (begun, before) = (Instant::now(), search.progress());
+        search.advance().await?;
+        steps.push(begun.elapsed());
+        ensure!(search.progress() >= before, "the progress fell");
+    }
+    ensure!(
+        search.is_complete() && search.found().iter().map(|found| found.row.job.0).eq([job]),
+        "job {job} was not found alone"
+    );
+    Ok(steps)
+}
