@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use awa_driver::core::attempt::OwnEnd;
-use awa_driver::core::{Instant, JobId, WorkerId};
+use awa_driver::core::{Instant, JobId, QueueName, WorkerId};
 
 use super::cancels::Cancels;
 use super::log::Log;
@@ -56,6 +56,8 @@ pub struct Attempt {
 #[derive(Debug)]
 pub(crate) struct Shared {
     worker: Arc<WorkerContext>,
+    /// The names of the worker's queues, and the index of the job's.
+    queue: (Arc<[QueueName]>, usize),
     own_end: Mutex<OwnEnd>,
     journal: Journal,
     pub(super) progress: Progress,
@@ -78,6 +80,7 @@ impl Attempt {
     pub(crate) fn new(
         claimed: Arc<HeldJob>,
         worker: Arc<WorkerContext>,
+        queue: (Arc<[QueueName]>, usize),
         deadline: Option<tokio::time::Instant>,
         signal: Option<StopSignal>,
     ) -> Self {
@@ -88,6 +91,7 @@ impl Attempt {
             claimed,
             shared: Arc::new(Shared {
                 worker,
+                queue,
                 own_end,
                 journal,
                 progress,
@@ -142,6 +146,13 @@ impl Attempt {
     #[must_use]
     pub fn kind(&self) -> &str {
         &self.claimed.kind
+    }
+
+    /// The job's queue.
+    #[must_use]
+    pub fn queue(&self) -> &str {
+        let (names, index) = &self.shared.queue;
+        names[*index].as_str()
     }
 
     /// The args as JSON text.

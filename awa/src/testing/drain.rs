@@ -243,7 +243,7 @@ impl Attempt {
             let worker = WorkerId(0);
             if let Some(job) = claim(&client, lane, worker).await? {
                 let context = WorkerContext::new(client, Cancels::new(worker), States::default());
-                return Ok(Self::new(Arc::new(job), context, None, None));
+                return Ok(Self::new(Arc::new(job), context, (Arc::new([queue]), 0), None, None));
             }
         }
         Err(UserError::Empty { field: Field::Jobs }.into())

@@ -98,7 +98,8 @@ impl Runner {
             Ok(_) => (self.deadlines.end(&job.kind, &payload, claimed_at, now), Some(stop.clone())),
             Err(_) => (None, None),
         };
-        let attempt = Attempt::new(Arc::clone(&job), Arc::clone(&self.context), deadline, signal);
+        let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
+        let attempt = Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
