@@ -57,6 +57,12 @@ impl Progress {
     }
 }
 
+/// Turns a moving line into a bar up to `length`.
+pub(crate) fn set_length(bar: &ProgressBar, length: u64, unit: Unit) {
+    bar.set_length(length);
+    bar.set_style(style(true, unit));
+}
+
 fn style(has_length: bool, unit: Unit) -> ProgressStyle {
     let template = match (has_length, unit) {
         (true, Unit::Bytes) => "{prefix} [{bar:16}] {bytes}/{total_bytes}, {eta} left {wide_msg}",

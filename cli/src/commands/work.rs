@@ -3,6 +3,7 @@
 pub(crate) mod exec;
 mod exec_pool;
 mod metrics;
+mod output;
 mod probes;
 mod results;
 mod reuse;
@@ -27,11 +28,13 @@ use tokio::task::JoinSet;
 use super::{Done, Place};
 use crate::options::Work;
 use crate::output::Failed;
-use crate::progress::Unit;
-use exec_pool::{ExecPool, Summary};
+use crate::progress::{self, Unit};
+use exec::Program;
+use exec_pool::{ExecPool, Mode, Summary};
 use metrics::Exporter;
+use output::Outputs;
 use results::Results;
-use reuse::{Processes, SharedOutput};
+use reuse::{Processes, SharedProcesses};
 use wake_ups::WakeUps;
 use working::{View, Working};
 
@@ -68,13 +71,15 @@ struct Started {
     pool: Arc<ExecPool>,
     working: Working,
     /// Takes the connections of probes and scrapes.
-    probed: Option<(TcpListener, Exporter)>,
+    probed: Probed,
 }
+
+type Probed = Option<(Arc<TcpListener>, Exporter)>;
 
 impl Started {
     async fn new(place: &Place, options: &Work) -> Result<Self, Failed> {
         let probed = match options.health {
-            Some(address) => Some((probes::listen(address).await?, Exporter::install()?)),
+            Some(address) => Some((Arc::new(probes::listen(address).await?), Exporter::install()?)),
             None => None,
         };
         let source = match place.list.as_slice() {
@@ -85,7 +90,10 @@ impl Started {
             }
             [_, ..] => Source::Listed(place.installations()?),
         };
-        let queues: BTreeSet<String> = options.queues.iter().cloned().collect();
+        let bar = place.progress.bar("Working", None, Unit::Jobs);
+        let outputs = Outputs::new(options, bar.clone());
+        let (mode, listed) = start_command(options, &outputs, &probed).await?;
+        let queues: BTreeSet<String> = listed.iter().cloned().collect();
         let backlog = if options.drain
             && let Source::One(client) = &source
         {
@@ -97,23 +105,27 @@ impl Started {
         } else {
             None
         };
-        let bar = place.progress.bar("Working", backlog, Unit::Jobs);
+        if let Some(backlog) = backlog {
+            progress::set_length(&bar, backlog, Unit::Jobs);
+        }
         let pool = Arc::new(ExecPool {
-            exec: options.exec.clone(),
-            reused: options.reuse.then(|| processes(options, &bar)),
-            results: Results::new(),
-            passes_output: options.pass_output,
+            program: Program::new(options),
+            mode,
+            outputs,
             not_run: AtomicU64::new(0),
             stopping: watch::channel(false).0,
             hurry: watch::channel(false).0,
             bar,
             said_short: AtomicBool::new(false),
         });
-        let configure = configure(options, Arc::clone(&pool))?;
+        let configure = configure(options, listed, Arc::clone(&pool))?;
         let working = match &source {
             Source::One(client) => Working::One(Box::new(configure(client.clone()).start().await?)),
             Source::Listed(all) => Working::Listed(all.start(configure).await?),
         };
+        if place.progress.is_told() {
+            pool.say(&serving(place, options, &source, &queues));
+        }
         Ok(Self { source, queues, pool, working, probed })
     }
 
@@ -126,13 +138,15 @@ impl Started {
     ) -> Result<Summary, Failed> {
         let Self { source, queues, pool, working, probed } = self;
         // Probes are answered until the worker has stopped.
-        let probes =
-            probed.map(|(listener, exporter)| probes::serve(listener, working.view(), exporter));
-        let _probes = JoinSet::from_iter(probes);
+        let _probes = serve_probes(&probed, working.view());
         let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
         let watching = tokio::spawn(show_progress(working.view(), Arc::clone(&pool)));
         let ended = tokio::select! {
             drained = all_drained(&source, &queues, &pool, working.view()), if options.drain => drained,
+            why = pool.broken() => {
+                pool.stopping.send_replace(true);
+                Err(Failed::other("start the command again", why))
+            }
             () = signals.next() => {
                 pool.stopping.send_replace(true);
                 if told {
@@ -146,9 +160,10 @@ impl Started {
         };
         let limit = tokio::time::Instant::now() + grace;
         let stats = shut_down(working, grace, &pool, signals, told).await;
-        if let Some(reused) = pool.reused.as_ref().filter(|_| !*pool.hurry.borrow()) {
+        if !*pool.hurry.borrow() {
             tokio::select! {
-                () = reused.close() => {}
+                biased;
+                () = pool.close() => {}
                 () = signals.next() => {}
                 () = tokio::time::sleep_until(limit) => {
                     pool.say("killing idle commands that did not exit within --grace-s");
@@ -163,16 +178,50 @@ impl Started {
     }
 }
 
-fn processes(options: &Work, bar: &ProgressBar) -> Processes {
-    let bar = bar.clone();
-    let output: SharedOutput = Arc::new(move |lines| exec_pool::pass_on(&bar, lines));
-    let grace = Duration::from_secs(options.grace_s);
-    Processes::new(options.max_jobs_per_process, grace, options.pass_output.then_some(output))
+/// Returns how jobs will reach the command, and the queues to serve. A command with a handshake is
+/// ready afterwards.
+async fn start_command(
+    options: &Work,
+    outputs: &Outputs,
+    probed: &Probed,
+) -> Result<(Mode, Vec<String>), Failed> {
+    if options.handshake {
+        let _probes = serve_probes(probed, View::Starting);
+        let started = SharedProcesses::start(options, outputs.clone()).await;
+        let (processes, queues) = started.map_err(|why| Failed::other("start the command", why))?;
+        return Ok((Mode::Shared(Box::new(processes)), queues));
+    }
+    let mode = if options.reuse {
+        let (max_jobs, grace) =
+            (options.max_jobs_per_process, Duration::from_secs(options.grace_s));
+        Mode::InTurn(Processes::new(max_jobs, grace, outputs.clone()), Results::new())
+    } else {
+        Mode::ProcessPerJob(Results::new())
+    };
+    Ok((mode, options.queues.clone()))
+}
+
+/// Answers probes until the returned set is dropped.
+fn serve_probes(probed: &Probed, view: View) -> JoinSet<()> {
+    let serve = |(listener, exporter)| probes::serve(listener, view, exporter);
+    probed.clone().map(serve).into_iter().collect()
+}
+
+/// The line with which a worker starts. It leaves out the command, which may hold secrets.
+fn serving(place: &Place, options: &Work, source: &Source, queues: &BTreeSet<String>) -> String {
+    let (noun, each) = if queues.len() == 1 { ("queue", "") } else { ("queues", " each") };
+    let queues = Vec::from_iter(queues.iter().map(String::as_str)).join(", ");
+    let from = match source {
+        Source::One(_) => format!("in schema {}", place.schema),
+        Source::Listed(all) => format!("on {}", Vec::from_iter(all.names()).join(", ")),
+    };
+    format!("serving {noun} {queues} {from}, with concurrency {}{each}", options.concurrency)
 }
 
 /// Returns the function that sets up an installation's worker.
 fn configure(
     options: &Work,
+    queues: Vec<String>,
     pool: Arc<ExecPool>,
 ) -> Result<impl Fn(Client) -> Worker + Send + Sync + use<>, Failed> {
     let maintenance = Maintenance {
@@ -181,7 +230,7 @@ fn configure(
         completed_retention: Duration::from_secs(options.completed_retention_s),
     };
     let Work { deadline_s, concurrency, heartbeat_timeout, .. } = *options;
-    let (direct_url, queues) = (direct_url(options)?, options.queues.clone());
+    let direct_url = direct_url(options)?;
     Ok(move |client| {
         let pool = Arc::clone(&pool);
         let mut worker = Worker::new(client)

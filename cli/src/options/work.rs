@@ -9,20 +9,33 @@ use super::{Retention, WORK_HELP, command, times};
 #[derive(Debug, Args)]
 #[command(after_help = WORK_HELP)]
 pub(crate) struct Work {
-    /// Queues to serve.
-    #[arg(required = true)]
+    /// Queues to serve. With --handshake, the default is the queues that the command names.
+    #[arg(required_unless_present = "handshake")]
     pub(crate) queues: Vec<String>,
     /// Command to run with `sh -c` for each job.
     ///
     /// It receives the job's args on standard input, and `AWA_JOB_ID`, `AWA_KIND` and `AWA_ATTEMPT`
     /// in its environment, and `AWA_INSTALLATION` if a list is in use. `DATABASE_URL`, `AWA_INSTALLATIONS`, `AWA_DIRECT_URL`, `PGPASSWORD`, `PGPASSFILE` and
-    /// `PGSERVICEFILE` are not inherited; to give the command database access, use another variable, as in
-    /// `DATABASE_URL=$APP_DATABASE_URL ./handler`.
+    /// `PGSERVICEFILE` are inherited only with --keep-env.
     #[arg(long, value_name = "CMD", value_parser = command)]
     pub(crate) exec: String,
     /// Send many jobs to each command process in turn, for programs that start slowly.
     #[arg(long)]
     pub(crate) reuse: bool,
+    /// With --reuse, claim jobs only once the command reports ready, and let it run many at once.
+    #[arg(long, requires = "reuse")]
+    pub(crate) handshake: bool,
+    /// With --handshake, how long a process may take to report ready.
+    #[arg(long, value_name = "DURATION", default_value = "60s", requires = "handshake")]
+    #[arg(value_parser = times::duration)]
+    pub(crate) ready_timeout: Duration,
+    /// With --handshake, spread the running jobs evenly over this many processes, 1 to 10000.
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "handshake")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub(crate) processes: u32,
+    /// Let the command inherit the worker's database credentials, such as `DATABASE_URL`.
+    #[arg(long)]
+    pub(crate) keep_env: bool,
     /// With --reuse, replace each process after this many jobs, for programs that leak memory.
     #[arg(
         long,
@@ -81,6 +94,12 @@ pub(crate) struct Work {
     /// Copy the commands' output to standard error, line by line.
     #[arg(long)]
     pub(crate) pass_output: bool,
+    /// Like --pass-output, but begin each line of a job's output with its id, as in "job 7: ".
+    #[arg(long)]
+    pub(crate) label_output: bool,
+    /// Store each job's output as its attempt's log, which `awa show` prints.
+    #[arg(long)]
+    pub(crate) store_output: bool,
     #[command(flatten)]
     pub(crate) retention: Retention,
     /// How long to keep completed and cancelled jobs, if the ring has room.

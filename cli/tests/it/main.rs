@@ -13,6 +13,7 @@ mod deprecated;
 mod doctor;
 mod find;
 mod guards;
+mod handshake;
 mod imports;
 mod incidents;
 mod installations;

@@ -164,7 +164,7 @@ fn output_is_passed_on_by_lines() {
     let args = ["work", "q", "--drain", "--concurrency", "8", "--exec", says];
     assert_eq!(bench.run(&[&args[..], &["--json"]].concat()).done().err, "");
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(8));
-    let done = bench.run(&[&args[..], &["--pass-output"]].concat()).done();
+    let done = bench.run(&[&args[..], &["--pass-output", "--quiet"]].concat()).done();
     let whole = |line: &&str| {
         let words: Vec<_> = line.split(' ').collect();
         *line == "end" || matches!(words[..], ["job", _, "says", "1" | "2" | "3"])

@@ -36,7 +36,10 @@ fn ends_are_told_apart() {
     let said = bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(
         (said.out.as_str(), said.err.as_str()),
-        ("Claimed 1 job: 1 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released.\n", "")
+        (
+            "Claimed 1 job: 1 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released.\n",
+            "awa: serving queue q in schema tested_schema, with concurrency 4\n"
+        )
     );
 }
 

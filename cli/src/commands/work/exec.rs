@@ -11,7 +11,8 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::results::ResultFile;
+use super::results::{self, ResultFile};
+use crate::options::Work;
 
 /// The exit code by which a command reports that its job failed for good. No program ends so by
 /// accident: shells and signals use 126 to 192, systemd 200 to 245, and programs that end with an
@@ -33,6 +34,28 @@ const BY_SIGNAL: i32 = 128;
 /// gives a handler to return after its deadline.
 pub(super) const LAST_WORDS: Duration = Duration::from_millis(200);
 
+/// Pause before starting a command again that this host could not start.
+pub(super) const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
+
+/// The variables with the worker's own credentials.
+const CREDENTIALS: [&str; 6] = [
+    "DATABASE_URL",
+    "AWA_INSTALLATIONS",
+    "AWA_DIRECT_URL",
+    "PGPASSWORD",
+    "PGPASSFILE",
+    "PGSERVICEFILE",
+];
+/// The variables that a worker sets only for some commands. It may itself have been started by such a command.
+const OCCASIONAL: [&str; 6] = [
+    "AWA_FAILED_JOB_ID",
+    "AWA_FAILED_STATE",
+    "AWA_FAILED_ERROR",
+    "AWA_INSTALLATION",
+    "AWA_HANDSHAKE",
+    results::VARIABLE,
+];
+
 /// The result of a command.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -40,8 +63,12 @@ pub(super) enum Verdict {
     Completed,
     /// The job must be tried again, for this reason.
     TryAgain(String),
-    /// The job must be retried after `delay`, or else its backoff, and its group or queue may be paused for as long.
-    RetryLater { why: String, delay: Option<Duration>, pauses_group: bool, pauses_queue: bool },
+    /// The job must run again later, and its group or queue may be paused until then.
+    Later { again: Again, pauses_group: bool, pauses_queue: bool },
+    /// The job must run again without losing an attempt, for this reason.
+    Released(&'static str),
+    /// The job left its work unfinished because its attempt is stopping.
+    Stopped,
     /// The job must be tried again: a signal from outside ended the command.
     Signalled(String),
     /// The command was not run, for this reason.
@@ -50,17 +77,27 @@ pub(super) enum Verdict {
     Failed(String),
 }
 
+/// When a job runs again.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Again {
+    /// After `delay`, or else its backoff.
+    Retry { why: String, delay: Option<Duration> },
+    /// After this time, without losing an attempt.
+    Snooze(Duration),
+}
+
 /// Receives whole lines of the commands' output.
 pub(super) type Output<'a> = &'a (dyn Fn(&[u8]) + Sync);
 
 /// Starts `sh -c` for one job. A child that is dropped is killed.
 pub(super) fn start(
-    exec: &str,
+    program: &Program,
     attempt: &Attempt,
     result: &ResultFile,
     keeps_output: bool,
 ) -> io::Result<Child> {
-    let mut command = command(exec, result);
+    let mut command = program.command();
+    result.name_in(&mut command);
     if let Some(failed) = attempt.failed_job() {
         command
             .env("AWA_FAILED_JOB_ID", failed.job.0.to_string())
@@ -80,31 +117,34 @@ pub(super) const fn state_of(failed: &FailedJob) -> &'static str {
     if failed.is_cancelled { "cancelled" } else { "failed" }
 }
 
-/// `sh -c`, without its standard output.
-pub(super) fn command(exec: &str, result: &ResultFile) -> Command {
-    let mut command = Command::new("sh");
-    result.name_in(&mut command);
-    command
-        .args(["-c", exec])
-        // This worker may itself have been started by a failure hook.
-        .env_remove("AWA_FAILED_JOB_ID")
-        .env_remove("AWA_FAILED_STATE")
-        .env_remove("AWA_FAILED_ERROR")
-        .env_remove("AWA_INSTALLATION")
-        // Commands must not see the worker's own credentials.
-        .env_remove("DATABASE_URL")
-        .env_remove("AWA_INSTALLATIONS")
-        .env_remove("AWA_DIRECT_URL")
-        .env_remove("PGPASSWORD")
-        .env_remove("PGPASSFILE")
-        .env_remove("PGSERVICEFILE")
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        // A process group of its own, so that signals to the worker's group (Ctrl-C, a service
-        // manager) don't reach it.
-        .process_group(0);
-    command
+/// The command that handles jobs.
+pub(super) struct Program {
+    exec: String,
+    keeps_env: bool,
+}
+
+impl Program {
+    pub(super) fn new(options: &Work) -> Self {
+        Self { exec: options.exec.clone(), keeps_env: options.keep_env }
+    }
+
+    /// `sh -c`, without its standard output.
+    pub(super) fn command(&self) -> Command {
+        let mut command = Command::new("sh");
+        let withheld = CREDENTIALS.iter().filter(|_| !self.keeps_env);
+        for name in withheld.chain(&OCCASIONAL) {
+            command.env_remove(name);
+        }
+        command
+            .args(["-c", &self.exec])
+            .stdin(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            // A process group of its own, so that signals to the worker's group (Ctrl-C, a service
+            // manager) don't reach it.
+            .process_group(0);
+        command
+    }
 }
 
 /// Whether this host has too many open files, processes or pages in use to start another command.
@@ -274,7 +314,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         if let Some(output) = self.output.filter(|_| !self.open.is_empty()) {
             self.open.push(b'\n');
             output(&self.open);
@@ -293,9 +333,15 @@ impl Drop for Lines<'_> {
 /// behind must not work on a job that is tried again elsewhere.
 pub(super) struct Group(pub(super) Option<Pid>);
 
+impl Group {
+    pub(super) fn kill(&mut self) {
+        signal(self.0.take(), Signal::KILL);
+    }
+}
+
 impl Drop for Group {
     fn drop(&mut self) {
-        signal(self.0, Signal::KILL);
+        self.kill();
     }
 }
 

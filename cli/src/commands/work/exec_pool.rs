@@ -1,7 +1,6 @@
 //! State that all attempts of `awa work` share: the command, and the orders to stop. And the summary of how
 //! attempts ended.
 
-use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -10,9 +9,10 @@ use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::exec::{self, Verdict};
+use super::exec::{self, Again, Program, SHORTAGE_PAUSE, Verdict};
+use super::output::Outputs;
 use super::results::Results;
-use super::reuse::Processes;
+use super::reuse::{Processes, SharedProcesses};
 use crate::draw::shown_lines;
 use crate::wording::counted;
 
@@ -23,16 +23,18 @@ const WITH_THE_WORKER: &str = "a signal ended the command while the worker was t
 /// Time within which a service manager that signals all processes reaches the worker after the
 /// command.
 const TOLD_WITHIN: Duration = Duration::from_secs(5);
-/// Pause before starting a command again that this host could not start.
-const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
+
+/// How jobs get to the command's processes.
+pub(super) enum Mode {
+    ProcessPerJob(Results),
+    InTurn(Processes, Results),
+    Shared(Box<SharedProcesses>),
+}
 
 pub(super) struct ExecPool {
-    pub(super) exec: String,
-    /// The commands' processes, if they take more than one job.
-    pub(super) reused: Option<Processes>,
-    pub(super) results: Results,
-    /// Whether the commands' output is passed on.
-    pub(super) passes_output: bool,
+    pub(super) program: Program,
+    pub(super) mode: Mode,
+    pub(super) outputs: Outputs,
     /// Attempts whose command could not be run.
     pub(super) not_run: AtomicU64,
     /// Turns true when the worker is told to stop.
@@ -59,10 +61,13 @@ impl ExecPool {
             None => self.hand_back(&attempt, AT_ONCE).await,
             Some(Verdict::Completed) => Ok(()),
             Some(Verdict::TryAgain(why)) => Err(Failure::retry(why)),
-            Some(Verdict::RetryLater { why, delay, pauses_group, pauses_queue }) => {
-                let failure = match delay {
-                    Some(delay) => Failure::retry_after(why, delay),
-                    None => Failure::retry(why),
+            Some(Verdict::Stopped) => Err(Failure::stopped()),
+            Some(Verdict::Released(why)) => release(&attempt, why).await,
+            Some(Verdict::Later { again, pauses_group, pauses_queue }) => {
+                let failure = match again {
+                    Again::Retry { why, delay: Some(delay) } => Failure::retry_after(why, delay),
+                    Again::Retry { why, delay: None } => Failure::retry(why),
+                    Again::Snooze(delay) => Failure::snooze(delay),
                 };
                 let failure = if pauses_group { failure.for_group() } else { failure };
                 Err(if pauses_queue { failure.for_queue() } else { failure })
@@ -94,20 +99,25 @@ impl ExecPool {
     /// Runs the command. If the host is short of resources, the job loses no attempt: it waits
     /// until other commands have ended, or for its deadline.
     async fn run(&self, attempt: &Attempt) -> Verdict {
-        let pass_on = |lines: &[u8]| pass_on(&self.bar, lines);
-        let output: Option<exec::Output<'_>> = self.passes_output.then_some(&pass_on);
+        let (reused, results) = match &self.mode {
+            Mode::ProcessPerJob(results) => (None, results),
+            Mode::InTurn(processes, results) => (Some(processes), results),
+            Mode::Shared(processes) => return processes.run(attempt, &self.stopping).await,
+        };
+        let write = |lines: &[u8]| self.outputs.write(Some(attempt), lines);
+        let output: Option<exec::Output<'_>> = self.outputs.is_wanted().then_some(&write);
         loop {
-            if let Err(error) = self.results.check() {
+            if let Err(error) = results.check() {
                 return Verdict::NotRun(format!("the directory for results is unusable: {error}"));
             }
-            let error = if let Some(reused) = &self.reused {
-                match reused.run(&self.exec, attempt, &self.results).await {
+            let error = if let Some(reused) = reused {
+                match reused.run(&self.program, attempt, results, output).await {
                     Ok(verdict) => return verdict,
                     Err(error) => error,
                 }
             } else {
-                let result = self.results.file();
-                match exec::start(&self.exec, attempt, &result, self.passes_output) {
+                let result = results.file();
+                match exec::start(&self.program, attempt, &result, output.is_some()) {
                     Ok(child) => {
                         return result.collect(attempt, exec::hand(child, attempt, output).await);
                     }
@@ -144,14 +154,39 @@ impl ExecPool {
 
     /// Prints a line to standard error, above the bar if there is one.
     pub(super) fn say(&self, text: &str) {
-        self.bar.suspend(|| eprintln!("awa: {}", shown_lines(text)));
+        self.outputs.print(format!("awa: {}\n", shown_lines(text)).as_bytes());
+    }
+
+    /// Waits until a program with a handshake no longer starts, and returns why.
+    pub(super) async fn broken(&self) -> String {
+        match &self.mode {
+            Mode::Shared(processes) => processes.broken().await,
+            Mode::ProcessPerJob(_) | Mode::InTurn(..) => std::future::pending().await,
+        }
+    }
+
+    /// Tells idle processes to exit, and waits for them.
+    pub(super) async fn close(&self) {
+        match &self.mode {
+            Mode::ProcessPerJob(_) => {}
+            Mode::InTurn(processes, _) => processes.close().await,
+            Mode::Shared(processes) => processes.close().await,
+        }
     }
 }
 
-/// Writes a command's lines to standard error, at once, above the bar if there is one.
-pub(super) fn pass_on(bar: &ProgressBar, lines: &[u8]) {
-    // Standard error may be closed: then nobody reads the lines.
-    let _ = bar.suspend(|| std::io::stderr().lock().write_all(lines));
+/// Ends an attempt without counting it. A release makes the job available at once, but takes a
+/// round trip; a snooze is what remains if the attempt has no time for that.
+async fn release(attempt: &Attempt, why: &'static str) -> Result<(), Failure> {
+    tokio::select! {
+        biased;
+        _ = attempt.stopping() => {}
+        released = attempt.client().hand_back(attempt, why) => if let Err(error) = released {
+            tracing::warn!("job {} could not be released, and is snoozed: {error:#}", attempt.job());
+        },
+    }
+    // Ignored after a release.
+    Err(Failure::snooze(Duration::ZERO))
 }
 
 /// The numbers of a worker: how the attempts ended that it claimed.

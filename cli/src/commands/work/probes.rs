@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -31,7 +32,7 @@ pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
 }
 
 /// Answers probes for as long as it is awaited.
-pub(super) async fn serve(listener: TcpListener, health: View, exporter: Exporter) {
+pub(super) async fn serve(listener: Arc<TcpListener>, health: View, exporter: Exporter) {
     let _upkeep = JoinSet::from_iter([exporter.clone().keep_up()]);
     let mut answering = JoinSet::new();
     loop {

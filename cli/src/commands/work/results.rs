@@ -18,7 +18,7 @@ use tokio::process::Command;
 use super::exec::Verdict;
 
 const UNWRITABLE: &str = "commands cannot return results: set TMPDIR to a writable directory";
-const VARIABLE: &str = "AWA_RESULT_FILE";
+pub(super) const VARIABLE: &str = "AWA_RESULT_FILE";
 /// The largest result, and a line ending.
 const FILE_BYTES_MAX: u64 = PROMISE_BYTES_MAX as u64 + 2;
 
@@ -102,10 +102,7 @@ fn warn_unless_removed(path: &Path, removed: io::Result<()>) {
 
 impl ResultFile {
     pub(super) fn name_in(&self, command: &mut Command) {
-        match &self.0 {
-            Some((_, path)) => command.env(VARIABLE, path),
-            None => command.env_remove(VARIABLE),
-        };
+        command.envs(self.0.iter().map(|(_, path)| (VARIABLE, path)));
     }
 
     /// Stores the file's content as the result if the command succeeded, and removes the file. An
@@ -156,6 +153,14 @@ fn set(attempt: &Attempt, bytes: &[u8]) -> Result<(), String> {
     }
     let text = std::str::from_utf8(bytes.trim_ascii_end()).map_err(|error| error.to_string())?;
     attempt.set_result_json(text).map_err(|error| error.to_string())
+}
+
+/// Stores a result that came with a response, and returns the verdict of the job's success.
+pub(super) fn store(attempt: &Attempt, json: &str) -> Verdict {
+    match attempt.set_result_json(json) {
+        Ok(()) => Verdict::Completed,
+        Err(why) => Verdict::Failed(format!("the job succeeded, but its result is invalid: {why}")),
+    }
 }
 
 fn invalid(why: &str) -> Verdict {

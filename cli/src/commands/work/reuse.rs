@@ -1,22 +1,23 @@
 //! `awa work --reuse`: a pool of processes that each run many jobs in turn.
 
+mod child;
 mod pipes;
 mod process;
 mod response;
+mod shared;
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa::Attempt;
 use tokio::task::JoinSet;
 
-use super::exec::{self, Verdict};
+use super::exec::{self, Output, Program, Verdict};
+use super::output::Outputs;
 use super::results::Results;
 use process::{Ending, Process};
-
-/// Receives whole lines of the processes' output.
-pub(super) type SharedOutput = Arc<dyn Fn(&[u8]) + Send + Sync>;
+pub(super) use shared::SharedProcesses;
 
 /// The processes that have no job. Dropping the pool kills them.
 pub(super) struct Processes {
@@ -26,16 +27,12 @@ pub(super) struct Processes {
     max_jobs: Option<u64>,
     /// How long a process may take to exit.
     grace: Duration,
-    output: Option<SharedOutput>,
+    outputs: Outputs,
 }
 
 impl Processes {
-    pub(super) fn new(
-        max_jobs: Option<u64>,
-        grace: Duration,
-        output: Option<SharedOutput>,
-    ) -> Self {
-        Self { idle: Mutex::default(), exiting: Mutex::default(), max_jobs, grace, output }
+    pub(super) fn new(max_jobs: Option<u64>, grace: Duration, outputs: Outputs) -> Self {
+        Self { idle: Mutex::default(), exiting: Mutex::default(), max_jobs, grace, outputs }
     }
 
     /// Runs a job in an idle process, or in a new one. Dropping the future kills the process.
@@ -44,15 +41,16 @@ impl Processes {
     /// No process could be started.
     pub(super) async fn run(
         &self,
-        exec: &str,
+        program: &Program,
         attempt: &Attempt,
         results: &Results,
+        output: Option<Output<'_>>,
     ) -> io::Result<Verdict> {
         loop {
             let idle = lock(&self.idle).pop();
-            let mut process = idle.map_or_else(|| Process::start(exec, results.file()), Ok)?;
+            let mut process = idle.map_or_else(|| Process::start(program, results.file()), Ok)?;
             let group = process.group();
-            let running = process.run(attempt, self.output.as_deref().map(|output| output as _));
+            let running = process.run(attempt, output);
             match exec::terminated_if_cancelled(group, attempt, running).await {
                 (Ending::Responded(verdict), false) => {
                     if self.max_jobs.is_some_and(|max| process.jobs_run() >= max) {
@@ -82,11 +80,12 @@ impl Processes {
     }
 
     fn retire(&self, process: Process) {
-        let (grace, output) = (self.grace, self.output.clone());
+        let (grace, outputs) = (self.grace, self.outputs.clone());
         let mut exiting = lock(&self.exiting);
         while exiting.try_join_next().is_some() {}
         exiting.spawn(async move {
-            let exit = process.close(output.as_deref().map(|output| output as _));
+            let output = |lines: &[u8]| outputs.write(None, lines);
+            let exit = process.close(Some(&output));
             if tokio::time::timeout(grace, exit).await.is_err() {
                 tracing::warn!("killed a command that did not exit at the end of its input");
             }

@@ -16,6 +16,8 @@ pub(super) enum Working {
 pub(super) enum View {
     One(Health, watch::Receiver<WorkerStats>),
     Listed(WorkersHealth),
+    /// The worker waits for its command's handshake.
+    Starting,
 }
 
 impl Working {
@@ -39,6 +41,7 @@ impl View {
         match self {
             Self::One(health, _) => health.is_live(),
             Self::Listed(health) => health.is_live(),
+            Self::Starting => true,
         }
     }
 
@@ -46,6 +49,7 @@ impl View {
         match self {
             Self::One(health, _) => health.is_ready(),
             Self::Listed(health) => health.is_ready(),
+            Self::Starting => false,
         }
     }
 
@@ -53,6 +57,7 @@ impl View {
         match self {
             Self::One(_, stats) => *stats.borrow(),
             Self::Listed(health) => health.stats(),
+            Self::Starting => WorkerStats::default(),
         }
     }
 }
@@ -62,6 +67,7 @@ impl fmt::Display for View {
         match self {
             Self::One(health, _) => health.fmt(f),
             Self::Listed(health) => health.fmt(f),
+            Self::Starting => f.write_str("waiting for the command to report ready"),
         }
     }
 }

@@ -8,7 +8,11 @@ use super::{Ended, unique_name};
 /// Waits until the worker says that it has heard the first signal.
 pub fn hears(worker: &mut Child) {
     let mut heard = String::new();
-    BufReader::new(worker.stderr.as_mut().unwrap()).read_line(&mut heard).unwrap();
+    let mut log = BufReader::new(worker.stderr.as_mut().unwrap());
+    log.read_line(&mut heard).unwrap();
+    assert!(heard.starts_with("awa: serving queue"), "{heard}");
+    heard.clear();
+    log.read_line(&mut heard).unwrap();
     assert!(heard.starts_with("awa: stopping: running commands have "), "{heard}");
 }
 

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::de::{Error as _, Visitor};
+use serde::de::{DeserializeOwned, Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::commands::work::exec::{self, Said, Verdict};
+use crate::commands::work::exec::{self, Again, Said, Verdict};
 
 #[derive(Deserialize)]
 pub(super) struct Response {
@@ -18,21 +18,28 @@ pub(super) struct Response {
     error: Option<AnyText>,
     #[serde(default, rename = "retry_after_s", deserialize_with = "seconds")]
     delay: Option<Duration>,
+    #[serde(default, rename = "snooze_s", deserialize_with = "seconds")]
+    snooze: Option<Duration>,
     pause_group: Option<bool>,
     pause_queue: Option<bool>,
 }
 
 fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     let delay = Option::<f64>::deserialize(deserializer)?.map(Duration::try_from_secs_f64);
-    delay.transpose().map_err(|_| D::Error::custom("\"retry_after_s\" is negative or too large"))
+    delay.transpose().map_err(|_| D::Error::custom("the delay is negative or too large"))
+}
+
+/// Parses a line from a process. An error quotes its beginning.
+pub(super) fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(line).map_err(|error| {
+        let start = String::from_utf8_lossy(&line[..line.len().min(200)]);
+        format!("{error} in {:?}", start.trim_end())
+    })
 }
 
 impl Response {
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
-        serde_json::from_slice(line).map_err(|error| {
-            let start = String::from_utf8_lossy(&line[..line.len().min(200)]);
-            format!("{error} in {:?}", start.trim_end())
-        })
+        parse(line)
     }
 
     /// Rejects a response that does not name this job.
@@ -51,7 +58,8 @@ impl Response {
         let why = self.error.map_or_else(|| stderr.text(), |error| error.0);
         match exec::verdict_of(self.exit, why) {
             Verdict::TryAgain(why) => {
-                Verdict::RetryLater { why, delay, pauses_group, pauses_queue }
+                let again = self.snooze.map_or(Again::Retry { why, delay }, Again::Snooze);
+                Verdict::Later { again, pauses_group, pauses_queue }
             }
             verdict => verdict,
         }
@@ -59,7 +67,7 @@ impl Response {
 }
 
 /// A JSON string that may contain invalid UTF-8, unpaired surrogates and raw control characters.
-struct AnyText(String);
+pub(super) struct AnyText(pub(super) String);
 
 impl<'de> Deserialize<'de> for AnyText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -92,7 +100,8 @@ mod tests {
             response.map(|response| response.verdict(&Said::default()))
         };
         let later = |delay, [pauses_group, pauses_queue]: [bool; 2]| {
-            Ok(Verdict::RetryLater { why: String::new(), delay, pauses_group, pauses_queue })
+            let again = Again::Retry { why: String::new(), delay };
+            Ok(Verdict::Later { again, pauses_group, pauses_queue })
         };
         let delay = Some(Duration::from_millis(1_500));
         assert_eq!(verdict(r#""exit":1,"retry_after_s":null"#), later(None, [false; 2]));

@@ -1,0 +1,56 @@
+//! Decides what becomes of the commands' output.
+
+use std::io::Write as _;
+
+use awa::Attempt;
+use indicatif::ProgressBar;
+
+use crate::options::Work;
+
+/// Where whole lines of output go.
+#[derive(Clone)]
+pub(super) struct Outputs {
+    /// Hidden while a line is printed.
+    bar: ProgressBar,
+    pub(super) passes: bool,
+    labels: bool,
+    stores: bool,
+}
+
+impl Outputs {
+    pub(super) fn new(options: &Work, bar: ProgressBar) -> Self {
+        let (labels, stores) = (options.label_output, options.store_output);
+        Self { bar, passes: options.pass_output || labels, labels, stores }
+    }
+
+    pub(super) const fn is_wanted(&self) -> bool {
+        self.passes || self.stores
+    }
+
+    /// Takes lines that belong to `attempt`, or to no job.
+    pub(super) fn write(&self, attempt: Option<&Attempt>, lines: &[u8]) {
+        if let Some(attempt) = attempt.filter(|_| self.stores) {
+            attempt.log(&String::from_utf8_lossy(lines));
+        }
+        match attempt.filter(|_| self.labels) {
+            Some(attempt) => self.print(&labelled(attempt, lines)),
+            None if self.passes => self.print(lines),
+            None => {}
+        }
+    }
+
+    /// Writes lines to standard error at once, above the bar if there is one.
+    pub(super) fn print(&self, lines: &[u8]) {
+        // Standard error may be closed: then nobody reads the lines.
+        let _ = self.bar.suspend(|| std::io::stderr().lock().write_all(lines));
+    }
+}
+
+fn labelled(attempt: &Attempt, lines: &[u8]) -> Vec<u8> {
+    let label = match attempt.client().installation() {
+        Some(name) => format!("job {name}/{}: ", attempt.job()),
+        None => format!("job {}: ", attempt.job()),
+    };
+    let lines = lines.split_inclusive(|byte| *byte == b'\n');
+    lines.flat_map(|line| [label.as_bytes(), line]).collect::<Vec<_>>().concat()
+}

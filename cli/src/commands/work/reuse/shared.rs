@@ -1,0 +1,222 @@
+//! `awa work --reuse --handshake`: processes that report when they are ready, and run many jobs at once.
+//!
+//! docs/reference/handshake.md specifies the protocol. Each process has a `supervisor` task, and each
+//! attempt follows its job through one or more processes in `job`.
+
+mod job;
+mod message;
+mod supervisor;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::child::Child;
+use super::lock;
+use crate::commands::work::exec::Program;
+use crate::commands::work::output::Outputs;
+use crate::options::Work;
+use message::Ready;
+use supervisor::{Order, Settings, Startup};
+
+/// The processes of a worker. Dropping the pool kills them.
+pub(crate) struct SharedProcesses {
+    program: Program,
+    settings: Settings,
+    /// How many processes the jobs are spread over.
+    processes: usize,
+    /// The most jobs that a process runs at once.
+    concurrency: usize,
+    max_jobs: Option<u64>,
+    members: Mutex<Vec<Arc<Member>>>,
+    supervisors: Mutex<JoinSet<()>>,
+    next_id: AtomicU64,
+    /// The shares of suspects that have left this worker and may return, by job id and installation.
+    suspects: Mutex<BTreeMap<(i64, Option<String>), usize>>,
+    /// Holds the reason once the program no longer starts.
+    broken: watch::Sender<Option<String>>,
+}
+
+/// A process that accepts jobs. It exits once this is dropped.
+struct Member {
+    orders: mpsc::UnboundedSender<Order>,
+    startup: watch::Receiver<Startup>,
+    /// Set if the process runs only suspects, and at most this many.
+    share: Option<usize>,
+    seated: AtomicUsize,
+    /// The jobs that the process was sent, and with those that wait for it.
+    sent: AtomicU64,
+    reserved: AtomicU64,
+}
+
+/// Capacity for one job in a process.
+struct Seat {
+    member: Arc<Member>,
+    is_used: bool,
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.member.seated.fetch_sub(1, Ordering::Relaxed);
+        if !self.is_used {
+            self.member.reserved.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Member {
+    /// Waits for the handshake. An error says why there was none.
+    async fn ready(&self) -> Result<Arc<Ready>, String> {
+        let mut startup = self.startup.clone();
+        let startup = startup.wait_for(|startup| !matches!(startup, Startup::Pending)).await;
+        match startup.as_deref() {
+            Ok(Startup::Ready(ready)) => Ok(Arc::clone(ready)),
+            Ok(Startup::Failed(why)) => Err(why.clone()),
+            Ok(Startup::Pending) | Err(_) => Err("the command was stopped".to_owned()),
+        }
+    }
+
+    /// Waits until the process has ended. An error says why it read no job.
+    async fn ended(&self) -> Result<(), String> {
+        let mut startup = self.startup.clone();
+        while startup.changed().await.is_ok() {}
+        self.ready().await.map(drop)
+    }
+
+    fn is_ready(&self) -> bool {
+        matches!(*self.startup.borrow(), Startup::Ready(_))
+    }
+
+    /// The most jobs that the process may run at once, if any process may run `most`.
+    fn concurrency(&self, most: usize) -> usize {
+        let most = self.share.map_or(most, |share| share.min(most));
+        match &*self.startup.borrow() {
+            Startup::Ready(ready) => ready.concurrency.get().min(most),
+            Startup::Pending | Startup::Failed(_) => most,
+        }
+    }
+}
+
+impl SharedProcesses {
+    /// Starts the processes and waits until all are ready. Also returns the queues to serve.
+    ///
+    /// # Errors
+    /// A process did not become ready, or there is no queue.
+    pub(crate) async fn start(
+        options: &Work,
+        outputs: Outputs,
+    ) -> Result<(Self, Vec<String>), String> {
+        let grace = Duration::from_secs(options.grace_s);
+        let mut pool = Self {
+            program: Program::new(options),
+            settings: Settings {
+                outputs,
+                ready_within: options.ready_timeout,
+                grace,
+                is_working: false,
+            },
+            processes: options.processes as usize,
+            concurrency: 1,
+            max_jobs: options.max_jobs_per_process,
+            members: Mutex::default(),
+            supervisors: Mutex::default(),
+            next_id: AtomicU64::new(1),
+            suspects: Mutex::default(),
+            broken: watch::channel(None).0,
+        };
+        let members = (0..pool.processes).map(|_| pool.spawn(None)).collect::<io::Result<Vec<_>>>();
+        let members = members.map_err(|error| format!("sh could not be started: {error}"))?;
+        let (mut queues, mut offered) = (options.queues.clone(), usize::MAX);
+        for member in &members {
+            let ready = member.ready().await?;
+            offered = offered.min(ready.concurrency.get());
+            if queues.is_empty() {
+                queues.clone_from(&ready.queues);
+            }
+        }
+        if queues.is_empty() {
+            return Err("it names no queues, and neither does the command line".to_owned());
+        }
+        let total = queues.len() * options.concurrency as usize;
+        pool.concurrency = offered.min(total.div_ceil(pool.processes));
+        (pool.members, pool.settings.is_working) = (Mutex::new(members), true);
+        Ok((pool, queues))
+    }
+
+    /// Waits until the program no longer starts, and returns why.
+    pub(crate) async fn broken(&self) -> String {
+        let mut broken = self.broken.subscribe();
+        let why = broken.wait_for(Option::is_some).await;
+        why.ok().and_then(|why| why.clone()).unwrap_or_default()
+    }
+
+    /// Tells all processes to exit, and waits for them. Dropping the future kills those that remain.
+    pub(crate) async fn close(&self) {
+        lock(&self.members).clear();
+        let supervisors = std::mem::take(&mut *lock(&self.supervisors));
+        supervisors.join_all().await;
+    }
+
+    /// Reserves capacity in the least busy process, which may still be starting. A suspect gets a process
+    /// that runs at most `share` jobs, all of them suspects.
+    fn seat(&self, share: Option<usize>) -> io::Result<Seat> {
+        let mut members = lock(&self.members);
+        members.retain(|member| !member.orders.is_closed());
+        let is_open = |member: &Member| {
+            self.max_jobs.is_none_or(|max| member.reserved.load(Ordering::Relaxed) < max)
+        };
+        let is_ordinary = |member: &&Arc<Member>| member.share.is_none() && is_open(member);
+        if share.is_none() && members.iter().filter(is_ordinary).count() < self.processes {
+            members.push(self.spawn(None)?);
+        }
+        let seated = |member: &Member| member.seated.load(Ordering::Relaxed);
+        let suits = |member: &&Arc<Member>| {
+            let is_of_its_class = match (member.share, share) {
+                (Some(its), Some(share)) => its <= share,
+                (its, share) => its == share,
+            };
+            is_of_its_class
+                && is_open(member)
+                && seated(member) < member.concurrency(self.concurrency)
+        };
+        let best = members.iter().filter(suits).min_by_key(|it| (!it.is_ready(), seated(it)));
+        let member = if let Some(member) = best {
+            Arc::clone(member)
+        } else {
+            let member = self.spawn(share)?;
+            members.push(Arc::clone(&member));
+            member
+        };
+        member.seated.fetch_add(1, Ordering::Relaxed);
+        member.reserved.fetch_add(1, Ordering::Relaxed);
+        Ok(Seat { member, is_used: false })
+    }
+
+    /// Counts a job against its process's limit. After the last one, the process exits.
+    fn occupy(&self, seat: &mut Seat) {
+        seat.is_used = true;
+        let sent = seat.member.sent.fetch_add(1, Ordering::Relaxed) + 1;
+        if self.max_jobs == Some(sent) {
+            lock(&self.members).retain(|member| !Arc::ptr_eq(member, &seat.member));
+        }
+    }
+
+    fn spawn(&self, share: Option<usize>) -> io::Result<Arc<Member>> {
+        let mut command = self.program.command();
+        command.env("AWA_HANDSHAKE", "1");
+        let child = Child::start(command)?;
+        let (orders, received) = mpsc::unbounded_channel();
+        let (report, startup) = watch::channel(Startup::Pending);
+        let settings = self.settings.clone();
+        let mut supervisors = lock(&self.supervisors);
+        while supervisors.try_join_next().is_some() {}
+        supervisors.spawn(supervisor::run(child, received, report, settings, share.is_some()));
+        let (seated, sent, reserved) = Default::default();
+        Ok(Arc::new(Member { orders, startup, share, seated, sent, reserved }))
+    }
+}

@@ -1,0 +1,241 @@
+//! Follows one attempt through the processes that run it, and decides who pays for a process's death.
+//!
+//! A job is charged only for a process that it had to itself. Jobs that die together become *suspects*:
+//! they run again, split among a few processes that take no other jobs. A job's *share* is the most jobs
+//! that its process may run at once. Each death shrinks it, so a job that kills its process is soon alone.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use awa::{Attempt, StopReason};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::supervisor::{Ending, Event, Job, Order};
+use super::{Seat, SharedProcesses};
+use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
+use crate::commands::work::reuse::lock;
+
+/// Among how many processes the jobs of a dead process are split. More would cost memory, and fewer would
+/// run innocent jobs more often.
+const SPLIT: usize = 4;
+/// Time for a job to respond to a stop other than a cancellation. Less than the half second that a worker
+/// gives a handler to return.
+const STOP_WITHIN: Duration = Duration::from_millis(350);
+/// How many processes may fail to start for one job before the program counts as broken.
+const STARTS_MAX: u32 = 3;
+const START_PAUSE: Duration = Duration::from_millis(500);
+/// How many suspects a worker remembers.
+const SUSPECTS_MAX: usize = 10_000;
+
+const DELAYED: &str = "no process of the command was ready for it in time";
+const BLOCKED: &str = "another job blocked its process";
+const INTERRUPTED: &str = "its process ended while the worker was stopping";
+
+/// A job that a process has. Dropping it kills the process unless the job has ended there.
+struct Running {
+    seat: Seat,
+    id: u64,
+    events: mpsc::UnboundedReceiver<Event>,
+    /// Whether another job has held it up.
+    is_blocked: bool,
+    has_ended: bool,
+}
+
+impl Running {
+    fn order(&self, order: Order) {
+        // A supervisor that has ended closes the job's events.
+        drop(self.seat.member.orders.send(order));
+    }
+
+    /// Waits until the job has ended in this process. `None`: the process never read it.
+    async fn end(&mut self) -> Option<Ending> {
+        let ending = loop {
+            match self.events.recv().await {
+                Some(Event::Blocked) => self.is_blocked = true,
+                Some(Event::Ended(ending)) => break Some(ending),
+                None => break None,
+            }
+        };
+        self.has_ended = true;
+        ending
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.order(Order::Abandon(self.id));
+        }
+    }
+}
+
+impl SharedProcesses {
+    /// Runs a job. Dropping the future kills the process that has it.
+    pub(crate) async fn run(&self, attempt: &Attempt, stopping: &watch::Sender<bool>) -> Verdict {
+        let key = (attempt.job().0, attempt.client().installation().map(str::to_owned));
+        let mut share = lock(&self.suspects).remove(&key);
+        let verdict = self.run_as(attempt, &mut share, stopping).await;
+        if let Some(share) = share
+            && !matches!(verdict, Verdict::Completed | Verdict::Failed(_))
+        {
+            let mut suspects = lock(&self.suspects);
+            if suspects.len() >= SUSPECTS_MAX {
+                suspects.pop_first();
+            }
+            suspects.insert(key, share);
+        }
+        verdict
+    }
+
+    async fn run_as(
+        &self,
+        attempt: &Attempt,
+        share: &mut Option<usize>,
+        stopping: &watch::Sender<bool>,
+    ) -> Verdict {
+        // A job that cannot start within a tenth of its time is released, to get a new deadline.
+        let begun = Instant::now();
+        let latest = attempt.deadline().map(|at| begun + at.saturating_duration_since(begun) / 10);
+        let (mut is_delayed, mut failed_starts) = (false, 0);
+        loop {
+            let run = match self.ready_seat(attempt, *share, &mut is_delayed).await {
+                Ok(Some(_)) if is_delayed && latest.is_some_and(|at| at < Instant::now()) => {
+                    return Verdict::Released(DELAYED);
+                }
+                Ok(Some(seat)) => self.run_in(seat, attempt, share).await,
+                Ok(None) => return Verdict::Released(DELAYED),
+                Err(why) => Err(why),
+            };
+            match run {
+                Ok(Some(verdict)) => return verdict,
+                Ok(None) => {}
+                Err(why) => {
+                    failed_starts += 1;
+                    if failed_starts == STARTS_MAX {
+                        self.broken.send_replace(Some(why));
+                    }
+                    // A timeout means that the attempt goes on.
+                    let _ = timeout(START_PAUSE, attempt.stopping()).await;
+                }
+            }
+            if *stopping.borrow() || attempt.is_stopping() || self.broken.borrow().is_some() {
+                return Verdict::Released(INTERRUPTED);
+            }
+            is_delayed = true;
+        }
+    }
+
+    /// Shrinks the share of a job that was one of `jobs` in a process that failed.
+    fn suspect(&self, share: &mut Option<usize>, jobs: usize) {
+        // Otherwise every job is alone anyway.
+        if self.concurrency > 1 {
+            *share = Some(jobs.div_ceil(SPLIT));
+        }
+    }
+
+    /// Waits for capacity in a process that is ready. `None`: the attempt must stop first.
+    ///
+    /// # Errors
+    /// The process did not start.
+    async fn ready_seat(
+        &self,
+        attempt: &Attempt,
+        share: Option<usize>,
+        is_delayed: &mut bool,
+    ) -> Result<Option<Seat>, String> {
+        let ready = async {
+            loop {
+                match self.seat(share) {
+                    Ok(seat) if seat.member.is_ready() => return Ok(Some(seat)),
+                    Ok(seat) => {
+                        *is_delayed = true;
+                        let offered = seat.member.ready().await?.concurrency.get();
+                        // A program that was replaced on disk may offer less than its predecessor.
+                        if seat.member.seated.load(Ordering::Relaxed) <= offered {
+                            return Ok(Some(seat));
+                        }
+                    }
+                    Err(error) if exec::is_shortage(&error) => {
+                        *is_delayed = true;
+                        sleep(SHORTAGE_PAUSE).await;
+                    }
+                    Err(error) => return Err(format!("sh could not be started: {error}")),
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            seat = ready => seat,
+            _ = attempt.stopping() => Ok(None),
+        }
+    }
+
+    /// Sends the job to its process, and waits for its verdict. `None`: it must run in another process.
+    ///
+    /// # Errors
+    /// The process ended without having read any job.
+    async fn run_in(
+        &self,
+        mut seat: Seat,
+        attempt: &Attempt,
+        share: &mut Option<usize>,
+    ) -> Result<Option<Verdict>, String> {
+        self.occupy(&mut seat);
+        let concurrency = seat.member.concurrency(self.concurrency);
+        let (id, (sender, events)) =
+            (self.next_id.fetch_add(1, Ordering::Relaxed), mpsc::unbounded_channel());
+        let mut running = Running { seat, id, events, is_blocked: false, has_ended: false };
+        let job = Job { attempt: attempt.clone(), events: sender, is_alone: concurrency == 1 };
+        running.order(Order::Run(id, job));
+        let end = tokio::select! {
+            biased;
+            end = running.end() => end,
+            reason = attempt.stopping() => {
+                return Ok(Some(self.stop(running, reason, concurrency, share).await));
+            }
+        };
+        match end {
+            Some(Ending::Responded(verdict)) => Ok(Some(verdict)),
+            Some(Ending::Crashed(verdict)) => {
+                self.suspect(share, 1);
+                Ok(Some(verdict))
+            }
+            Some(Ending::Interrupted(jobs)) => {
+                self.suspect(share, jobs);
+                Ok(None)
+            }
+            None => running.seat.member.ended().await.map(|()| None),
+        }
+    }
+
+    /// Asks the process to stop the job, and kills the process if it does not.
+    async fn stop(
+        &self,
+        mut running: Running,
+        reason: StopReason,
+        concurrency: usize,
+        share: &mut Option<usize>,
+    ) -> Verdict {
+        running.order(Order::Stop(running.id, reason));
+        let end = if reason == StopReason::Cancelled {
+            // The worker drops this future when the cancellation's grace period ends.
+            running.end().await
+        } else {
+            timeout(STOP_WITHIN, running.end()).await.unwrap_or_default()
+        };
+        match end {
+            Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(_)))) => verdict,
+            _ if running.is_blocked && concurrency > 1 && reason == StopReason::Deadline => {
+                self.suspect(share, concurrency);
+                Verdict::Released(BLOCKED)
+            }
+            Some(Ending::Responded(_)) => Verdict::Stopped,
+            Some(Ending::Crashed(_) | Ending::Interrupted(_)) | None => {
+                // Its next attempt may need a kill too.
+                self.suspect(share, 1);
+                Verdict::Stopped
+            }
+        }
+    }
+}

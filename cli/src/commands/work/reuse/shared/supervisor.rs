@@ -1,0 +1,311 @@
+//! The task that talks to one process, from its handshake to its exit.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use awa::{Attempt, StopReason};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+use super::message::{self, Ready, Report};
+use crate::commands::work::exec::{self, Said, Verdict};
+use crate::commands::work::output::Outputs;
+use crate::commands::work::results;
+use crate::commands::work::reuse::child::{Child, Log};
+use crate::commands::work::reuse::lock;
+
+/// How long a process for suspects stays without a job, so that a released suspect finds it running.
+const LINGER: Duration = Duration::from_secs(10);
+/// How long to wait for the exit code of a process that closed its descriptor.
+const EXIT_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub(super) outputs: Outputs,
+    pub(super) ready_within: Duration,
+    /// How long a process may take to exit.
+    pub(super) grace: Duration,
+    /// Whether the worker has started. Before that, a process that fails to start ends it.
+    pub(super) is_working: bool,
+}
+
+pub(super) enum Startup {
+    Pending,
+    Ready(Arc<Ready>),
+    /// The process ended before it read a job, for this reason.
+    Failed(String),
+}
+
+pub(super) enum Order {
+    Run(u64, Job),
+    Stop(u64, StopReason),
+    /// Kill the process if it still runs this job.
+    Abandon(u64),
+}
+
+pub(super) struct Job {
+    pub(super) attempt: Attempt,
+    /// Closed without an event if the job never reached the process.
+    pub(super) events: mpsc::UnboundedSender<Event>,
+    /// Whether the process runs one job at a time, so that its output is this job's.
+    pub(super) is_alone: bool,
+}
+
+pub(super) enum Event {
+    Blocked,
+    Ended(Ending),
+}
+
+/// How a job ended in one process.
+pub(super) enum Ending {
+    Responded(Verdict),
+    /// The process died with only this job.
+    Crashed(Verdict),
+    /// The process died or was killed with this many jobs, and nothing shows that this one was the cause.
+    Interrupted(usize),
+}
+
+/// Why a process takes no more jobs.
+enum End {
+    Retired,
+    /// It exited or closed its descriptor.
+    Closed,
+    Invalid(String),
+    Abandoned,
+    NotReady,
+}
+
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+struct Supervisor<'a> {
+    child: Child,
+    log: Log<'a>,
+    /// The attempt that the process's output belongs to.
+    owner: &'a Mutex<Option<Attempt>>,
+    startup: watch::Sender<Startup>,
+    is_ready: bool,
+    has_served: bool,
+    jobs: BTreeMap<u64, Job>,
+    /// Lines for the process, of which the first `written` bytes are in the pipe.
+    unsent: Vec<u8>,
+    written: usize,
+    /// The bytes written since the process last had no job.
+    written_while_busy: usize,
+}
+
+pub(super) async fn run(
+    child: Child,
+    mut orders: mpsc::UnboundedReceiver<Order>,
+    startup: watch::Sender<Startup>,
+    settings: Settings,
+    is_temporary: bool,
+) {
+    let owner = Mutex::new(None);
+    let output = |lines: &[u8]| settings.outputs.write(lock(&owner).as_ref(), lines);
+    let mut supervisor = Supervisor {
+        child,
+        log: Log::new(settings.outputs.is_wanted().then_some(&output)),
+        owner: &owner,
+        startup,
+        is_ready: false,
+        has_served: false,
+        jobs: BTreeMap::new(),
+        unsent: Vec::new(),
+        written: 0,
+        written_while_busy: 0,
+    };
+    let Err(end) = supervisor.serve(&mut orders, settings.ready_within, is_temporary).await;
+    drop(orders);
+    supervisor.finish(end, &settings).await;
+}
+
+impl Supervisor<'_> {
+    async fn serve(
+        &mut self,
+        orders: &mut mpsc::UnboundedReceiver<Order>,
+        ready_within: Duration,
+        is_temporary: bool,
+    ) -> Result<std::convert::Infallible, End> {
+        let not_ready = sleep(ready_within);
+        tokio::pin!(not_ready);
+        let mut received = Vec::new();
+        loop {
+            let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
+            let (input, unsent) =
+                (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
+            let is_spare = is_temporary && self.is_ready && self.jobs.is_empty();
+            tokio::select! {
+                count = orders.recv_many(&mut received, 256) => if count == 0 {
+                    return Err(End::Retired);
+                },
+                written = input.write(unsent), if !unsent.is_empty() => self.note_written(written?),
+                read = descriptor.read() => read?,
+                read = stdout.read() => read?,
+                read = stderr.read() => read?,
+                status = process.wait() => {
+                    status?;
+                    // Its children may hold the pipe open.
+                    descriptor.close()?;
+                }
+                () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
+                () = async { sleep(LINGER).await }, if is_spare => return Err(End::Retired),
+            }
+            self.log_output();
+            while let Some(line) = self.child.descriptor.take_line() {
+                self.read(&line)?;
+            }
+            if self.child.descriptor.is_closed() {
+                return Err(End::Closed);
+            }
+            for order in received.drain(..) {
+                self.obey(order)?;
+            }
+        }
+    }
+
+    fn note_written(&mut self, bytes: usize) {
+        self.written += bytes;
+        self.written_while_busy += bytes;
+        if self.written * 2 >= self.unsent.len() {
+            self.unsent.drain(..self.written);
+            self.written = 0;
+        }
+    }
+
+    fn obey(&mut self, order: Order) -> Result<(), End> {
+        match order {
+            Order::Run(id, job) => {
+                if self.jobs.is_empty() {
+                    (self.log.said, self.written_while_busy) = (Said::default(), 0);
+                }
+                if job.is_alone {
+                    self.set_owner(Some(job.attempt.clone()))?;
+                }
+                self.unsent.extend_from_slice(message::job(id, &job.attempt).as_bytes());
+                self.jobs.insert(id, job);
+            }
+            Order::Stop(id, reason) if self.jobs.contains_key(&id) => {
+                self.unsent.extend_from_slice(message::stop(id, reason).as_bytes());
+            }
+            Order::Abandon(id) if self.jobs.contains_key(&id) => return Err(End::Abandoned),
+            Order::Stop(..) | Order::Abandon(_) => {}
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, line: &[u8]) -> Result<(), End> {
+        if line.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        if !self.is_ready {
+            let ready = Ready::parse(line).map_err(End::Invalid)?;
+            self.startup.send_replace(Startup::Ready(Arc::new(ready)));
+            self.is_ready = true;
+            return Ok(());
+        }
+        let (id, report) = Report::parse(line).map_err(End::Invalid)?;
+        match (report, self.jobs.get(&id)) {
+            (Report::Log(text), Some(job)) => job.attempt.log(&text),
+            (Report::Blocked, Some(job)) => drop(job.events.send(Event::Blocked)),
+            // Work that a job left behind may still report.
+            (Report::Log(_) | Report::Blocked, None) => {}
+            (Report::Ended(..), None) => {
+                return Err(End::Invalid(format!("no running job has the \"id\" {id}")));
+            }
+            (Report::Ended(response, result), Some(job)) => {
+                let (attempt, events) = (job.attempt.clone(), job.events.clone());
+                let verdict = if job.is_alone {
+                    self.set_owner(None)?;
+                    response.verdict(&self.log.said)
+                } else {
+                    response.verdict(&Said::default())
+                };
+                let verdict = match (verdict, result) {
+                    (Verdict::Completed, Some(result)) => results::store(&attempt, result.get()),
+                    (verdict, _) => verdict,
+                };
+                self.jobs.remove(&id);
+                self.has_served = true;
+                drop(events.send(Event::Ended(Ending::Responded(verdict))));
+            }
+        }
+        Ok(())
+    }
+
+    fn log_output(&mut self) {
+        self.log.stdout.add(&self.child.stdout.take());
+        self.log.add_stderr(&self.child.stderr.take());
+    }
+
+    /// Gives the output so far to its owner, and later output to `owner`.
+    fn set_owner(&mut self, owner: Option<Attempt>) -> io::Result<()> {
+        self.child.stdout.catch_up()?;
+        self.child.stderr.catch_up()?;
+        self.log_output();
+        self.log.end_lines();
+        *lock(self.owner) = owner;
+        Ok(())
+    }
+
+    /// Ends the process, and only then tells its jobs, so that none overlaps its next run.
+    async fn finish(mut self, end: End, settings: &Settings) {
+        let status = match end {
+            End::Retired if self.is_ready => {
+                if timeout(settings.grace, self.child.close(&mut self.log)).await.is_err() {
+                    tracing::warn!("killed a command that did not exit at the end of its input");
+                }
+                return;
+            }
+            End::Closed => timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await.ok(),
+            End::Retired | End::Invalid(_) | End::Abandoned | End::NotReady => None,
+        };
+        let status = status.and_then(Result::ok);
+        self.child.group.kill();
+        // The error or the timeout would add nothing to the reason that is known already.
+        let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
+        self.log.end_lines();
+        let how = match (&end, status) {
+            (_, Some(status)) => format!("ended with {status}"),
+            (End::Invalid(why), _) => format!("sent an invalid line ({why})"),
+            (End::NotReady, _) => format!("used up --ready-timeout ({:?})", settings.ready_within),
+            (End::Abandoned, _) => "was killed to stop a job".to_owned(),
+            (End::Closed | End::Retired, _) => "closed its response descriptor".to_owned(),
+        };
+        let said = self.log.said.text();
+        // Output that is passed on is on the screen already.
+        let is_new = !said.is_empty() && !settings.outputs.passes;
+        let details = if is_new { format!(":\n{said}") } else { String::new() };
+        let is_unread = matches!(self.child.is_unread(self.written_while_busy), Ok(true));
+        if is_unread && !self.has_served && !matches!(end, End::Abandoned) {
+            let step = if self.is_ready { "read a job" } else { "reported ready" };
+            let why = format!("it {how} before it {step}{details}");
+            if settings.is_working {
+                tracing::warn!("a process of the command {how} before it {step}");
+            }
+            self.startup.send_replace(Startup::Failed(why));
+            return;
+        }
+        let count = self.jobs.len();
+        if count > 1 || is_unread {
+            tracing::warn!(jobs = count, "a process of the command {how}");
+        }
+        for job in self.jobs.into_values() {
+            let ending = match (&end, status) {
+                (End::Abandoned, _) => Ending::Interrupted(count),
+                _ if is_unread => continue,
+                _ if count > 1 => Ending::Interrupted(count),
+                (_, Some(status)) if !status.success() => {
+                    Ending::Crashed(exec::verdict(status, &said))
+                }
+                _ => Ending::Crashed(Verdict::TryAgain(format!("the command {how}: {said}"))),
+            };
+            drop(job.events.send(Event::Ended(ending)));
+        }
+    }
+}
