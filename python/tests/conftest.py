@@ -16,6 +16,8 @@ _numbers = itertools.count()
 def pytest_configure() -> None:
     if "AWA" not in os.environ:
         pytest.exit("run these tests by `cargo test -p awa-cli --test it -- --ignored python::`", returncode=1)
+    # Where `python -m awa` looks for the command.
+    os.environ["PATH"] = os.path.dirname(os.environ["AWA"]) + os.pathsep + os.environ["PATH"]
 
 
 def run(*command: str) -> str:

@@ -11,9 +11,11 @@ from drivers import DJANGO_DATABASE
 
 import awa
 
+IN_BOTH_PROTOCOLS = pytest.mark.parametrize("work", [[], ["--handshake"]], indirect=True, ids=["in turn", "handshake"])
+
 
 @pytest.fixture
-def work(connection, queue, tmp_path):
+def work(request, connection, queue, tmp_path):
     """Run one job of each kind through a program. Return each job's error or None, and the worker's output."""
 
     def work(program, kinds, wrapper=""):
@@ -22,7 +24,7 @@ def work(connection, queue, tmp_path):
         for kind in kinds:
             awa.enqueue(connection, queue, kind, max_attempts=1)
         command = f"{wrapper} {shlex.join([sys.executable, str(path)])}"
-        flags = ["--reuse", "--drain", "--concurrency=1", "--pass-output", "--grace-s=600"]
+        flags = ["--reuse", "--drain", "--concurrency=1", "--pass-output", "--grace-s=600", *getattr(request, "param", [])]
         ended = subprocess.run(
             [os.environ["AWA"], "work", queue, *flags, "--exec", command], capture_output=True, timeout=180, check=True
         )
@@ -66,9 +68,11 @@ awa.work({"fails": fails, "passes": lambda _: make_noise(), "forks": forks, "clo
 """
 
 
+@IN_BOTH_PROTOCOLS
 def test_output_changes_no_outcome(work):
     errors, output = work(PRINTS, ["fails", "passes", "forks", "closes", "passes"])
-    assert errors == [r"undecodable \udc80", None, "the parent decides", "ValueError: no stderr", None]
+    assert errors.pop(3).endswith('in closes\n    raise ValueError("no stderr")\nValueError: no stderr')
+    assert errors == [r"undecodable \udc80", None, "the parent decides", None]
     assert "flushed at exit\n" in output
 
 
@@ -184,6 +188,7 @@ awa.work({
 """
 
 
+@IN_BOTH_PROTOCOLS
 def test_a_job_completes_only_when_its_work_has_run(work):
     awaited = ["partial", "decorated", "callable", "awaitable", "unawaited", "task"]
     generators = [f"{how} generator" for how in ("async", "partial", "decorated", "callable", "returned")]
@@ -232,12 +237,47 @@ awa.work({
 """
 
 
+@IN_BOTH_PROTOCOLS
 @pytest.mark.parametrize("options", [{}, {"CONN_MAX_AGE": None}, {"CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": True}])
 def test_a_lost_django_connection_fails_no_later_job(work, options):
     kinds = ["disconnect", "query", "async disconnect", "async query", "leak a transaction", "query"]
     errors, output = work(DJANGO.replace("DATABASE'", json.dumps(DJANGO_DATABASE | options) + "'"), kinds)
     assert errors == [None] * len(kinds)
     assert "Traceback" not in output
+
+
+TRACEBACKS = """
+import awa
+
+def look_up_address(customer):
+    return customer["email"]
+
+def ping(depth):
+    return pong(depth - 1) if depth else look_up_address({})
+
+def pong(depth):
+    return ping(depth)
+
+def wordy(attempt):
+    raise ValueError("first words " + "\\u00e9" * 100_000)
+
+def gives_up(attempt):
+    try:
+        look_up_address({})
+    except KeyError as error:
+        raise awa.GiveUp("no address") from error
+
+awa.work({"plain": lambda _: ping(0), "deep": lambda _: ping(300), "wordy": wordy, "gives up": gives_up})
+"""
+
+
+@IN_BOTH_PROTOCOLS
+def test_an_error_keeps_the_ends_of_its_traceback(work):
+    (plain, deep, wordy, gave_up), _ = work(TRACEBACKS, ["plain", "deep", "wordy", "gives up"])
+    for error in (plain, deep):
+        assert "in <lambda>" in error and "in look_up_address" in error and error.endswith("KeyError: 'email'")
+    assert "in wordy" in wordy and "ValueError: first words" in wordy
+    assert "in look_up_address" in gave_up and gave_up.endswith("GiveUp: no address")
 
 
 def test_without_reuse_the_error_names_the_flag():

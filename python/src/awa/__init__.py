@@ -11,10 +11,13 @@ The module-level functions use the schema ``awa``; for another schema, use ``awa
 They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL and Rust.
 """
 
-from ._run import Busy, Error, NotReady, Refused
+from ._attempt import Attempt, FailedJob, GiveUp, RetryAfter, Snooze, current_attempt
+from ._checks import InvalidArgument
+from ._errors import Busy, Error, NotReady, Refused
 from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
-from ._work import Attempt, FailedJob, GiveUp, RetryAfter, work
+from ._tasks import Task, TaskResult, task
+from ._work import work
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 __all__ = [
@@ -27,6 +30,7 @@ __all__ = [
     "Error",
     "FailedJob",
     "GiveUp",
+    "InvalidArgument",
     "Job",
     "NotReady",
     "Refused",
@@ -36,11 +40,15 @@ __all__ = [
     "ScheduleState",
     "Schema",
     "SignalOutcome",
+    "Snooze",
+    "Task",
+    "TaskResult",
     "batch",
     "batch_progress",
     "cancel",
     "cancel_batch",
     "counts",
+    "current_attempt",
     "enqueue",
     "enqueue_many",
     "enqueue_once",
@@ -53,6 +61,7 @@ __all__ = [
     "schedules",
     "set_schedule",
     "signal_at",
+    "task",
     "track",
     "work",
 ]

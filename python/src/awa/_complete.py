@@ -48,6 +48,36 @@ def complete(result: object, loop: EventLoop) -> None:
         if inner is result:
             break
         result = inner
+    reject_lazy(result)
+
+
+async def complete_async(result: object) -> None:
+    """Like :func:`complete`, on the running event loop."""
+    while True:
+        if inspect.isawaitable(result):
+            inner = await result
+        elif isinstance(result, concurrent.futures.Future):
+            inner = await _outcome_of(result)
+        else:
+            break
+        if inner is result:
+            break
+        result = inner
+    reject_lazy(result)
+
+
+async def _outcome_of(future: "concurrent.futures.Future[object]") -> object:
+    waiting = asyncio.wrap_future(future)
+    try:
+        return await asyncio.shield(waiting)
+    except asyncio.CancelledError:
+        if future.cancel():
+            raise
+    # The work is running in a thread or process, so the job has not stopped before that has.
+    return await waiting
+
+
+def reject_lazy(result: object) -> None:
     # `contextlib.contextmanager` wraps a generator and keeps it in `gen`.
     lazy = getattr(result, "gen", None) if type(result).__module__ == "contextlib" else result
     if isinstance(lazy, (Generator, AsyncGenerator, map, filter)):

@@ -2,7 +2,24 @@
 
 import sys
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from contextvars import ContextVar
+from functools import cache
+
+from ._protocol import print_traceback
+
+# They report each task's start and end, which Awa records anyway.
+TASK_LOGGERS = ("django.tasks", "django_tasks")
+# The name of the threads that run synchronous handlers, whose connections can outlive a job.
+JOB_THREAD = "awa-job"
+
+# The threads in which the current job has opened a connection.
+_CONNECTED: ContextVar[set[str]] = ContextVar("awa.django.connected")
+
+
+def is_in_use() -> bool:
+    return "django.db" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
 
 
 def refresh_connections(run: Callable[[Awaitable[object]], object], *, check: bool) -> None:
@@ -10,23 +27,59 @@ def refresh_connections(run: Callable[[Awaitable[object]], object], *, check: bo
 
     ``run`` runs an awaitable on the process's event loop. Does nothing unless the program uses Django.
     """
-    if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
+    if not is_in_use():
         return
-    _refresh_in_this_thread(check)
+    refresh_this_thread(check)
     # Connections are per thread, and Django's async API runs its queries in a thread of its own.
     if threading.active_count() > 1:
         from asgiref.sync import sync_to_async
 
-        run(sync_to_async(_refresh_in_this_thread)(check))
+        try:
+            run(sync_to_async(refresh_this_thread)(check))
+        except Exception:
+            print_traceback()
 
 
-def _refresh_in_this_thread(check: bool) -> None:
+def refresh_this_thread(check: bool) -> None:
+    if not is_in_use():
+        return
     from django.db import close_old_connections, connections
 
-    close_old_connections()
-    if not check:
+    # A failure here is not the job's: at worst, the handler gets the connection's error itself.
+    try:
+        close_old_connections()
+        for connection in connections.all(initialized_only=True) if check else ():
+            is_checked_by_django = connection.settings_dict["CONN_HEALTH_CHECKS"]
+            if connection.connection is not None and not is_checked_by_django and not connection.is_usable():
+                connection.close()
+    except Exception:
+        print_traceback()
+
+
+@asynccontextmanager
+async def own_connections() -> AsyncIterator[None]:
+    """Give a job's async queries a thread and connections of their own, as an ASGI request has."""
+    if not is_in_use():
+        yield
         return
-    for connection in connections.all(initialized_only=True):
-        is_checked_by_django = connection.settings_dict["CONN_HEALTH_CHECKS"]
-        if connection.connection is not None and not is_checked_by_django and not connection.is_usable():
-            connection.close()
+    from asgiref.sync import ThreadSensitiveContext, sync_to_async
+    from django.db import connections
+
+    _watch_connections()
+    threads: set[str] = set()
+    _CONNECTED.set(threads)
+    async with ThreadSensitiveContext():
+        yield
+        # Otherwise this would start a thread for every job.
+        if any(not name.startswith(JOB_THREAD) for name in threads):
+            try:
+                await sync_to_async(connections.close_all)()
+            except Exception:
+                print_traceback()
+
+
+@cache
+def _watch_connections() -> None:
+    from django.db.backends.signals import connection_created
+
+    connection_created.connect(lambda **_: _CONNECTED.get(set()).add(threading.current_thread().name), weak=False)

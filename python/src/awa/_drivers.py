@@ -13,6 +13,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ._checks import InvalidArgument
+
 Rows = list[tuple[Any, ...]]
 
 
@@ -47,12 +49,30 @@ class Statement:
         return '"' + self.schema.replace('"', '""') + '"'
 
     def _values(self, dumps: Callable[[object], str]) -> dict[str, object]:
-        def encode(value: object) -> object:
+        def encode(name: str, value: object) -> object:
             if isinstance(value, list):
-                return [encode(element) for element in value]
-            return dumps(value.value) if isinstance(value, Json) else value
+                return [encode(name, element) for element in value]
+            try:
+                return dumps(value.value) if isinstance(value, Json) else value
+            except TypeError as error:
+                raise InvalidArgument(f"{name} cannot be encoded as JSON: {error}") from error
+            except ValueError as error:
+                raise ValueError(f"{name} cannot be encoded as JSON: {error}") from error
 
-        return {name: encode(value) for name, value in self.parameters.items()}
+        return {name: encode(name, value) for name, value in self.parameters.items()}
+
+    def unstorable_json(self) -> str | None:
+        """Name the first parameter with JSON that PostgreSQL rejects: NaN, NUL or an unpaired surrogate."""
+        for name, values in self.parameters.items():
+            for value in values if isinstance(values, list) else [values]:
+                try:
+                    data = value.value if isinstance(value, Json) else None
+                    text = json.dumps(data, allow_nan=False, ensure_ascii=False, default=str, skipkeys=True)
+                    if b"\\u0000" in text.encode().replace(b"\\\\", b""):
+                        return name
+                except ValueError:
+                    return name
+        return None
 
 
 def _json_encoder(driver_connection: Any) -> Callable[[object], str]:

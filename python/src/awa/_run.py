@@ -11,37 +11,12 @@ from dataclasses import dataclass
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
 from ._drivers import Rows, Statement, async_driver, sync_driver
+from ._errors import Busy, Error, NotReady, Refused
+from ._protocol import encodable
 
 Arguments = ParamSpec("Arguments")
 Answer = TypeVar("Answer")
 Answer_co = TypeVar("Answer_co", covariant=True)
-
-
-class Error(Exception):
-    """Awa rejected a call.
-
-    ``__cause__`` is the error of the driver or framework, if any, and an open transaction must be
-    rolled back. Other failures, such as a lost connection, raise that library's own exceptions.
-    """
-
-
-class Refused(Error):
-    """The call is invalid, so retrying will not help.
-
-    An argument is wrong, the queue is not declared, or the transaction is not READ COMMITTED.
-    """
-
-
-class Busy(Error):
-    """Another transaction is enqueuing the same unique key or token. Roll back and retry."""
-
-
-class NotReady(Error):
-    """Awa's schema is missing or outdated, the role lacks a privilege, or older workers block a feature.
-
-    The message says how to fix it.
-    """
-
 
 _MIGRATE = "run `awa migrate` with your newest Awa version, or select the right schema with awa.Schema(name)"
 _GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query jobs, or `worker` to change schedules"
@@ -72,7 +47,7 @@ def _driver_error(error: BaseException) -> BaseException | None:
 
 
 @contextmanager
-def _translated() -> Iterator[None]:
+def _translated(statement: Statement) -> Iterator[None]:
     try:
         yield
     except Exception as error:
@@ -91,7 +66,8 @@ def _translated() -> Iterator[None]:
             advice = ""
         elif advice == _GRANT and "signal_at" in said:
             advice = "no access level includes it: run `grant execute on function SCHEMA.signal_at(text, jsonb) to ROLE`"
-        raise meaning(": ".join(filter(None, [said, detail, advice]))) from error
+        culprit = statement.unstorable_json() if state in ("22P02", "22P05") else None
+        raise meaning(": ".join(filter(None, [culprit, said, detail, advice]))) from error
 
 
 @dataclass(frozen=True)
@@ -114,16 +90,19 @@ def _pauses(wait: float) -> Iterator[float]:
 
 
 def _checked(statement: Statement) -> Statement:
-    """Reject NUL characters, for which each driver raises a different error."""
+    """Reject text that PostgreSQL cannot receive, for which each driver raises a different error."""
     for name, value in statement.parameters.items():
-        if any(isinstance(text, str) and "\0" in text for text in (value if isinstance(value, list) else [value])):
-            raise Refused(f"{name} holds a control character: PostgreSQL cannot store NUL")
+        for text in value if isinstance(value, list) else [value]:
+            if isinstance(text, str) and "\0" in text:
+                raise Refused(f"{name} holds a control character: PostgreSQL cannot store NUL")
+            if isinstance(text, str) and not text.isascii() and encodable(text) != text:
+                raise Refused(f"{name} holds an unpaired surrogate, which is not valid in UTF-8")
     return statement
 
 
 def _run(connection: object, query: Query[Answer]) -> Answer:
     send = sync_driver(connection)
-    with _translated():
+    with _translated(query.statement):
         answer = query.read(send(connection, _checked(query.statement)))
         for pause in _pauses(query.wait):
             if query.is_final(answer):
@@ -134,7 +113,7 @@ def _run(connection: object, query: Query[Answer]) -> Answer:
 
 
 async def _run_async(send: Callable[[Any, Statement], Awaitable[Rows]], connection: object, query: Query[Answer]) -> Answer:
-    with _translated():
+    with _translated(query.statement):
         answer = query.read(await send(connection, _checked(query.statement)))
         for pause in _pauses(query.wait):
             if query.is_final(answer):

@@ -9,11 +9,13 @@ from datetime import datetime, timedelta
 from functools import wraps
 from inspect import signature
 from itertools import starmap
-from typing import Any, Concatenate, Literal, ParamSpec, cast
+from typing import Any, Concatenate, Literal, ParamSpec, Protocol, cast
 from uuid import UUID
 
+from ._checks import InvalidArgument, check, check_optional, described
 from ._drivers import Json, Rows, Statement
-from ._run import Query, Refused, call
+from ._errors import Refused
+from ._run import Query, call
 from ._schedules import Schedule, ScheduleState
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
@@ -22,7 +24,7 @@ OfJob = ParamSpec("OfJob")
 
 @dataclass(frozen=True)
 class Job:
-    """A job to enqueue. The database validates it; invalid values raise :class:`awa.Refused`.
+    """A job to enqueue. Invalid values raise :class:`awa.Refused`: wrong types here, others when it is enqueued.
 
     - ``queue``: a declared queue (``awa declare-queue mail``).
     - ``kind``: selects the handler that runs the job.
@@ -62,10 +64,43 @@ class Job:
     on_cancel: bool = False
 
     def __post_init__(self) -> None:
+        check("text", queue=self.queue, kind=self.kind, until=self.until)
+        check("key", key=self.key)
+        check("int", priority=self.priority, max_attempts=self.max_attempts, shard=self.shard)
+        check_optional("interval", period=self.period, deadline=self.deadline)
+        check_optional("datetime", run_at=self.run_at)
+        check_optional("mapping", metadata=self.metadata)
+        check_optional("tags", tags=self.tags)
+        _check_jobs(optional=True, on_failure=self.on_failure)
         if self.on_cancel and self.on_failure is None:
             raise ValueError("on_cancel needs an on_failure job")
         if self.run_at is not None and self.run_at.tzinfo is None:
             raise ValueError("run_at has no time zone: use an aware datetime, such as datetime.now(timezone.utc)")
+
+
+def _check_jobs(*, optional: bool = False, **jobs: object) -> None:
+    for name, job in jobs.items():
+        if not isinstance(job, Job) and not (optional and job is None):
+            raise InvalidArgument(f"{name} must be an awa.Job, such as task.job(...), not {described(job)}")
+
+
+def _listed(name: str, jobs: Iterable[Job]) -> list[Job]:
+    check("list", **{name: jobs})
+    jobs = list(jobs)
+    for job in jobs:
+        _check_jobs(optional=False, **{f"each of {name}": job})
+    return jobs
+
+
+class Capture(Protocol):
+    """Keeps the jobs of one test apart from all others."""
+
+    def _isolate_job(self, job: Job) -> Job: ...
+    def _isolate_name(self, name: str | None) -> str | None: ...
+
+
+# The active capture of `awa.testing` for each schema.
+CAPTURES: dict[str, Capture] = {}
 
 
 @dataclass(frozen=True)
@@ -134,13 +169,13 @@ def _arguments_of(
         describe: Callable[[Schema, Job], Query[Enqueued]],
     ) -> Callable[Concatenate[Schema, OfJob], Query[Enqueued]]:
         @wraps(describe)
-        def described(schema: Schema, /, *args: OfJob.args, **kwargs: OfJob.kwargs) -> Query[Enqueued]:
+        def describe_arguments(schema: Schema, /, *args: OfJob.args, **kwargs: OfJob.kwargs) -> Query[Enqueued]:
             return describe(schema, build(*args, **kwargs))
 
         own, built = signature(describe), signature(build)
         parameters = [own.parameters["self"], *built.parameters.values()]
-        described.__signature__ = own.replace(parameters=parameters)  # type: ignore[attr-defined]
-        return described
+        describe_arguments.__signature__ = own.replace(parameters=parameters)  # type: ignore[attr-defined]
+        return describe_arguments
 
     return decorate
 
@@ -169,24 +204,34 @@ def _document(job: Job) -> dict[str, object]:
     return {name: value for name, value in document.items() if value is not None or name == "args"}
 
 
-def _interval(span: timedelta) -> str:
+def _interval(span: timedelta | str) -> str:
+    if isinstance(span, str):
+        return span
     return f"{span.days * 24} hours {span.seconds} seconds {span.microseconds} microseconds"
-
-
-def _first(query: Query[list[Enqueued]]) -> Query[Enqueued]:
-    return Query(query.statement, lambda rows: query.read(rows)[0])
 
 
 class Schema:
     """An Awa installation in the given schema. Module-level functions use ``Schema("awa")``."""
 
     def __init__(self, name: str) -> None:
+        if not isinstance(name, str):
+            raise InvalidArgument(f"the schema's name must be a string, not {described(name)}")
         self.name = name
 
     def _statement(self, template: str, **parameters: object) -> Statement:
         return Statement(template, self.name, parameters)
 
+    def _captured(self, job: Job) -> Job:
+        capture = CAPTURES.get(self.name)
+        return capture._isolate_job(job) if capture else job
+
+    def _enqueue_one(self, job: Job, token: str | None = None) -> Query[Enqueued]:
+        query = self._enqueue([job], token)
+        return Query(query.statement, lambda rows: query.read(rows)[0])
+
     def _enqueue(self, jobs: Iterable[Job], token: str | None = None) -> Query[list[Enqueued]]:
+        if capture := CAPTURES.get(self.name):
+            jobs, token = map(capture._isolate_job, jobs), capture._isolate_name(token)
         rows = [
             {
                 **vars(job),
@@ -213,7 +258,7 @@ class Schema:
         The job exists once the transaction commits. The commit wakes workers, unless ``lock_timeout``
         or ``max_prepared_transactions`` is set. Then they find the job within 2 seconds.
         """
-        return _first(self._enqueue([job]))
+        return self._enqueue_one(job)
 
     @call
     def enqueue_many(self, jobs: Iterable[Job]) -> Query[list[Enqueued]]:
@@ -222,7 +267,7 @@ class Schema:
         Jobs without a unique key enter their queues in that order too. Jobs with a key follow them,
         sorted by kind and key to avoid deadlocks.
         """
-        return self._enqueue(jobs)
+        return self._enqueue(_listed("jobs", jobs))
 
     @call
     def enqueue_once(self, token: str, job: Job) -> Query[Enqueued]:
@@ -232,8 +277,10 @@ class Schema:
         repeating the call with the same token and job enqueues nothing, and returns the original id
         with the outcome ``repeated``.
         """
+        check("key", token=token)
+        _check_jobs(job=job)
         # Without a token the job would be enqueued each time; an empty one is refused.
-        return _first(self._enqueue([job], token or ""))
+        return self._enqueue_one(job, token or "")
 
     @call
     def counts(self, queue: str) -> Query[Counts]:
@@ -241,6 +288,7 @@ class Schema:
 
         Requires ``reader`` privileges and a READ COMMITTED transaction.
         """
+        check("text", queue=queue)
         query = """
             select available, scheduled, retryable, running, waiting_external, completed, failed, cancelled,
                    pruned_other, pruned_failed
@@ -254,6 +302,7 @@ class Schema:
         Needed only where :func:`awa.enqueue` does not notify. Call it after committing the jobs:
         notifying inside the transaction serializes commits.
         """
+        check("text", queue=queue)
         return Query(self._statement("select {schema}.notify_workers({queue}::text)", queue=queue), lambda _: None)
 
     @call
@@ -263,6 +312,8 @@ class Schema:
         A worker applies the request after the commit. A waiting job will not start, and a running
         job has the ``grace`` period to stop.
         """
+        check("id", job=job)
+        check_optional("interval", grace=grace)
         statement = self._statement("select {schema}.cancel({job}::bigint, {grace}::interval)", job=job, grace=grace)
         return Query(statement, _number)
 
@@ -272,6 +323,7 @@ class Schema:
 
         The request is part of the connection's transaction.
         """
+        check("id", job=job)
         return Query(self._statement("select {schema}.retry({job}::bigint)", job=job), _number)
 
     @call
@@ -287,6 +339,7 @@ class Schema:
         - ``refused``: PostgreSQL rejected the request.
         - ``unknown``: outcomes are kept for only a day.
         """
+        check("id", request=request)
         statement = self._statement("select {schema}.request_outcome({request}::bigint)", request=request)
         return Query(statement, lambda rows: cast("str | None", rows[0][0]))
 
@@ -298,6 +351,7 @@ class Schema:
         ``waiting_external``, ``completed``, ``failed`` and ``cancelled``. Requires a READ COMMITTED
         transaction.
         """
+        check("id", job=job)
         statement = self._statement("select {schema}.job_state({job}::bigint)", job=job)
         return Query(statement, lambda rows: cast("str | None", rows[0][0]))
 
@@ -310,8 +364,13 @@ class Schema:
         """
         if isinstance(after, str):
             raise TypeError("after must be a list of handles, not a single handle")
+        _check_jobs(job=job)
+        check("list", after=after)
+        after = list(after)
+        check("tags", after=after)
         query = "select {schema}.track({job}::text::jsonb, {after}::text[])"
-        return Query(self._statement(query, job=Json(_document(job)), after=list(after)), lambda rows: str(rows[0][0]))
+        statement = self._statement(query, job=Json(_document(self._captured(job))), after=after)
+        return Query(statement, lambda rows: str(rows[0][0]))
 
     @call
     def batch(self, members: Iterable[Job], *, then: Job | None = None, on_success: Job | None = None) -> Query[Batch]:
@@ -321,12 +380,14 @@ class Schema:
         The follow-up ``on_success`` runs only once all have succeeded, manual retries included.
         Otherwise the batch fails, which cancels the follow-up.
         """
+        _check_jobs(optional=True, then=then, on_success=on_success)
+        then, on_success = then and self._captured(then), on_success and self._captured(on_success)
         if then and on_success:
             raise ValueError("a batch has one follow-up: pass then or on_success, not both")
         follow_up = {**_document(on_success), "on_success": True} if on_success else then and _document(then)
         statement = self._statement(
             "select handle, follow_up from {schema}.batch({members}::text::jsonb, {then}::text::jsonb)",
-            members=Json([_document(member) for member in members]),
+            members=Json([_document(self._captured(member)) for member in _listed("members", members)]),
             then=None if follow_up is None else Json(follow_up),
         )
         return Query(statement, lambda rows: Batch(*rows[0]))
@@ -339,6 +400,11 @@ class Schema:
         then. Commit the job first, or it cannot start. Waiting requires READ COMMITTED, and keeps any
         transaction open, so prefer a connection in autocommit mode.
         """
+        return self._result(handle, wait)
+
+    def _result(self, handle: str, wait: timedelta) -> Query[Result]:
+        check("text", handle=handle)
+        check("timedelta", wait=wait)
         if wait < timedelta(0):
             raise ValueError("wait must not be negative")
 
@@ -361,8 +427,10 @@ class Schema:
         ``token`` may be untrusted input. Only an ``accepted`` value is stored; the other outcomes are
         ``duplicate``, ``timed_out`` and ``unknown_token``.
         """
-        # PostgreSQL cannot receive NUL, which no token contains.
-        token = "" if "\0" in token else token
+        if not isinstance(token, str):
+            raise InvalidArgument(f"token must be a string, not {described(token)}")
+        # PostgreSQL can receive neither NUL nor surrogates, which no token contains.
+        token = token if token.isascii() and "\0" not in token else ""
         statement = self._statement("select {schema}.signal({token}::text, {value}::text::jsonb)", token=token, value=Json(value))
         return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
 
@@ -374,6 +442,7 @@ class Schema:
         outcomes are ``duplicate``, ``timed_out``, ``job_cancelled`` and ``job_completed``. Addresses can
         be guessed, so authenticate the sender. Requires ``EXECUTE`` on ``signal_at(text, jsonb)``.
         """
+        check("key", address=address)
         query = "select {schema}.signal_at({address}::text, {value}::text::jsonb)"
         statement = self._statement(query, address=_text(address), value=Json(value))
         return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
@@ -381,6 +450,7 @@ class Schema:
     @call
     def batch_progress(self, handle: str) -> Query[BatchProgress]:
         """Count a batch's members by outcome."""
+        check("text", handle=handle)
         query = "select pending, completed, failed, cancelled from {schema}.batch_progress({handle}::text)"
         return Query(self._statement(query, handle=handle), lambda rows: BatchProgress(*rows[0]))
 
@@ -391,6 +461,8 @@ class Schema:
         Running members have the ``grace`` period to stop. Requires ``worker`` privileges and a READ
         COMMITTED transaction.
         """
+        check("text", handle=handle)
+        check_optional("interval", grace=grace)
         query = "select {schema}.cancel_batch({handle}::text, {grace}::interval)"
         return Query(self._statement(query, handle=handle, grace=grace), _number)
 
@@ -405,6 +477,10 @@ class Schema:
         ``skip_overlap``, an occurrence is skipped while the previous job is live. The job cannot have
         a key, a ``run_at`` or an ``on_failure`` job. Requires ``worker`` privileges.
         """
+        check("text", name=name, expression=expression, zone=zone)
+        check("int", catch_up=catch_up)
+        check_optional("bool", skip_overlap=skip_overlap)
+        _check_jobs(job=job)
         query = """
             select {schema}.set_schedule({name}::text, {expression}::text, {job}::text::jsonb, {zone}::text,
                                          {catch_up}::int, {skip}::boolean)"""
@@ -416,6 +492,7 @@ class Schema:
     @call
     def remove_schedule(self, name: str) -> Query[bool]:
         """Remove a schedule, but not its jobs; return whether it existed. Requires ``worker`` privileges."""
+        check("text", name=name)
         return Query(self._statement("select {schema}.remove_schedule({name}::text)", name=name), lambda rows: bool(rows[0][0]))
 
     @call

@@ -1,0 +1,168 @@
+"""What a handler receives, and the exceptions with which it chooses an outcome."""
+
+import json
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Literal, cast
+
+
+@dataclass(frozen=True)
+class FailedJob:
+    """The job that a failure hook runs for."""
+
+    job: int
+    state: Literal["failed", "cancelled"]
+    error: str | None
+    """Its last error. A cancelled job may have none."""
+
+
+@dataclass
+class Details:
+    """The part of an attempt that only a worker with the handshake sends."""
+
+    queue: str
+    max_attempts: int
+    metadata: Mapping[str, Any]
+    tags: list[str]
+    is_stopping: bool = False
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """One attempt to run a job.
+
+    ``queue``, ``max_attempts``, ``attempts_left``, ``metadata`` and ``tags`` need a worker that was started
+    with ``python -m awa work``, or with ``--handshake``.
+    """
+
+    job: int
+    kind: str
+    number: int
+    """The attempt number, starting at 1."""
+    args: Any
+    failed_job: FailedJob | None = None
+    """Set if this job is a failure hook."""
+    installation: str | None = None
+    """The installation's name, if the worker has a list of them. Job ids repeat between installations."""
+    # Not fields, so that they are absent from comparisons and `dataclasses.asdict`.
+    _result = b""
+    _details = cast("Details | None", None)
+
+    def set_result(self, value: object) -> None:
+        """Set the job's result: any value that ``json.dumps`` accepts, stored if the handler returns.
+
+        A later call replaces it. A result of more than 64 KiB fails the job permanently.
+        """
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        object.__setattr__(self, "_result", text.encode())
+
+    @property
+    def result(self) -> Any:
+        """The result that was set, or ``None``. Use it to test a handler."""
+        return json.loads(self._result) if self._result else None
+
+    @property
+    def queue(self) -> str:
+        return self._known().queue
+
+    @property
+    def max_attempts(self) -> int:
+        return self._known().max_attempts
+
+    @property
+    def attempts_left(self) -> int:
+        """How many attempts can follow this one."""
+        return max(self.max_attempts - self.number, 0)
+
+    @property
+    def metadata(self) -> Mapping[str, Any]:
+        return self._known().metadata
+
+    @property
+    def tags(self) -> list[str]:
+        return self._known().tags
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether the job was cancelled or has run out of time. If so, a synchronous handler should raise."""
+        return self._details is not None and self._details.is_stopping
+
+    def _known(self) -> Details:
+        if self._details is None:
+            raise AttributeError("this attribute needs a worker started with `python -m awa work` or --handshake")
+        return self._details
+
+
+Handler = Callable[[Attempt], object]
+CURRENT: ContextVar[Attempt] = ContextVar("awa.attempt")
+
+
+def attempt_of(line: Mapping[str, Any]) -> Attempt:
+    """Read a job as the worker describes it."""
+    hook = line.get("failed_job")
+    failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
+    attempt = Attempt(line["job"], line["kind"], line["attempt"], line["args"], failed, line.get("installation"))
+    if "queue" in line:
+        details = Details(line["queue"], line["max_attempts"], line["metadata"], line["tags"])
+        object.__setattr__(attempt, "_details", details)
+    return attempt
+
+
+def current_attempt() -> Attempt:
+    """Return the attempt that the calling code runs for. Outside a job, raise ``LookupError``."""
+    try:
+        return CURRENT.get()
+    except LookupError:
+        raise LookupError("no job is running here: in a test, run the job with awa.testing") from None
+
+
+class GiveUp(Exception):
+    """Raise from a handler to fail the job permanently, even if it has attempts left."""
+
+
+class Unsupported(Exception):
+    """This worker cannot run the job, but another version may."""
+
+
+def _check_delay(delay: timedelta) -> None:
+    if not isinstance(delay, timedelta):
+        raise TypeError(f"the delay must be a timedelta, such as timedelta(seconds=30), not {delay!r}")
+    if delay < timedelta(0):
+        raise ValueError(f"the delay must not be negative: {delay!r}")
+
+
+class RetryAfter(Exception):
+    """Raise from a handler to retry the job after ``delay``, if it has attempts left.
+
+    With ``pause_group``, no other job of its group starts during the delay, as an HTTP 429 may require.
+    ``pause_queue`` pauses its whole queue in the same way.
+    """
+
+    def __init__(
+        self,
+        delay: timedelta,
+        message: str = "the handler requested a retry",
+        *,
+        pause_group: bool = False,
+        pause_queue: bool = False,
+    ) -> None:
+        _check_delay(delay)
+        super().__init__(delay, message)
+        self.delay, self.message, self.pause_group, self.pause_queue = delay, message, pause_group, pause_queue
+
+    def __str__(self) -> str:
+        return str(self.message)
+
+
+class Snooze(Exception):
+    """Raise from a handler to run the job again after ``delay``, at least a second, without using an attempt.
+
+    ``pause_group`` and ``pause_queue`` work as for :class:`awa.RetryAfter`.
+    """
+
+    def __init__(self, delay: timedelta, *, pause_group: bool = False, pause_queue: bool = False) -> None:
+        _check_delay(delay)
+        super().__init__(delay)
+        self.delay, self.pause_group, self.pause_queue = delay, pause_group, pause_queue

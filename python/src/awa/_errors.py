@@ -1,0 +1,27 @@
+"""The exceptions of calls."""
+
+
+class Error(Exception):
+    """Awa rejected a call.
+
+    ``__cause__`` is the error of the driver or framework, if any, and an open transaction must be
+    rolled back. Other failures, such as a lost connection, raise that library's own exceptions.
+    """
+
+
+class Refused(Error):
+    """The call is invalid, so retrying will not help.
+
+    An argument is wrong, the queue is not declared, or the transaction is not READ COMMITTED.
+    """
+
+
+class Busy(Error):
+    """Another transaction is enqueuing the same unique key or token. Roll back and retry."""
+
+
+class NotReady(Error):
+    """Awa's schema is missing or outdated, the role lacks a privilege, or older workers block a feature.
+
+    The message says how to fix it.
+    """

@@ -1,0 +1,100 @@
+"""The pipes to `awa work --reuse`, and the responses that go through them."""
+
+import os
+import sys
+import traceback
+from collections.abc import Mapping
+from contextlib import suppress
+
+from ._attempt import GiveUp, Handler, RetryAfter, Snooze, Unsupported
+
+Response = dict[str, object]
+
+# The worker keeps the first 8 KiB of an error, but a traceback's last lines matter most.
+_TRACEBACK_START, _TRACEBACK_END, _MESSAGE = 1500, 3500, 2500
+
+
+def take_input() -> int:
+    """Return a descriptor for the stream of jobs, and hide that from handlers and their child processes."""
+    jobs = os.dup(0)
+    with open(os.devnull) as nothing:
+        os.dup2(nothing.fileno(), 0)
+    return jobs
+
+
+def take_response_descriptor() -> int | None:
+    """Return the response descriptor, if this process has inherited one."""
+    number, inode = os.environ.pop("AWA_RESPONSE_FD", ""), os.environ.pop("AWA_RESPONSE_INODE", "")
+    try:
+        # A wrapper may have closed the descriptor, and its number may now belong to another file.
+        descriptor = int(number)
+        if os.fstat(descriptor).st_ino != int(inode):
+            return None
+    except (ValueError, OSError):
+        return None
+    os.set_inheritable(descriptor, False)
+    return descriptor
+
+
+def handler_of(handlers: Mapping[str, Handler], kind: str) -> Handler:
+    handler = handlers.get(kind)
+    if handler is None:
+        raise Unsupported(f"this worker has no handler for {kind}")
+    return handler
+
+
+def response_to(error: BaseException) -> Response:
+    """Describe what a handler raised. `awa work --help` lists the exit codes."""
+    if isinstance(error, Unsupported):
+        return {"exit": 127, "error": encodable(str(error))}
+    if isinstance(error, GiveUp):
+        return {"exit": 198, "error": traceback_of(error) if error.__cause__ else encodable(str(error))}
+    if isinstance(error, (RetryAfter, Snooze)):
+        seconds = error.delay.total_seconds()
+        pauses = {"pause_group": bool(error.pause_group), "pause_queue": bool(error.pause_queue)}
+        # An older worker retries a job that it cannot snooze.
+        response = {"exit": 1, "error": encodable(str(error)), "retry_after_s": seconds, **pauses}
+        return {**response, "error": "snoozed", "snooze_s": seconds} if isinstance(error, Snooze) else response
+    text = traceback_of(error)
+    # A handler may have closed the stream.
+    with suppress(OSError, ValueError, AttributeError):
+        sys.stderr.write(text + "\n")
+    return {"exit": 1, "error": text}
+
+
+def traceback_of(error: BaseException) -> str:
+    """Format a traceback so that the worker stores its first and last frames, and the exception."""
+    described = traceback.TracebackException.from_exception(error)
+    own = os.path.dirname(__file__) + os.sep
+    described.stack[:] = [frame for frame in described.stack if not frame.filename.startswith(own)] or described.stack
+    parts = (_shortened(encodable(part), _MESSAGE, 0) for part in described.format())
+    return _shortened("".join(parts), _TRACEBACK_START, _TRACEBACK_END + _MESSAGE).rstrip()
+
+
+def _shortened(text: str, start: int, end: int) -> str:
+    """Keep about ``start`` bytes of the beginning and ``end`` bytes of the end."""
+    data = text.encode()
+    if len(data) <= start + end:
+        return text
+    first, last = data[:start].decode(errors="ignore"), data[len(data) - end :].decode(errors="ignore")
+    _, _, whole_lines = last.partition("\n")
+    return f"{first}\n  [...]\n{whole_lines}"
+
+
+def encodable(text: str) -> str:
+    """Escape unpaired surrogates, as in undecodable file names, which are not valid in JSON."""
+    return text.encode(errors="backslashreplace").decode()
+
+
+def flush_output() -> None:
+    """Flush a job's output, which would be lost if the process were killed during a later job."""
+    for stream in (sys.stdout, sys.stderr):
+        # A handler may have closed or replaced the stream.
+        with suppress(OSError, ValueError, AttributeError):
+            stream.flush()
+
+
+def print_traceback() -> None:
+    # A handler may have closed the stream.
+    with suppress(OSError, ValueError):
+        traceback.print_exc()
