@@ -7,6 +7,7 @@ mod downstream;
 mod failures;
 mod inspect;
 pub(crate) mod journal;
+mod list;
 mod overlap;
 pub(crate) mod polls;
 mod race;
@@ -25,6 +26,7 @@ mod waits;
 pub(crate) mod wake_ups;
 pub(crate) mod writes;
 
+pub use awa_driver::core::overview::{JobSummary, WorkflowState};
 pub use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
 };
@@ -35,6 +37,7 @@ pub use crate::payload::FailedJob;
 pub use awa_driver::core::ops::Rewound;
 pub use children::{Child, Spawn};
 pub use inspect::Workflow;
+pub use list::{WorkflowCursor, WorkflowSummary};
 pub use rewind::Rewind;
 pub use signal::SendSignal;
 pub use step_transaction::StepTransaction;

@@ -92,4 +92,4 @@ pub use time::*;
 pub use times::*;
 pub use visibility::*;
 pub use worker::*;
-pub use workflow::{graph, promise};
+pub use workflow::{graph, overview, promise};

@@ -337,6 +337,12 @@ replies! {
     ClaimedInPlace(jobs: Vec<ClaimedJob>);
     /// For each line, how many jobs it has, up to the number requested.
     LinesCounted(jobs: Vec<i64>);
+    /// Relatives, by relation and then by urgency.
+    RelativesRead(relatives: Vec<crate::overview::Relative>);
+    /// The batches and workflows in a range of ids.
+    WorkflowsFound(found: crate::overview::FoundWorkflows);
+    /// Jobs, ascending.
+    JobsDescribed(jobs: Vec<crate::overview::JobSummary>);
 }
 
 /// The result of a poll.

@@ -788,4 +788,14 @@ steps! {
     /// As `StoreRetention`, for completed and cancelled jobs.
     StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
         "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
+
+    // --- Overviews of workflows ---
+    /// Read up to `limit` relatives of a job or batch for each relation. Its own batch comes first, and completed ones come
+    /// last. Pending, failed and cancelled ones take turns, each by id.
+    ReadRelatives { job: JobId, limit: i64 } -> RelativesRead [reads]: "read up to {limit} relatives of job {job} for each relation";
+    /// Find up to `limit` batches and workflows in a state, among the `rows` registrations whose ids are next below `before`.
+    FindWorkflows { state: crate::overview::WorkflowState, before: JobId, rows: i64, limit: i64 } -> WorkflowsFound [reads]:
+        "find up to {limit} {state} workflows among {rows} registrations before job {before}";
+    /// Read the kinds and states of those of these distinct jobs that are stored.
+    DescribeJobs { jobs: Vec<JobId> } -> JobsDescribed [reads]: "describe {} jobs", jobs.len();
 }

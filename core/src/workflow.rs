@@ -3,5 +3,6 @@
 pub(crate) mod downstream;
 pub mod graph;
 pub(crate) mod operations;
+pub mod overview;
 pub mod promise;
 pub(crate) mod rewind;

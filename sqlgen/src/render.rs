@@ -459,6 +459,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadNeeds { jobs, on_them, limit } => {
             sql.plan_and_bind(sql!(workflow, "ReadNeeds"), ids(jobs).one(*limit).one(*on_them))
         }
+        Step::ReadRelatives { job, limit } => {
+            sql.plan_and_bind(sql!(workflow, "ReadRelatives"), values![job.0, *limit])
+        }
+        Step::FindWorkflows { state, before, rows, limit } => {
+            let values = values![state.as_str(), before.0, *rows, *limit];
+            sql.plan_and_bind(sql!(workflow, "FindWorkflows"), values)
+        }
+        Step::DescribeJobs { jobs } => sql.plan_and_bind(sql!(workflow, "DescribeJobs"), ids(jobs)),
         Step::AdoptChild { parent, step, child, bond } => sql.plan_and_bind(
             sql!(workflow, "AdoptChild"),
             values![parent.0, child.0, bond.as_str(), step.as_str()],

@@ -1,11 +1,21 @@
 //! Shows operators what a job has recorded and what it waits for.
 
-use awa_driver::core::JobId;
-use awa_driver::core::promise::{BatchProgress, Handle, Promise};
+use std::collections::{BTreeMap, BTreeSet};
 
+use awa_driver::Error;
+use awa_driver::core::JobId;
+use awa_driver::core::ask::{CountMembers, DescribeJobs, ReadAwaited, ReadJournal, ReadRelatives};
+use awa_driver::core::overview::{JobSummary, Relation, Relative};
+use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome};
+
+use super::relations::first_batch;
 use super::{Descendant, JobResult};
+use crate::client::Client;
 
 /// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`](crate::Client::workflow).
+///
+/// Its parents, dependants and children are listed with the completed ones last. Pending, failed and cancelled ones take
+/// turns, each by id, so that the start of a list has some of each.
 ///
 /// It contains handles and signal tokens, so show it only to those who may use them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,15 +38,81 @@ pub struct Workflow {
     pub spawner: Option<JobId>,
     /// The first [`Workflow::NEIGHBOURS_MAX`] jobs and batches that it has spawned. [`Client::tree`](crate::Client::tree) lists all.
     pub children: Vec<Descendant>,
+    /// The kinds and states of the job and of the jobs listed above, unless they are pruned or discarded.
+    pub jobs: BTreeMap<JobId, JobSummary>,
 }
 
 impl Workflow {
-    /// How many parents and dependants are listed.
+    /// How many parents, dependants and children are listed.
     pub const NEIGHBOURS_MAX: usize = 100;
 
     /// The job's result or error.
     #[must_use]
     pub fn result(&self) -> Option<JobResult> {
         self.own.clone().map(JobResult::of)
+    }
+}
+
+impl Client {
+    /// Reads the promises of a job, or of the batch with this id. All fields are empty for a plain
+    /// job. This needs `reader` privileges.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn workflow(&self, job: JobId) -> Result<Workflow, Error> {
+        let (_, mut steps) = self.run_settled(ReadJournal { job, name: None }).await?;
+        if steps.is_empty() {
+            return Ok(Workflow::default());
+        }
+        let own =
+            steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
+        steps.retain(|entry| !entry.is_marker());
+        for entry in &mut steps {
+            if let Some(step) = entry.failed_step() {
+                (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
+            }
+        }
+        let limit = Workflow::NEIGHBOURS_MAX as i64;
+        let reads = (ReadAwaited { job }, ReadRelatives { job, limit });
+        let ((_, mut awaited), relatives) = self.run_settled(reads).await?;
+        let all = |relation| relatives.iter().filter(move |it| it.relation == relation);
+        let [parents, dependants] = [Relation::Parent, Relation::Dependant]
+            .map(|relation| Vec::from_iter(all(relation).map(|it| it.promise.clone())));
+        let itself =
+            own.iter().find(|own| own.kind == PromiseKind::Batch).and_then(|own| own.handle);
+        let related =
+            || [&dependants, &awaited, &parents].into_iter().find_map(|all| first_batch(all));
+        let batch = match itself.or_else(related) {
+            Some(batch) => Some((batch, self.run_settled(CountMembers { batch }).await?)),
+            None => None,
+        };
+        // The holder of a unique key can be the child of several jobs.
+        let spawner = all(Relation::Spawner).map(|spawner| spawner.promise.job).min();
+        let children = all(Relation::Child).map(|relative| child(job, relative)).collect();
+        let named = relatives.iter().map(|relative| &relative.promise).chain(&own);
+        let ids: Vec<_> = named.filter(|it| it.kind == PromiseKind::Job).map(|it| it.job).collect();
+        let (awaited, jobs) = (awaited.pop(), self.describe(ids).await?);
+        Ok(Workflow { own, steps, awaited, parents, dependants, batch, spawner, children, jobs })
+    }
+
+    /// The kinds and states of those of these jobs that are stored.
+    pub(super) async fn describe(
+        &self,
+        jobs: impl IntoIterator<Item = JobId>,
+    ) -> Result<BTreeMap<JobId, JobSummary>, Error> {
+        let jobs = Vec::from_iter(BTreeSet::from_iter(jobs));
+        let described = self.run_settled(DescribeJobs { jobs }).await?;
+        Ok(described.into_iter().map(|job| (job.id, job)).collect())
+    }
+}
+
+fn child(parent: JobId, Relative { promise, is_detached, .. }: &Relative) -> Descendant {
+    Descendant {
+        id: promise.job,
+        is_batch: promise.kind == PromiseKind::Batch,
+        parent,
+        depth: 1,
+        is_detached: *is_detached,
+        outcome: promise.outcome,
     }
 }

@@ -4,10 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{
-    CancelBatch, CountMembers, ReadAwaited, ReadDependants, ReadHandles, ReadJournal, ReadMembers,
-    ReadParents,
-};
+use awa_driver::core::ask::{CancelBatch, CountMembers, ReadHandles, ReadMembers};
 use awa_driver::core::ops::WAKE_UP_LANE;
 use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, check_value,
@@ -16,8 +13,6 @@ use awa_driver::core::{Field, JobId, UserError, in_range, limits, span_in_range}
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::inspect::Workflow;
-use super::relations::first_batch;
 use super::signal::{Recipient, SendSignal};
 use super::{decode, encode};
 use crate::client::Client;
@@ -89,41 +84,6 @@ impl Client {
     /// Like [`Client::signal_at`], with the value as JSON text.
     pub fn signal_json_at(&self, address: &str, value: &str) -> SendSignal<'_> {
         SendSignal::new(self, Recipient::Address(address.to_owned()), checked(value))
-    }
-
-    /// Reads the promises of a job, or of the batch with this id. All fields are empty for a plain
-    /// job. This needs `reader` privileges.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn workflow(&self, job: JobId) -> Result<Workflow, Error> {
-        let (_, mut steps) = self.run_settled(ReadJournal { job, name: None }).await?;
-        if steps.is_empty() {
-            return Ok(Workflow::default());
-        }
-        let own =
-            steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
-        steps.retain(|entry| !entry.is_marker());
-        for entry in &mut steps {
-            if let Some(step) = entry.failed_step() {
-                (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
-            }
-        }
-        let limit = Workflow::NEIGHBOURS_MAX as i64;
-        let reads =
-            (ReadAwaited { job }, ReadParents { job, limit }, ReadDependants { job, limit });
-        let ((_, mut awaited), (_, parents), (_, dependants)) = self.run_settled(reads).await?;
-        let itself =
-            own.iter().find(|own| own.kind == PromiseKind::Batch).and_then(|own| own.handle);
-        let related =
-            || [&dependants, &awaited, &parents].into_iter().find_map(|all| first_batch(all));
-        let batch = match itself.or_else(related) {
-            Some(batch) => Some((batch, self.run_settled(CountMembers { batch }).await?)),
-            None => None,
-        };
-        let (spawner, children) = self.family(job).await?;
-        let awaited = awaited.pop();
-        Ok(Workflow { own, steps, awaited, parents, dependants, batch, spawner, children })
     }
 }
 

@@ -8,7 +8,6 @@ use awa_driver::core::ask::ReadNeeds;
 use awa_driver::core::graph::{Bond, Need};
 use awa_driver::core::promise::{PromiseKind, PromiseOutcome};
 
-use super::Workflow;
 use crate::client::Client;
 
 /// A child, a member of a batch, or one of their descendants. See [`Client::tree`].
@@ -69,18 +68,5 @@ impl Client {
             next.extend(below(child.id, child.depth + 1));
         }
         Ok(tree)
-    }
-
-    /// The job that spawned this one, and its first children.
-    pub(super) async fn family(
-        &self,
-        job: JobId,
-    ) -> Result<(Option<JobId>, Vec<Descendant>), Error> {
-        let limit = Workflow::NEIGHBOURS_MAX as i64;
-        let read = |on_them| ReadNeeds { jobs: vec![job], on_them, limit };
-        let (above, below) = self.run_settled((read(true), read(false))).await?;
-        let is_spawned = |need: &&Need| need.child.is_some();
-        let spawner = above.iter().find(is_spawned).map(|need| need.owner.id);
-        Ok((spawner, below.iter().filter(is_spawned).filter_map(descendant).collect()))
     }
 }

@@ -7,6 +7,7 @@ mod concurrent;
 mod dependencies;
 mod keys;
 pub mod killed;
+mod overviews;
 mod repairs;
 mod replays;
 mod running;

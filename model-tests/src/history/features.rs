@@ -552,12 +552,21 @@ impl<S: Storage> Player<S> {
             // The first page, and the page after the first member.
             let pages = [0, batch.id().0 + 1].map(JobId);
             steps.extend(pages.map(|after| Step::ReadMembers { batch, after, limit }));
+            steps.push(Step::ReadRelatives { job: batch.id(), limit });
         }
+        let newest: Vec<_> = self.jobs.iter().rev().take(8).map(|job| JobId(*job)).collect();
+        // The whole list, and a range that may end before the page is full.
+        for (before, rows) in [(JobId(i64::MAX), 100), (*newest.first().unwrap_or(&JobId(1)), 4)] {
+            let states = awa_core::overview::WorkflowState::ALL;
+            steps.extend(states.map(|state| Step::FindWorkflows { state, before, rows, limit }));
+        }
+        steps.push(Step::DescribeJobs { jobs: newest });
         for job in self.jobs.iter().rev().take(3).map(|job| JobId(*job)) {
             steps.extend([
                 Step::LoadJob { job },
                 Step::ReadParked { job },
                 Step::ReadAwaited { job },
+                Step::ReadRelatives { job, limit },
                 Step::ReadParents { job, limit },
                 Step::ReadDependants { job, limit },
                 Step::ReadNeeds { jobs: vec![job], on_them: true, limit },

@@ -1,5 +1,6 @@
 //! Samples of the steps for promises.
 
+use awa_core::overview::WorkflowState;
 use awa_core::promise::{Entry, Handle, PromiseKind, Settlement, TrackedJob, Tracking, Watch};
 use awa_core::{
     AttemptId, BatchId, JobId, JobKey, Kind, NewJob, Place, Receipt, RunLease, Slot, Span, Step,
@@ -82,6 +83,9 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::WriteSteps {
             steps: vec![(AttemptId::new(receipt, at()), Entry::new("charge", PromiseKind::Step))],
         },
+        Step::ReadRelatives { job: JOB, limit },
+        Step::FindWorkflows { state: WorkflowState::Failed, before: JOB, rows: 1_000, limit },
+        Step::DescribeJobs { jobs: vec![JOB] },
         Step::CountMembers { batch },
         Step::CancelBatch { batch, grace: Span::from_secs(10) },
     ]);

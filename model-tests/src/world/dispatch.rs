@@ -233,6 +233,11 @@ impl World {
             Step::ReadNeeds { jobs, on_them, limit } => {
                 Ok(self.read_needs(s, jobs, *on_them, *limit))
             }
+            Step::ReadRelatives { job, limit } => Ok(self.read_relatives(s, *job, *limit)),
+            Step::FindWorkflows { state, before, rows, limit } => {
+                self.find_workflows(s, *state, (*before, *rows), *limit)
+            }
+            Step::DescribeJobs { jobs } => self.describe_jobs(s, jobs),
             Step::MoveSleeps { jobs, to } => self.move_sleeps(s, jobs, *to),
             Step::AdoptChild { parent, step, child, bond } => {
                 self.adopt_child(s, (*parent, step), *child, *bond)

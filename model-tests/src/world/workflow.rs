@@ -2,6 +2,7 @@
 
 mod address;
 mod children;
+mod overview;
 mod promise;
 mod repair;
 mod wake_up;

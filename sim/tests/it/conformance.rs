@@ -147,6 +147,22 @@ fn limited_claims_polls_and_moves_agree() {
     played.unwrap_or_else(|wrong| panic!("{wrong}"));
 }
 
+/// Batches, a chain and a tree are inspected while they wait, after failures and cancellations, and after a prune.
+#[test]
+fn overviews_of_workflows_agree() {
+    let actions = "beat 1; batch members=3 follow_up=true strict=false; batch members=3 follow_up=false strict=true; \
+        work rows=20; fail any 1; complete any 0; cancel any 1; complete all; wake; wake; wake; \
+        track parents=0; track parents=1; track parents=2; work rows=20; fail all; wake; wake; repair handle=2; \
+        work rows=20; complete all; wake; work rows=20; complete all; wake; work rows=20; complete all; \
+        fill jobs=3; work rows=20; spawn members=0; spawn members=2; spawn members=0 detached=true; \
+        record attempt=1 kind=Step suspends=false; fail any 1; work rows=20; fail any 0; cancel any 0; complete all; \
+        wake; rotate queue; prune queue keep all";
+    let lines = actions.split("; ").flat_map(|action| [action, "inspect"]);
+    let ops = Vec::from_iter(lines.map(|line| line.parse().unwrap()));
+    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
+    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+}
+
 /// The comparison detects a defect: in the answers, and in the tables alone.
 #[test]
 fn a_broken_world_is_told_from_postgres() {

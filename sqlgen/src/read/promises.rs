@@ -1,6 +1,7 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Bond, Need, Node, Waited};
+use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
     Tracked, Watch,
@@ -108,6 +109,29 @@ pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     need.child = word(row, "child", Bond::from_word)?;
     need.wait = word(row, "wait", Waited::from_word)?;
     Ok(need)
+}
+
+pub(super) fn relative<R: Row>(row: &R) -> Result<Relative, Misshapen> {
+    let relation = required(row, "relation", Relation::from_word)?;
+    Ok(Relative::new(relation, promise(row)?, row.get("is_detached")?))
+}
+
+pub(super) fn workflows<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let mut page = FoundWorkflows::default();
+    for row in rows {
+        page.reached = row.get::<Option<i64>>("reached")?.map(JobId);
+        if row.get::<Option<i64>>("job_id")?.is_some() {
+            page.found.push(promise(row)?);
+        }
+    }
+    Ok(Reply::WorkflowsFound(page))
+}
+
+pub(super) fn summary<R: Row>(row: &R) -> Result<JobSummary, Misshapen> {
+    let state = required(row, "state", JobState::from_word)?;
+    let created_at =
+        instant(row, "created_at")?.ok_or_else(|| Misshapen::new("created_at is NULL"))?;
+    Ok(JobSummary::new(JobId(row.get("job_id")?), row.get("kind")?, state, created_at))
 }
 
 pub(super) fn progress<R: Row>(row: &R) -> Result<BatchProgress, Misshapen> {
