@@ -1,5 +1,6 @@
-//! `awa result`, `awa signal`, `awa tree` and `awa batch`.
+//! `awa result`, `awa signal`, `awa tree`, `awa workflows` and `awa batch`.
 
+mod list;
 pub(super) mod track;
 mod tree;
 
@@ -39,6 +40,7 @@ pub(super) async fn run(place: &Place, command: Workflows) -> Done {
             signal(place, Recipient::Token(token.unwrap_or_default()), value).await
         }
         Workflows::Tree { job } => tree::tree(place, JobId(job)).await,
+        Workflows::List { state, limit, after } => list::list(place, state, after, limit).await,
         Workflows::Batch { action: Batch::Create { jobs, then, on_success } } => {
             track::batch(place, &jobs, then.as_deref(), on_success.as_deref()).await
         }

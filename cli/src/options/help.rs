@@ -9,7 +9,7 @@ use crate::draw::{COLUMNS, wrapped};
 const TOPICS: [(&str, &str); 7] = [
     ("Set up", "demo migrate grants declare-queue remove-queue completions version"),
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
-    ("Monitor", "serve doctor queues counts workers find list show tree"),
+    ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
     ("Change jobs", "retry cancel discard reschedule run-now move dead-letter"),
     ("Control queues", "pause resume limit keep-dead-letters retention drain"),
     ("Back up and roll back", "hold-pruning accept-copy deactivate"),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use awa::workflow::{WorkflowCursor, WorkflowState};
 use clap::{Args, Subcommand};
 
 const TRACK_HELP: &str = "\
@@ -77,6 +78,22 @@ pub(crate) enum Workflows {
         /// Id of a job or a batch.
         #[arg(value_parser = super::installations::job_id)]
         job: i64,
+    },
+    /// List batches and workflows: failed, then unfinished, then finished ones.
+    ///
+    /// A workflow is a job with steps, children or dependencies. Each part of the list is newest
+    /// first.
+    #[command(name = "workflows")]
+    List {
+        /// List only those that are failed, unfinished or finished.
+        #[arg(long, value_parser = state)]
+        state: Option<WorkflowState>,
+        /// Entries per page, 1 to 1000.
+        #[arg(long, value_name = "N", default_value_t = 25, value_parser = clap::value_parser!(i64).range(1..=1_000))]
+        limit: i64,
+        /// Continue at this place, such as failed:17, which the previous page ends with.
+        #[arg(long, value_name = "PLACE")]
+        after: Option<WorkflowCursor>,
     },
     /// Create, inspect or cancel a batch of jobs.
     Batch {
@@ -154,4 +171,8 @@ pub(crate) struct Jobs {
     /// Also enqueue the --on-failure job for each input job that is cancelled.
     #[arg(long, requires = "on_failure")]
     pub(crate) on_cancel: bool,
+}
+
+fn state(word: &str) -> Result<WorkflowState, &'static str> {
+    WorkflowState::from_word(word).ok_or("expected failed, unfinished or finished")
 }

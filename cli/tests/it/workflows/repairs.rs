@@ -145,10 +145,9 @@ async fn a_tree_is_listed_and_retried_from_its_root() {
     assert_eq!(tree[2], node);
     assert_eq!(bench.run(&["tree", "999999"]).code, Some(4));
     let shown = bench.run(&["show", root]).done().out;
-    assert!(
-        shown.contains(&format!("children      batch {batch} (completed, detached)")),
-        "{shown}"
-    );
+    let children =
+        format!("children      job {child} (failed)\n{:14}batch {batch} (completed, detached)", "");
+    assert!(shown.contains(&children), "{shown}");
     let shown = bench.run(&["show", &child.to_string(), "--json"]).done().json();
     assert_eq!(shown["workflow"]["spawner"], tree[0]["id"]);
 
@@ -198,4 +197,26 @@ async fn a_signal_is_sent_to_an_address() {
     bench.run(&["signal", "--address", ""]).fails(65, &["address"]);
     bench.run(&["signal", "--address", "a", "1", "2"]).fails(2, &[]);
     bench.run(&["signal"]).fails(2, &[]);
+}
+
+#[test]
+fn workflows_are_listed_in_pages_and_a_batch_shows_its_failed_member() {
+    let bench = Bench::new();
+    let [first, _, third] = failed_chain(&bench);
+    let kinds = [vec!["true"; 12], vec!["false"]].concat();
+    let batch = handles(&bench, &["batch", "create"], &kinds).remove(0);
+    drain(&bench, EVAL, &[]);
+    let page = bench.run(&["workflows", "--limit", "1", "--json"]).done().json();
+    let (entry, next) = (&page["workflows"][0], page["next"].as_str().unwrap());
+    assert_eq!(json!([entry["state"], entry["members"]["failed"]]), json!(["failed", 1]));
+    let shown = bench.run(&["show", id(&batch)]).done().out;
+    assert!(shown.contains(&format!("job {} (failed)", entry["blocker"]["id"])), "{shown}");
+    let rest = bench.run(&["workflows", "--after", next]).done().out;
+    let expected = format!(
+        "failed      job {} false (failed)\nfinished    job {} true (cancelled)\n",
+        id(&first),
+        id(&third)
+    );
+    assert_eq!(rest, expected);
+    assert_ne!(bench.run(&["workflows", "--after", "17"]).code, Some(0));
 }
