@@ -1,9 +1,13 @@
-//! Changes of single jobs, queues and schedules. These routes exist only where the settings allow changes.
+//! Changes of single jobs, workflows, queues, groups and schedules. These routes exist only where the settings allow changes.
 
 mod edit;
+pub(crate) mod groups;
+pub(crate) mod limits;
 pub(crate) mod pauses;
 mod repair;
 mod schedules;
+pub(crate) mod signal;
+pub(crate) mod trees;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,11 +33,20 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/jobs/{job}/retry-from-step", post(repair::from_step))
         .route("/jobs/{job}/retry-fresh", post(repair::fresh))
         .route("/jobs/{job}/cancel", post(cancel))
+        .route("/jobs/{job}/cancel-batch", post(trees::batch))
+        .route("/jobs/{job}/cancel-tree", post(trees::tree))
+        .route("/jobs/{job}/signal", get(signal::form).post(signal::send))
         .route("/jobs/{job}/discard", post(discard))
         .route("/jobs/{job}/run", post(run))
         .route("/jobs/{job}/edit", get(edit::form).post(edit::retry))
         .route("/queues/pause", get(pauses::form).post(pauses::pause))
         .route("/queues/resume", post(pauses::resume))
+        .route("/queues/limits", get(limits::form).post(limits::set))
+        .route("/queues/limits/remove", post(limits::remove))
+        .route("/groups", get(groups::form))
+        .route("/groups/pause", post(groups::pause))
+        .route("/groups/resume", post(groups::resume))
+        .route("/groups/limit", post(groups::limit))
         .route("/schedules/pause", post(schedules::pause))
         .route("/schedules/resume", post(schedules::resume))
         .route("/schedules/run", post(schedules::run))

@@ -1,5 +1,6 @@
 //! Logs one line for each change that a viewer requests.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +15,10 @@ pub(crate) struct Record {
     action: &'static str,
     filter: String,
     /// The reason for a pause and its end, as typed.
-    pause: Option<(String, String)>,
+    reason: Option<String>,
+    until: Option<String>,
+    /// The limits that are set.
+    limits: Option<String>,
     /// The number of jobs processed so far.
     count: Arc<AtomicU64>,
     error: Option<String>,
@@ -26,12 +30,24 @@ impl Record {
         let (user, error) = (viewer.user.clone(), Some("interrupted".to_owned()));
         let installation = app.client.installation().map(str::to_owned);
         let filter = redacted(filter);
-        Self { installation, user, action, filter, pause: None, count: Arc::default(), error }
+        let (reason, until, limits, count) = Default::default();
+        Self { installation, user, action, filter, reason, until, limits, count, error }
     }
 
     /// The database forgets both when the pause is lifted.
     pub(crate) fn of_pause(mut self, reason: &str, until: &str) -> Self {
-        self.pause = Some((redacted(reason.to_owned()), redacted(until.to_owned())));
+        self.reason = Some(redacted(reason.to_owned()));
+        self.until(until)
+    }
+
+    /// The end of a pause, unless it is empty.
+    pub(crate) fn until(mut self, until: &str) -> Self {
+        self.until = (!until.is_empty()).then(|| redacted(until.to_owned()));
+        self
+    }
+
+    pub(crate) fn of_limits(mut self, limits: &impl Display) -> Self {
+        self.limits = Some(redacted(limits.to_string()));
         self
     }
 
@@ -54,8 +70,8 @@ impl Drop for Record {
         let (user, filter) = (self.user.as_deref().unwrap_or("-"), self.filter.as_str());
         let (action, count) = (self.action, self.count.load(Ordering::Relaxed));
         let installation = self.installation.as_deref();
-        let reason = self.pause.as_ref().map(|(reason, _)| reason.as_str());
-        let until = self.pause.as_ref().map(|(_, until)| until.as_str()).filter(|u| !u.is_empty());
+        let [reason, until, limits] =
+            [&self.reason, &self.until, &self.limits].map(Option::as_deref);
         match self.error.as_deref() {
             None => tracing::info!(
                 installation,
@@ -65,6 +81,7 @@ impl Drop for Record {
                 count,
                 reason,
                 until,
+                limits,
                 "change made"
             ),
             Some(error) => {
@@ -76,6 +93,7 @@ impl Drop for Record {
                     count,
                     reason,
                     until,
+                    limits,
                     error,
                     "change failed"
                 )

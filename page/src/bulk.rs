@@ -1,5 +1,6 @@
 //! Changes selected jobs, or all that match a filter: first their exact number, then the progress, then what became of each.
 
+mod group;
 mod progress;
 mod run;
 
@@ -36,6 +37,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
         .route("/jobs/change", get(preview).post(start))
         .route("/changes/{change}", get(progress::page))
+        .route("/groups/cancel", get(group::preview).post(group::start))
         .route("/failures/change", get(preview))
         .route("/failures/retry", post(of_failures(Action::Retry)))
         .route("/failures/discard", post(of_failures(Action::Discard)))
@@ -176,13 +178,26 @@ fn buttons(viewer: &Viewer, state: JobState, jobs: u64, fields: &Markup) -> Mark
                     Action::Retry => (form(action, html! { button.go { "Retry " (jobs) } })),
                     Action::RunNow => (form(action, html! { button.go { "Run " (jobs) " now" } })),
                     Action::Discard => (ask(action, "Discard", "This deletes the jobs and cannot be undone.".to_owned())),
-                    Action::Cancel => (ask(action, "Cancel", format!(
-                        "Running handlers have {} s to stop. The jobs can be retried until their slot is pruned, which may be soon.", GRACE.as_secs()
-                    ))),
+                    Action::Cancel => (ask(action, "Cancel", cancel_warning())),
                 }
             }
         }
     }
+}
+
+fn cancel_warning() -> String {
+    let grace = GRACE.as_secs();
+    format!(
+        "Running handlers have {grace} s to stop. The jobs can be retried until their slot is pruned, which may be soon."
+    )
+}
+
+/// The time of the count and its result: no later jobs are changed, and no more.
+fn counted_earlier(asked: &Fields) -> Result<(Instant, u64), String> {
+    let (Ok(until), Ok(jobs)) = (text(asked, "until").parse(), text(asked, "jobs").parse()) else {
+        return Err("The jobs must be counted first. Start from the list of jobs.".to_owned());
+    };
+    Ok((Instant::from_unix_us(until), jobs))
 }
 
 /// Starts a change of the jobs that were counted. It continues if the browser leaves.
@@ -192,28 +207,31 @@ fn begin(
     name: &str,
     asked: &Fields,
 ) -> Result<Arc<Change>, String> {
-    // The time of the count, in microseconds since 1970, and its result: no later jobs are changed, and no more.
-    let (Ok(until), Ok(jobs)) = (text(asked, "until").parse(), text(asked, "jobs").parse()) else {
-        return Err("The jobs must be counted first. Start from the list of jobs.".to_owned());
-    };
+    let (until, jobs) = counted_earlier(asked)?;
     let selection = Selection::read(asked)?;
     let state = selection.state;
     let action = Action::of(state).iter().find(|action| action.name() == name);
     let action = *action.ok_or_else(|| format!("{name:?} is not an action on {state} jobs."))?;
-    let (target, described) = target(app, asked, Instant::from_unix_us(until))?;
+    let (target, described) = target(app, asked, until)?;
     let list = query(&[vec![("state", state.as_str())], selection.fields()].concat());
-    Ok(progress::start(app, viewer, progress::Request { action, target, described, jobs, list }))
+    let request = progress::Request { action, described, jobs, list };
+    Ok(progress::start(app, viewer, request, move |app, processed| async move {
+        target.change(&app, action, jobs, &processed).await
+    }))
+}
+
+/// Redirects to a change that has just started.
+async fn show(viewer: &Viewer, change: &Change) -> Response {
+    tokio::select! {
+        () = change.finished() => {}
+        () = tokio::time::sleep(SHOW_AFTER) => {}
+    }
+    layout::redirect(viewer, &change.path())
 }
 
 async fn start(State(app): State<Arc<App>>, viewer: Viewer, Form(asked): Form<Fields>) -> Response {
     match begin(&app, &viewer, text(&asked, "do"), &asked) {
-        Ok(change) => {
-            tokio::select! {
-                () = change.finished() => {}
-                () = tokio::time::sleep(SHOW_AFTER) => {}
-            }
-            layout::redirect(&viewer, &change.path())
-        }
+        Ok(change) => show(&viewer, &change).await,
         Err(why) => layout::whole(&app, &viewer, &unchanged(StatusCode::BAD_REQUEST, &why), false),
     }
 }

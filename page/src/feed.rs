@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
+use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
     JobError, JobId, JobRow, JobState, ListFilter, QueueStatus, Severity, StoredRetention,
@@ -159,6 +160,9 @@ pub(crate) type Found = Vec<Result<awa::FoundJob, UnreadableJob>>;
 /// The time of the database, and all schedules.
 pub(crate) type Schedules = (awa::Instant, Vec<awa::ScheduleStatus>);
 
+/// The time of the database, and a page of batches and workflows.
+pub(crate) type Workflows = (awa::Instant, Vec<WorkflowSummary>);
+
 /// A page of a list.
 pub(crate) type Jobs = Vec<Result<JobRow, UnreadableJob>>;
 
@@ -175,6 +179,8 @@ pub(crate) struct Feed {
     queues: Shared<(), Queues>,
     flows: Arc<Mutex<Flows>>,
     groups: Shared<(), Groups>,
+    groups_of: Shared<String, Vec<awa::GroupStatus>>,
+    workflows: Shared<(Option<WorkflowState>, Option<WorkflowCursor>), Workflows>,
     slots: Shared<(), Slots>,
     retention: Shared<(), StoredRetention>,
     findings: Shared<(), Findings>,
@@ -195,6 +201,8 @@ impl Default for Feed {
             queues: Shared::new(second),
             flows: Arc::default(),
             groups: Shared::new(seconds),
+            groups_of: Shared::new(seconds),
+            workflows: Shared::new(seconds),
             slots: Shared::new(seconds),
             retention: Shared::new(seconds),
             findings: Shared::new(10 * second),
@@ -226,6 +234,31 @@ impl Feed {
         let grouped = queues.limited.iter().filter(|(_, of)| of.limits.group_arg().is_some());
         let grouped = grouped.map(|(queue, _)| queue.clone()).collect();
         self.groups.get((), limited::read_groups(client.clone(), grouped)).await
+    }
+
+    /// A queue's paused and largest groups.
+    pub(crate) async fn groups_of(
+        &self,
+        client: &Client,
+        queue: &str,
+    ) -> Reading<Vec<awa::GroupStatus>> {
+        let read = limited::read_groups_of(client.clone(), queue.to_owned());
+        self.groups_of.get(queue.to_owned(), read).await
+    }
+
+    pub(crate) async fn workflows(
+        &self,
+        client: &Client,
+        state: Option<WorkflowState>,
+        after: Option<WorkflowCursor>,
+        limit: i64,
+    ) -> Reading<Workflows> {
+        let client = client.clone();
+        let read = async move {
+            let page = client.list_workflows(state, after, limit).await?;
+            Ok((client.database_time().await?, page))
+        };
+        self.workflows.get((state, after), read).await
     }
 
     pub(crate) async fn retention(&self, client: &Client) -> Reading<StoredRetention> {
@@ -315,6 +348,9 @@ impl Feed {
     /// Forgets the readings that a change of jobs makes wrong, so that its author sees what came of it.
     pub(crate) async fn forget_jobs(&self) {
         self.queues.last.lock().await.clear();
+        self.groups.last.lock().await.clear();
+        self.groups_of.last.lock().await.clear();
+        self.workflows.last.lock().await.clear();
         self.workers.last.lock().await.clear();
         self.lists.last.lock().await.clear();
         self.errors.last.lock().await.clear();

@@ -22,17 +22,19 @@ pub(crate) enum Section {
     Queues,
     Jobs,
     Failures,
+    Workflows,
     Schedules,
     Ring,
     Workers,
 }
 
 impl Section {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Now,
         Self::Queues,
         Self::Jobs,
         Self::Failures,
+        Self::Workflows,
         Self::Schedules,
         Self::Ring,
         Self::Workers,
@@ -44,6 +46,7 @@ impl Section {
             Self::Queues => ("Queues", "queues"),
             Self::Jobs => ("Jobs", "jobs"),
             Self::Failures => ("Failures", "failures"),
+            Self::Workflows => ("Workflows", "workflows"),
             Self::Schedules => ("Schedules", "schedules"),
             Self::Ring => ("Ring", "ring"),
             Self::Workers => ("Workers", "workers"),

@@ -1,4 +1,4 @@
-//! A live web dashboard for Awa: health findings, queues, jobs, failures, the job ring and workers.
+//! A live web dashboard for Awa: health findings, queues, jobs, failures, workflows, the job ring and workers.
 //!
 //! `awa serve` runs it standalone. A service can also mount it behind its own authentication:
 //!
@@ -29,6 +29,7 @@ mod chart;
 mod conditions;
 mod feed;
 mod flow;
+mod group;
 mod guard;
 mod installations;
 mod layout;
@@ -74,7 +75,7 @@ pub struct Settings {
     /// rebinding, except with [`Login::Service`]. If a proxy rewrites the `Host` header, also list
     /// the name that browsers use, or write requests will be rejected.
     pub hosts: Vec<String>,
-    /// Whether viewers can change jobs, queues and schedules. If `false`, the write routes are not mounted, transactions
+    /// Whether viewers can change jobs, queues, limits and schedules. If `false`, the write routes are not mounted, transactions
     /// are `READ ONLY`, and the client needs only `reader` privileges.
     pub may_write: bool,
     /// Job kinds whose args, metadata and errors are hidden (errors may contain args). If any kind
@@ -198,6 +199,11 @@ impl App {
         self.settings.hidden_kinds.iter().any(|hidden| hidden == kind)
     }
 
+    /// The names of groups come from args, and a group can hold jobs of any kind.
+    fn hides_groups(&self) -> bool {
+        !self.settings.hidden_kinds.is_empty()
+    }
+
     /// The stored retention, or the settings where none is stored.
     async fn retention(&self) -> Result<Retention, Arc<awa::Error>> {
         let stored = self.feed.retention(&self.client).await?;
@@ -286,6 +292,7 @@ fn dashboard(app: Arc<App>) -> Router {
         .route("/jobs", get(views::jobs))
         .route("/jobs/{job}", get(views::job))
         .route("/jobs/find", get(views::find_job))
+        .route("/workflows", get(views::workflows))
         .route("/schedules", get(views::schedules))
         .route("/failures", get(views::failures))
         .route("/ring", get(views::ring))

@@ -6,6 +6,10 @@ use awa::{Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueStatus, Wait
 
 /// Groups shown for each queue.
 const GROUPS: i64 = 3;
+/// Groups that a queue's own view shows at most, if that many are paused.
+pub(crate) const GROUPS_MAX: usize = 1_000;
+/// Groups that it shows beside the paused ones.
+pub(crate) const LARGEST: usize = 20;
 
 /// A queue that has limits.
 pub(crate) struct Limited {
@@ -48,4 +52,20 @@ pub(crate) async fn read_groups(client: Client, queues: Vec<String>) -> Result<G
         all.insert(queue, groups);
     }
     Ok(all)
+}
+
+/// The paused groups of a queue, and then the largest of the others.
+pub(crate) async fn read_groups_of(
+    client: Client,
+    queue: String,
+) -> Result<Vec<GroupStatus>, Error> {
+    let mut groups = client.list_groups(&queue, GROUPS_MAX as i64).await?;
+    groups.truncate(groups.iter().filter(|group| group.paused_until.is_some()).count() + LARGEST);
+    Ok(groups)
+}
+
+/// A queue's limits as they are stored now.
+pub(crate) async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Error> {
+    let mut all = client.limited_queues().await?.into_iter();
+    Ok(all.find(|limited| limited.queue.as_str() == queue).and_then(|limited| limited.limits))
 }

@@ -9,11 +9,13 @@ mod limits;
 mod now;
 mod queue;
 mod queues;
+mod relatives;
 mod ring;
 mod schedules;
 mod timeline;
 mod workers;
 mod workflow;
+mod workflows;
 
 use std::sync::Arc;
 
@@ -21,6 +23,7 @@ use awa::JobId;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
 
+pub(crate) use self::limits::group_pause;
 use crate::App;
 use crate::conditions::Fields;
 use crate::layout::{Section, Viewer};
@@ -71,6 +74,18 @@ pub(crate) async fn failures(
         async move { failures::page(&app, &viewer, &asked).await }
     };
     answer(app, viewer, Section::Failures, Updates::Slow, render).await
+}
+
+pub(crate) async fn workflows(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(asked): Query<Fields>,
+) -> Response {
+    let render = move |app: Arc<App>, viewer| {
+        let asked = asked.clone();
+        async move { workflows::page(&app, &viewer, &asked).await }
+    };
+    answer(app, viewer, Section::Workflows, Updates::Slow, render).await
 }
 
 pub(crate) async fn ring(State(app): State<Arc<App>>, viewer: Viewer) -> Response {
@@ -130,6 +145,11 @@ pub(crate) async fn schedules(
     let render =
         move |app: Arc<App>, viewer| async move { schedules::page(&app, &viewer, number).await };
     answer(app, viewer, Section::Schedules, Updates::Slow, render).await
+}
+
+/// The path of a queue's view, below the first page.
+pub(crate) fn queue_path(name: &str) -> String {
+    format!("queue{}", query(&[("name", name)]))
 }
 
 /// A query string, such as `?state=failed&queue=mail`. Empty values are left out.

@@ -80,7 +80,7 @@ pub(super) async fn form(
 }
 
 /// Reads the end of a pause: a time, or a duration from now by the database's clock.
-async fn end_of(client: &Client, text: &str) -> Result<Option<awa::Instant>, String> {
+pub(super) async fn end_of(client: &Client, text: &str) -> Result<Option<awa::Instant>, String> {
     if text.is_empty() {
         return Ok(None);
     }

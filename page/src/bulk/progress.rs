@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use tokio::sync::watch;
 
 use super::answer;
-use super::run::{Action, Tally, Target};
+use super::run::{Action, Tally};
 use crate::App;
 use crate::act::message;
 use crate::audit::Record;
@@ -26,7 +26,6 @@ const KEPT_MAX: usize = 100;
 /// A change that a viewer has confirmed.
 pub(super) struct Request {
     pub(super) action: Action,
-    pub(super) target: Target,
     pub(super) described: String,
     /// The number of jobs that was confirmed.
     pub(super) jobs: u64,
@@ -66,14 +65,22 @@ impl Changes {
     }
 }
 
-pub(super) fn start(app: &Arc<App>, viewer: &Viewer, request: Request) -> Arc<Change> {
-    let Request { action, target, described, jobs, list } = request;
+/// Runs `work`, which keeps the number of processed jobs in its second argument.
+pub(super) fn start<F>(
+    app: &Arc<App>,
+    viewer: &Viewer,
+    request: Request,
+    work: impl FnOnce(Arc<App>, Arc<AtomicU64>) -> F,
+) -> Arc<Change>
+where
+    F: Future<Output = Result<Tally, awa::Error>> + Send + 'static,
+{
+    let Request { action, described, jobs, list } = request;
     let record = Record::new(app, viewer, action.name(), described.clone());
     let (processed, outcome) = (record.counter(), watch::Sender::new(None));
     let change =
         app.changes.add(|id| Change { id, action, described, jobs, list, processed, outcome });
-    let (shared, progress) = (Arc::clone(app), record.counter());
-    let task = tokio::spawn(async move { target.change(&shared, action, jobs, &progress).await });
+    let task = tokio::spawn(work(Arc::clone(app), record.counter()));
     let (app, running) = (Arc::clone(app), Arc::clone(&change));
     tokio::spawn(async move {
         let outcome = match task.await {

@@ -192,7 +192,7 @@ impl Target {
     }
 }
 
-async fn follow<'a, Out: Into<Tally> + 'a>(
+pub(super) async fn follow<'a, Out: Into<Tally> + 'a>(
     bulk: Bulk<'a, Out>,
     (limit, progress): (u64, &'a AtomicU64),
 ) -> Result<Tally, Error> {

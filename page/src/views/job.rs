@@ -1,7 +1,7 @@
 //! One job: its state, timeline and args.
 
 use awa::engine::Payload;
-use awa::{Instant, JobId, JobRow, JobState, PromiseKind, Workflow};
+use awa::{Instant, JobId, JobRow, JobState, Workflow};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -20,21 +20,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let now = read.now;
     let flow = &read.workflow;
     let Some(job) = &read.job else {
-        if let Some(batch) = flow.own.as_ref().filter(|own| own.kind == PromiseKind::Batch) {
-            let title = workflow::batch_title(batch, flow);
-            let main = html! {
-                h1 { (title) }
-                @if app.settings.may_write && workflow::has_stopped(flow) { div.do { (workflow::retries(viewer, flow, false)) } }
-                (workflow::sections(viewer, flow, false))
-            };
-            return Page { status: StatusCode::OK, section, title, main, now: Some(now) };
+        if let Some(page) = workflow::page(app, viewer, flow, now) {
+            return page;
         }
-        let why = match flow.own.as_ref().and_then(|own| own.outcome) {
-            Some(outcome) => {
-                &format!("It has been pruned or discarded. Its outcome was: {outcome}.")
-            }
-            None => "It never existed, or it has been pruned or discarded.",
-        };
+        let why = "It never existed, or it has been pruned or discarded.";
         return layout::failed(section, StatusCode::NOT_FOUND, &format!("Job {id} not found"), why);
     };
     let waits = workflow::waits_for(job, flow);
@@ -174,7 +163,7 @@ fn actions(app: &App, viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup 
                     form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
                 }
             }
-            (workflow::retries(viewer, flow, retries))
+            (workflow::actions(viewer, flow, retries))
             @if runs { form method="post" action=(act("run")) { button.go { "Run now" } } }
             @if cancels { (cancel(viewer, job, "Cancel this job…")) }
         }

@@ -1,9 +1,13 @@
 //! Limits, groups and why a job waits. Group names come from job args, so they are hidden with them.
 
-use awa::{GroupStatus, Instant, Limit, Limits, WaitReason};
+use awa::{Fairness, GroupStatus, Instant, Limit, Limits, WaitReason};
 use maud::{Markup, html};
 
+use crate::App;
+use crate::act;
+use crate::group::Group;
 use crate::layout::Viewer;
+use crate::limited::{GROUPS_MAX, LARGEST};
 use crate::words::{shown, thousands, time};
 
 const HIDDEN: &str = "(hidden)";
@@ -22,12 +26,95 @@ pub(super) fn of_queue(
                 "group " @if hides_names { (HIDDEN) } @else { "“" (shown(&group.name)) "”" } ": "
                 (thousands(group.waiting)) " waiting, " (thousands(group.running)) " running"
                 @if group.limit != Limit::default() { "; override: " (group.limit.to_string()) }
-                @match group.paused_until {
-                    Some(Instant::LAST) => { "; paused" }
-                    Some(until) => { "; paused, resumes " (time(until, now)) }
-                    None => {}
+                @if let Some(until) = group.paused_until { "; " (group_pause(until, now)) }
+            }
+        }
+    }
+}
+
+pub(crate) fn group_pause(until: Instant, now: Instant) -> Markup {
+    html! { "paused" @if until != Instant::LAST { ", resumes " (time(until, now)) } }
+}
+
+/// The limits and groups in a queue's own view.
+pub(super) async fn section(
+    app: &App,
+    viewer: &Viewer,
+    (queue, limits): (&str, Option<&Limits>),
+    now: Instant,
+) -> Markup {
+    let groups = match limits.and_then(Limits::group_arg) {
+        Some(_) => Some(app.feed.groups_of(&app.client, queue).await),
+        None => None,
+    };
+    html! {
+        h2 { "Limits" }
+        @if let Some(limits) = limits { (facts(limits)) } @else { p.soft { "This queue has no limits." } }
+        (act::limits::controls(app, viewer, queue, limits.is_some()))
+        @if let Some(groups) = groups {
+            h2 { "Groups" }
+            @match groups {
+                Ok(groups) => (table(app, viewer, queue, &groups, now)),
+                Err(error) => p.now { "Could not read the groups: " (shown(&format!("{error:#}"))) },
+            }
+            @if app.settings.may_write && app.hides_groups() {
+                p.soft { "The names of groups are hidden. To change a group, run " code { (app.client.command_line("limit")) } }
+            } @else if app.settings.may_write {
+                form.filter method="get" action={ (viewer.root) "groups" } {
+                    input type="hidden" name="queue" value=(queue);
+                    label { "Another group" input type="text" name="group" spellcheck="false" autocapitalize="off"; }
+                    button { "Open" }
                 }
             }
+        }
+    }
+}
+
+/// Words that cannot be mistaken for a count.
+fn at_most(limit: Limit) -> String {
+    if limit == Limit::default() { limit.to_string() } else { format!("at most {limit}") }
+}
+
+fn facts(limits: &Limits) -> Markup {
+    let arg = |path: &[&str]| html! { code { (shown(&path.join("."))) } };
+    html! {
+        dl.facts.close {
+            div { dt { "The whole queue" } dd { (at_most(limits.queue_limit())) } }
+            @if let Some(path) = limits.group_path() {
+                div { dt { "Grouped by" } dd { (arg(&path)) } }
+                div { dt { "Each group" } dd { (at_most(limits.group_limit())) } }
+                @if limits.fairness() != Fairness::Turn { div { dt { "Fair by" } dd { (limits.fairness().as_str()) } } }
+            }
+            @if let Some(path) = limits.order_path() { div { dt { "Ordered by" } dd { (arg(&path)) } } }
+        }
+    }
+}
+
+fn table(app: &App, viewer: &Viewer, queue: &str, groups: &[GroupStatus], now: Instant) -> Markup {
+    let may_change = app.settings.may_write && !app.hides_groups();
+    let paused = groups.iter().filter(|group| group.paused_until.is_some()).count();
+    html! {
+        @if !groups.is_empty() {
+            table.tenants {
+                thead { tr { th { "Group" } th.n { "Waiting" } th.n { "Running" } th { "Override" } @if may_change { th {} } } }
+                // The id keeps an update from turning a focused button into that of another group.
+                tbody { @for group in groups { tr id=[Group::linked(app, queue, &group.name).map(|it| it.path("group"))] {
+                    td.wide {
+                        @if app.hides_groups() { (HIDDEN) } @else if group.name.is_empty() { span.soft { "(jobs without the argument)" } } @else { b { (shown(&group.name)) } }
+                        @if let Some(until) = group.paused_until { small.soon { (group_pause(until, now)) } }
+                    }
+                    td.n data-l="Waiting" { (thousands(group.waiting)) }
+                    td.n data-l="Running" { (thousands(group.running)) }
+                    td data-l="Override" { @if group.limit != Limit::default() { (at_most(group.limit)) } }
+                    @if may_change { td.wide { (act::groups::controls(app, viewer, queue, group)) } }
+                } } }
+            }
+        }
+        p.soft {
+            @if groups.is_empty() { "No group has jobs, a pause or an override. " }
+            @else if paused == GROUPS_MAX { "Only the " (thousands(GROUPS_MAX as i64)) " largest paused groups are listed. " }
+            @else if groups.len() - paused == LARGEST { "Only the paused groups and the " (LARGEST) " largest others are listed. " }
+            "A job counts once a worker has assigned it to its group."
         }
     }
 }

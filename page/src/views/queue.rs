@@ -1,10 +1,10 @@
-//! One queue: its findings, counts and activity.
+//! One queue: its findings, counts, limits and activity.
 
 use awa::QueueStatus;
 use axum::http::StatusCode;
 use maud::html;
 
-use super::{activity, now, query, queues};
+use super::{activity, limits, now, query, queues};
 use crate::App;
 use crate::act::pauses;
 use crate::conditions::{Fields, text};
@@ -39,6 +39,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let Some(queue) = find(&read, name) else { return not_found(section, name) };
     let charts = activity::charts(app, viewer, Some(name), range).await;
+    let stored = read.limited.get(name).map(|limited| &limited.limits);
+    let limits = limits::section(app, viewer, (name, stored), read.now).await;
     let findings = app.last_findings().await;
     let title = format!("Queue {}", shown(name));
     let main = html! {
@@ -57,6 +59,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
             div { dt { "Oldest available job" } dd { (queue.oldest_waiting.map_or("–".to_owned(), span)) } }
         }
         p.below { a href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "Failures by cause" } }
+        (limits)
         (charts)
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }

@@ -250,8 +250,6 @@ fn row(
 ) -> Markup {
     let name = queue.queue.as_str();
     let groups = groups.and_then(|groups| groups.get(name)).map_or(&[][..], Vec::as_slice);
-    // A group can hold jobs of any kind.
-    let hides_names = !app.settings.hidden_kinds.is_empty();
     let jobs =
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
     let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
@@ -264,7 +262,7 @@ fn row(
             td.wide {
                 a href={ (viewer.root) "queue" (query(&[("name", name)])) } { b { (shown(name)) } }
                 @for pause in &queue.pauses { small { (pause_told(pause, read.now)) } }
-                @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, hides_names, read.now)) }
+                @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, app.hides_groups(), read.now)) }
                 @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
                 @if read.failing.contains(name) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }

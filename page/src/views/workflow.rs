@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
 };
+use axum::http::StatusCode;
 use maud::{Markup, html};
 
+use super::relatives;
 use crate::App;
-use crate::layout::Viewer;
+use crate::act::{signal, trees};
+use crate::layout::{Page, Section, Viewer};
 use crate::secrets::secrets;
 use crate::words::{counted, indented, shown, thousands, time};
-
-/// How many parents and dependants the picture has.
-const DRAWN_MAX: usize = 8;
 
 /// The signal, job, batch or sleep that the job is waiting for now.
 pub(super) fn waits_for<'a>(job: &JobRow, flow: &'a Workflow) -> Option<&'a Promise> {
@@ -61,7 +61,29 @@ pub(super) fn outlook(
     }
 }
 
-pub(super) fn batch_title(batch: &Promise, flow: &Workflow) -> String {
+/// The view of a batch, or of a job whose outcome has outlasted its history. `None` if no outcome is stored either.
+pub(super) fn page(app: &App, viewer: &Viewer, flow: &Workflow, now: Instant) -> Option<Page> {
+    let own = flow.own.as_ref()?;
+    let is_batch = own.kind == PromiseKind::Batch;
+    let (status, title) = if is_batch {
+        (StatusCode::OK, batch_title(own, flow))
+    } else {
+        (StatusCode::NOT_FOUND, format!("Job {} not found", own.job))
+    };
+    // The job's kind is unknown.
+    let is_hidden = !is_batch && !app.settings.hidden_kinds.is_empty();
+    let main = html! {
+        h1 { (title) }
+        @if !is_batch {
+            p.lede { "It has been pruned or discarded." @if own.outcome.is_some() { " Its outcome was: " (outcome(own.outcome)) "." } }
+        }
+        @if app.settings.may_write { div.do { (actions(viewer, flow, false)) } }
+        (sections(viewer, flow, is_hidden))
+    };
+    Some(Page { status, section: Section::Workflows, title, main, now: Some(now) })
+}
+
+fn batch_title(batch: &Promise, flow: &Workflow) -> String {
     // A failed batch keeps its outcome while its members are retried.
     let is_open = flow.batch.is_some_and(|(_, members)| members.pending > 0);
     let state = match batch.outcome {
@@ -87,8 +109,9 @@ pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool) -> Mar
             h2 { @if batch.id() == own.job { "Progress" } @else { a href={ (viewer.root) "jobs/" (batch.id().0) } { "Batch " (batch.id().0) } } }
             (progress_bar(progress))
         }
-        @if !flow.parents.is_empty() || !flow.dependants.is_empty() { (graph(viewer, own, flow)) }
-        @if flow.spawner.is_some() || !flow.children.is_empty() { (family(viewer, flow)) }
+        @if own.kind == PromiseKind::Batch { (relatives::members(viewer, flow)) }
+        (relatives::graph(viewer, own, flow))
+        (relatives::family(viewer, flow))
     }
 }
 
@@ -97,7 +120,7 @@ fn has_failed(outcome: Option<PromiseOutcome>) -> bool {
 }
 
 /// Whether a dependant or a child has failed or was cancelled, or a member unless its batch was cancelled.
-pub(super) fn has_stopped(flow: &Workflow) -> bool {
+fn has_stopped(flow: &Workflow) -> bool {
     let Some(own) = &flow.own else { return false };
     if own.kind == PromiseKind::Batch && own.outcome == Some(PromiseOutcome::Cancelled) {
         return false;
@@ -117,8 +140,17 @@ pub(super) fn obstacle(viewer: &Viewer, flow: &Workflow) -> Markup {
     }
 }
 
-/// The retries that only workflows have. Each asks for confirmation.
-pub(super) fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
+/// The changes that only workflows and batches have.
+pub(super) fn actions(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
+    html! {
+        (signal::controls(viewer, flow))
+        (retries(viewer, flow, has_ended))
+        (trees::controls(viewer, flow))
+    }
+}
+
+/// Each retry asks for confirmation.
+fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
     let Some(own) = &flow.own else { return html! {} };
     let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
     // An option's value cannot be masked.
@@ -163,31 +195,6 @@ pub(super) fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Mark
     }
 }
 
-/// The job that spawned this one, and its children.
-fn family(viewer: &Viewer, flow: &Workflow) -> Markup {
-    html! {
-        h2 { "Tree" }
-        @if let Some(job) = flow.spawner {
-            p { "Spawned by " a href={ (viewer.root) "jobs/" (job.0) } { "job " (job.0) } "." }
-        }
-        @if !flow.children.is_empty() {
-            table.steps {
-                thead { tr { th { "Child" } th { "State" } } }
-                tbody { @for child in &flow.children { tr {
-                    td {
-                        a href={ (viewer.root) "jobs/" (child.id.0) } { @if child.is_batch { "batch " } @else { "job " } (child.id.0) }
-                        @if child.is_detached { small { "detached" } }
-                    }
-                    td { (outcome(child.outcome)) }
-                } } }
-            }
-        }
-        @if flow.children.len() == Workflow::NEIGHBOURS_MAX {
-            p.soft { "Only the first " (Workflow::NEIGHBOURS_MAX) " children are listed." }
-        }
-    }
-}
-
 /// The value of a promise that completed. A wait's value belongs to another job, whose kind may be hidden.
 pub(super) fn value_of(promise: &Promise) -> Option<&str> {
     let has_value = promise.outcome == Some(PromiseOutcome::Completed);
@@ -212,54 +219,34 @@ pub(super) fn outcome(outcome: Option<PromiseOutcome>) -> Markup {
     }
 }
 
-fn progress_bar(progress: BatchProgress) -> Markup {
-    let BatchProgress { pending, completed, failed, cancelled, .. } = progress;
-    let parts = [
+/// The members that have an outcome: its name, and their offset and number.
+fn parts(progress: BatchProgress) -> [(&'static str, i64, i64); 3] {
+    let BatchProgress { completed, failed, cancelled, .. } = progress;
+    [
         ("completed", 0, completed),
         ("failed", completed, failed),
         ("cancelled", completed + failed, cancelled),
-    ];
+    ]
+}
+
+pub(super) fn bar(progress: BatchProgress) -> Markup {
     html! {
         svg.progress viewBox={ "0 0 " (progress.total().max(1)) " 1" } preserveAspectRatio="none" aria-hidden="true" {
-            @for (name, x, width) in parts { rect class=(name) x=(x) width=(width) height="1" {} }
+            @for (name, x, width) in parts(progress) { rect class=(name) x=(x) width=(width) height="1" {} }
         }
+    }
+}
+
+fn progress_bar(progress: BatchProgress) -> Markup {
+    html! {
+        (bar(progress))
         p.lede {
-            (counted(progress.total(), "member")) ": " (thousands(pending)) " pending"
-            @for (name, _, jobs) in parts { ", " (thousands(jobs)) " " (name) }
+            (counted(progress.total(), "member")) ": " (thousands(progress.pending)) " pending"
+            @for (name, _, jobs) in parts(progress) { ", " (thousands(jobs)) " " (name) }
         }
     }
 }
 
 fn link(viewer: &Viewer, to: &Promise) -> Markup {
     html! { a href={ (viewer.root) "jobs/" (to.job.0) } { (to.kind.as_str()) " " (to.job.0) } }
-}
-
-/// The parents, the job and its dependants, in the order in which they finish.
-fn graph(viewer: &Viewer, own: &Promise, flow: &Workflow) -> Markup {
-    let nodes = |label: &str, all: &[Promise]| {
-        // Completed jobs are the first to be left out.
-        let mut drawn: Vec<_> = all.iter().collect();
-        drawn.sort_by_key(|node| node.outcome == Some(PromiseOutcome::Completed));
-        drawn.truncate(DRAWN_MAX);
-        drawn.sort_by_key(|node| node.job);
-        html! {
-            ul aria-label=(label) {
-                @for node in drawn { li { (link(viewer, node)) small { (state(node)) } } }
-                @if all.len() > DRAWN_MAX {
-                    li.soft { "and " @if all.len() == Workflow::NEIGHBOURS_MAX { "at least " } (all.len() - DRAWN_MAX) " more" }
-                }
-            }
-        }
-    };
-    let arrow = html! {
-        svg.arrow width="24" height="24" aria-hidden="true" { path d="M0 12H23M17 6l6 6-6 6" {} }
-    };
-    html! {
-        h2 { "Dependencies" }
-        div.graph {
-            @if !flow.parents.is_empty() { (nodes("Depends on", &flow.parents)) (arrow) }
-            ul { li aria-current="true" { "this " (own.kind.as_str()) small { (state(own)) } } }
-            @if !flow.dependants.is_empty() { (arrow) (nodes("Needed by", &flow.dependants)) }
-        }
-    }
 }

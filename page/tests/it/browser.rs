@@ -2,6 +2,8 @@
 //! Needs `chromium` and `chromedriver`. Pictures are in `target/page`.
 
 mod incident;
+mod operations;
+mod operator;
 mod shop;
 mod support;
 mod webdriver;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use awa::{Attempt, Failure, Job, JobState, Worker};
 use awa_page::Settings;
 
-use crate::common::forms::{encoded, writable};
-use crate::common::{Bench, HOSTILE, WAIT_MAX};
+use crate::common::forms::{HOUR, encoded, writable};
+use crate::common::{Answer, Bench, HOSTILE, WAIT_MAX};
 
 fn job(kind: &str) -> Job {
     Job::new(kind, &()).queue("mail")
@@ -54,6 +54,10 @@ async fn a_job_shows_its_workflow_without_secrets() {
         (format!("/jobs/{ship}"), vec![format!("for job {order}"), format!("batch {batch}")]),
         (format!("/jobs/{batch}"), vec!["3 members: 1 pending, 1 completed, 1 failed".into()]),
         ("/jobs?state=waiting_external".into(), vec![format!("jobs/{ship}\"")]),
+        (
+            "/workflows".into(),
+            vec![format!("jobs/{batch}\""), "Held up by".into(), "1 failed".into()],
+        ),
         ("/queues".into(), vec!["3 waiting".into()]),
         ("/ring".into(), vec!["waiting for a signal or job".into()]),
     ];
@@ -150,4 +154,111 @@ async fn a_failed_batch_is_retried_from_its_page() {
     site.get(&path).await.has(&["failed</h1>", "retry-downstream"]);
     assert_eq!(site.post(&format!("{path}/retry-downstream"), "").await.location(), path);
     site.get(&path).await.has(&["is in progress", "1 pending"]).lacks(&["retry-downstream"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_is_paged_and_filtered() {
+    let bench = Bench::new().await;
+    bench.execute("select S.batch('[{\"queue\": \"mail\", \"kind\": \"k\"}]') from generate_series(1, 26)").await;
+    let site = bench.page(Settings::default()).await;
+    let rows = |page: &Answer| page.body.matches("<tr id=\"workflow-").count();
+    let first = site.get("/workflows").await;
+    let next = first.body.split("\">Next<").next().unwrap().rsplit("href=\".").next().unwrap();
+    let second = site.get(next).await.lacks(&[">Next<"]);
+    assert_eq!((rows(&first), rows(&second)), (25, 1));
+    site.get("/workflows?state=failed").await.has(&["There are none."]);
+    for invalid in ["state=lost", "after=17"] {
+        assert_eq!(site.get(&format!("/workflows?{invalid}")).await.status, 400);
+    }
+}
+
+/// An `owner` spawns a job, a batch and a detached job, none of which is due, and waits for a signal.
+async fn own(attempt: Attempt) -> Result<(), Failure> {
+    let late = || job("late").run_in(HOUR);
+    attempt.spawn_job::<()>("attached", late()).await?;
+    attempt.spawn_batch("batch", [late(), late()]).await?;
+    attempt.spawn_job::<()>("detached", late()).detached().await?;
+    let value: Option<u8> = attempt.signal("go").await?.wait(HOUR).await?;
+    Err(Failure::permanent(format!("got {value:?}")))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signal_is_sent_once_and_a_tree_is_cancelled() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let drain = async || {
+        let worker = Worker::new(client.clone()).queue("mail", 1).fallback(own);
+        awa::testing::drain(worker).await.unwrap()
+    };
+    let [failing, waiting] = client.enqueue_many([job("owner"), job("owner")]).await.unwrap()[..]
+    else {
+        unreachable!()
+    };
+    drain().await;
+    let site = bench.page(writable()).await;
+    let (view, signal) = (format!("/jobs/{failing}"), format!("/jobs/{failing}/signal?name=go"));
+    let token =
+        client.workflow(failing).await.unwrap().awaited.unwrap().handle.unwrap().to_string();
+    site.get(&view).await.has(&["Send “go”", "cancel-tree", "<td>late</td>"]).lacks(&[&token]);
+    site.get(&signal).await.has(&["Send signal"]).lacks(&[&token]);
+    site.post(&signal, "value=%7Bnope").await.has(&["Not sent", "{nope"]);
+    site.post(&format!("{signal}ne"), "value=7").await.has(&["no signal with this name"]);
+    assert_eq!(bench.page(Settings::default()).await.post(&signal, "value=7").await.status, 403);
+    assert_eq!(site.post(&signal, "value=7").await.location(), view);
+    site.post(&signal, "value=8").await.has(&["already received"]);
+    assert_eq!(drain().await[0].last_error.as_deref(), Some("got Some(7)"));
+
+    // A failure cancels no children.
+    for (root, state) in [(failing, JobState::Failed), (waiting, JobState::Cancelled)] {
+        let cancel = format!("/jobs/{root}/cancel-tree");
+        let pending = async || {
+            drain().await;
+            client.tree(root).await.unwrap().iter().filter(|it| it.outcome.is_none()).count()
+        };
+        assert_eq!(pending().await, 5);
+        assert_eq!(site.post(&cancel, "").await.status, 303);
+        assert_eq!((pending().await, bench.state(root).await), (1, Some(state)));
+        site.post(&cancel, "").await.has(&["unless it is detached"]);
+        assert_eq!(site.post(&cancel, "detached=on").await.status, 303);
+        assert_eq!(pending().await, 0);
+        site.get(&format!("/jobs/{root}")).await.lacks(&["cancel-tree", "Send “go”"]);
+    }
+    site.post(&format!("/jobs/{waiting}/signal?name=go"), "").await.has(&["has finished"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_is_cancelled_from_its_page() {
+    let bench = Bench::new().await;
+    let batch = bench.client.batch([job("good"), job("good")]).then(job("good")).await.unwrap();
+    let (site, path) = (bench.page(writable()).await, format!("/jobs/{}", batch.handle().id()));
+    site.get(&path).await.has(&["cancel-batch", "2 unfinished members"]);
+    let follow_up = batch.follow_up().unwrap().id();
+    assert_eq!(site.post(&format!("/jobs/{follow_up}/cancel-batch"), "").await.status, 409);
+    for status in [303, 409] {
+        assert_eq!(site.post(&format!("{path}/cancel-batch"), "").await.status, status);
+    }
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+    assert_eq!(batch.progress().await.unwrap().cancelled, 2);
+    assert_eq!(bench.state(follow_up).await, Some(JobState::Cancelled));
+    site.get(&path).await.has(&["was cancelled</h1>"]).lacks(&["cancel-batch"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pruned_job_still_leads_to_its_outcome_and_its_parent() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let first = client.track(job("good")).await.unwrap();
+    let last = client.track(job("good").after([&first])).await.unwrap().id();
+    let worker = Worker::new(client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_oldest(HOUR).await.unwrap();
+    let (site, path) = (bench.page(Settings::default()).await, format!("/jobs/{last}"));
+    site.get("/workflows").await.has(&[&format!("jobs/{last}\"")]);
+    let parent = format!("jobs/{}\"", first.id());
+    assert_eq!(site.get(&path).await.has(&["outcome was", "alert(1)", &parent]).status, 404);
+    let hidden_kinds = vec!["good".to_owned()];
+    let hiding = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;
+    hiding.get(&path).await.has(&["outcome was"]).lacks(&["alert(1)"]);
 }

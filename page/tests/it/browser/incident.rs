@@ -1,47 +1,17 @@
 //! An operator resolves an outage by clicking, on a large screen and on a phone.
 
-use std::path::Path;
-
 use awa::{Job, NewSchedule};
 use awa_page::{Login, Settings};
 use serde_json::json;
 
+use super::operator::Operator;
 use super::webdriver::Browser;
-use super::{CUT_OFF, directories, url};
+use super::{directories, url};
 use crate::common::Bench;
 use crate::common::forms::writable;
 
 const CAUSE: &str = "ConnectionRefusedError: smtp.internal refused the connection";
 const TOKEN: &str = "token-of-this-test";
-
-struct Operator<'a> {
-    browser: &'a Browser,
-    pictures: &'a Path,
-    width: u32,
-}
-
-impl Operator<'_> {
-    /// Clicks the first link or button within `scope` whose text starts with `label`.
-    async fn click(&self, scope: &str, label: &str) {
-        self.browser
-            .click(&format!(
-                "{scope}//*[self::a or self::button or self::summary][starts-with(., '{label}')]"
-            ))
-            .await;
-    }
-
-    /// Waits for `text`, checks that nothing is cut off, and takes a picture.
-    async fn sees(&self, name: &str, text: &str) {
-        let is_shown =
-            format!("document.querySelector('main')?.innerText.includes({})", json!(text));
-        self.browser.until(&format!("document.readyState === 'complete' && {is_shown}")).await;
-        let cut_off = self.browser.run(&CUT_OFF.replace("WIDTH", &self.width.to_string())).await;
-        self.browser
-            .picture(&self.pictures.join(format!("incident-{name}-{}.png", self.width)))
-            .await;
-        assert_eq!(cut_off, json!([false, []]), "{name} at {} px", self.width);
-    }
-}
 
 async fn outage() -> Bench {
     let bench = Bench::new().await;
@@ -118,7 +88,8 @@ async fn an_outage_is_resolved_from_the_overview() {
         let bench = outage().await;
         let settings = Settings { login: Login::Token(TOKEN.to_owned()), ..writable() };
         let site = bench.page(Settings { place: "shop on db-1".to_owned(), ..settings }).await;
-        let operator = Operator { browser: &browser, pictures: &pictures, width };
+        let operator =
+            Operator { browser: &browser, pictures: &pictures, story: "incident", width };
         browser.look(width, "light").await;
         browser.open(&url(site, "/")).await;
         browser.click("//input[@name='token']").await;

@@ -89,6 +89,12 @@ impl Browser {
         self.tell("Emulation.setEmulatedMedia", json!({ "features": feature })).await;
     }
 
+    /// Adds a header to every request, as a proxy would.
+    pub async fn send_header(&self, name: &str, value: &str) {
+        self.tell("Network.enable", json!({})).await;
+        self.tell("Network.setExtraHTTPHeaders", json!({ "headers": { name: value } })).await;
+    }
+
     pub async fn open(&self, url: &str) {
         self.send("POST", "/url", json!({ "url": url })).await;
     }

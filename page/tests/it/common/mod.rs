@@ -1,5 +1,6 @@
 //! A server with an installation of its own for each test, the page on it, and HTTP as a browser sends it.
 
+pub mod audit;
 pub mod forms;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;

@@ -1,0 +1,132 @@
+//! Edits and removes a queue's limits.
+
+pub(super) mod fields;
+
+use std::sync::Arc;
+
+use awa::{Client, Limits};
+use axum::Form;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::{Markup, html};
+
+use super::{message, respond};
+use crate::App;
+use crate::audit::{Record, logged};
+use crate::conditions::{Fields, text};
+use crate::layout::{self, Page, Section, Viewer};
+use crate::limited::limits_of;
+use crate::views::{query, queue_path};
+use crate::words::shown;
+
+fn address(viewer: &Viewer, path: &str, queue: &str) -> String {
+    format!("{}{path}{}", viewer.root, query(&[("queue", queue)]))
+}
+
+/// The actions on a queue's limits. Empty on a read-only dashboard.
+pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &str, has_limits: bool) -> Markup {
+    html! {
+        @if app.settings.may_write {
+            div.controls { a href=(address(viewer, "queues/limits", queue)) { @if has_limits { "Edit limits…" } @else { "Set limits…" } } }
+        }
+    }
+}
+
+/// The limits that a form was filled in from, which it sends back as `seen`.
+fn seen(limits: Option<&Limits>) -> String {
+    limits.map(Limits::to_string).unwrap_or_default()
+}
+
+/// The form with what was typed, and the reason why its last submission failed.
+fn editor(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> Page {
+    let title = format!("Limits of {}", shown(queue));
+    let main = html! {
+        h1 { (title) }
+        p.lede { "Limits hold across all workers and apply from the next claim. No change stops a running job." }
+        form.stacked method="post" action=(address(viewer, "queues/limits", queue)) {
+            @if let Some(why) = error { p.now role="alert" { "Not saved. " (shown(why)) } }
+            input type="hidden" name="seen" value=(text(typed, "seen"));
+            (fields::limits_inputs(typed))
+            div.do { button.go { "Save limits" } a href={ (viewer.root) (queue_path(queue)) } { "Back to the queue" } }
+        }
+        @if !text(typed, "seen").is_empty() {
+            div.do.apart { details.ask {
+                summary { "Remove all limits…" }
+                form method="post" action=(address(viewer, "queues/limits/remove", queue)) {
+                    "This also ends the ordering, and all pauses and overrides of groups. Waiting jobs start as soon as a worker is free. "
+                    button.gone { "Remove limits" }
+                }
+            } }
+        }
+    };
+    let status = if error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
+    Page { status, section: Section::Queues, title, main, now: None }
+}
+
+pub(super) async fn form(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(address): Query<Fields>,
+) -> Response {
+    let queue = text(&address, "queue");
+    let page = match limits_of(&app.client, queue).await {
+        Ok(limits) => {
+            let mut typed = limits.as_ref().map(fields::of_limits).unwrap_or_default();
+            typed.insert("seen".to_owned(), seen(limits.as_ref()));
+            editor(&viewer, queue, &typed, None)
+        }
+        Err(error) => layout::unread(Section::Queues, &Arc::new(error)),
+    };
+    layout::whole(&app, &viewer, &page, false)
+}
+
+pub(super) async fn set(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(address): Query<Fields>,
+    Form(mut typed): Form<Fields>,
+) -> Response {
+    let queue = text(&address, "queue");
+    let again = |typed: &Fields, why: &str| {
+        layout::whole(&app, &viewer, &editor(&viewer, queue, typed, Some(why)), false)
+    };
+    let stored = match limits_of(&app.client, queue).await {
+        Ok(stored) => stored,
+        Err(error) => return again(&typed, &message(error)),
+    };
+    let now = seen(stored.as_ref());
+    if typed.insert("seen".to_owned(), now.clone()).unwrap_or_default() != now {
+        let now = if stored.is_some() { &now } else { "none" };
+        let why =
+            format!("The limits were changed meanwhile, to: {now}. Save again to replace them.");
+        return again(&typed, &why);
+    }
+    let limits = match fields::read_limits(&typed, &stored.unwrap_or_default()) {
+        Ok(limits) => limits,
+        Err(why) => return again(&typed, &why),
+    };
+    let record = Record::new(&app, &viewer, "set-limits", format!("queue {queue}"));
+    let (record, name) = (record.of_limits(&limits), queue.to_owned());
+    let set = async move |client: Client| client.set_limits(&name, limits).await.map_err(message);
+    match logged(&app, record, set).await {
+        Ok(()) => layout::redirect(&viewer, &queue_path(queue)),
+        Err(why) => again(&typed, &why),
+    }
+}
+
+pub(super) async fn remove(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(address): Query<Fields>,
+) -> Response {
+    let queue = text(&address, "queue").to_owned();
+    let subject = format!("Queue {}", shown(&queue));
+    let record = Record::new(&app, &viewer, "remove-limits", format!("queue {queue}"));
+    let remove = async move |client: Client| {
+        let had_limits = client.remove_limits(&queue).await.map_err(message)?;
+        had_limits.then(|| queue_path(&queue)).ok_or_else(|| "It has no limits.".to_owned())
+    };
+    let changed = logged(&app, record, remove).await;
+    respond(&app, &viewer, (Section::Queues, &subject), changed)
+}

@@ -1,0 +1,182 @@
+//! Cancels a batch, or a job with its descendants.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use awa::{
+    CancelOutcome, Client, Descendant, Handle, JobId, PromiseKind, PromiseOutcome, Workflow,
+};
+use axum::Form;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::{Markup, html};
+
+use super::{GRACE, message, respond};
+use crate::App;
+use crate::audit::{Record, logged};
+use crate::conditions::Fields;
+use crate::layout::{self, Section, Viewer};
+use crate::words::counted;
+
+/// The handle of this batch and its number of unfinished members, if it can be cancelled. A failed batch keeps its outcome
+/// while its members are retried.
+fn open_batch(flow: &Workflow) -> Option<(Handle, i64)> {
+    let own = flow.own.as_ref().filter(|own| own.kind == PromiseKind::Batch)?;
+    let (handle, members) = flow.batch?;
+    let is_retried = own.outcome == Some(PromiseOutcome::Failed) && members.pending > 0;
+    (own.outcome.is_none() || is_retried).then_some((handle, members.pending))
+}
+
+/// The cancellations that the job or batch allows. Each asks for confirmation.
+pub(crate) fn controls(viewer: &Viewer, flow: &Workflow) -> Markup {
+    let Some(own) = &flow.own else { return html! {} };
+    let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
+    let grace = format!("Running handlers have {} s to stop. ", GRACE.as_secs());
+    html! {
+        @if let Some((_, pending)) = open_batch(flow) {
+            details.ask id="cancel-batch" {
+                summary { "Cancel this batch…" }
+                form method="post" action=(act("cancel-batch")) {
+                    "This cancels the batch, its " (counted(pending, "unfinished member")) " and the jobs that depend on it. "
+                    (grace) "A cancelled batch cannot be reopened. " button.gone { "Cancel batch" }
+                }
+            }
+        }
+        @if flow.children.iter().any(|child| child.outcome.is_none()) {
+            details.ask id="cancel-tree" {
+                summary { "Cancel this tree…" }
+                form method="post" action=(act("cancel-tree")) {
+                    "This cancels what is unfinished: the job, its children, and theirs in turn. " (grace)
+                    label.check { input type="checkbox" name="detached"; "Also cancel detached children" }
+                    button.gone { "Cancel tree" }
+                }
+            }
+        }
+    }
+}
+
+/// Returns the number of unfinished members, or `None` if `id` is no open batch.
+async fn cancel_batch(client: &Client, id: JobId) -> Result<Option<u64>, awa::Error> {
+    let Some((handle, _)) = open_batch(&client.workflow(id).await?) else { return Ok(None) };
+    let batch = client.tracked_batch(handle);
+    let members = batch.cancel(GRACE).await?;
+    // It may have finished meanwhile.
+    let is_cancelled = batch.status().await?.outcome() == Some(PromiseOutcome::Cancelled);
+    Ok(is_cancelled.then_some(members.unsigned_abs()))
+}
+
+pub(super) async fn batch(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(id): Path<i64>,
+) -> Response {
+    let record = Record::new(&app, &viewer, "cancel-batch", format!("batch {id}"));
+    let count = record.counter();
+    let cancel = async move |client: Client| {
+        let members = cancel_batch(&client, JobId(id)).await.map_err(message)?;
+        count.store(members.ok_or("It has finished, or is not a batch.")?, Ordering::Relaxed);
+        Ok(format!("jobs/{id}"))
+    };
+    let changed = logged(&app, record, cancel).await;
+    respond(&app, &viewer, (Section::Workflows, &format!("Batch {id}")), changed)
+}
+
+/// The unfinished descendants, each before its own.
+fn unfinished(tree: Vec<Descendant>, with_detached: bool) -> Vec<Descendant> {
+    let (mut spared, mut open) = (BTreeSet::new(), Vec::new());
+    for node in tree {
+        if node.is_detached && !with_detached || spared.contains(&node.parent) {
+            spared.insert(node.id);
+        } else if node.outcome.is_none() {
+            open.push(node);
+        }
+    }
+    open
+}
+
+/// Cancels jobs, and returns how many it found unfinished. `is_reached` counts those too that the leader has cancelled
+/// meanwhile, because of their parents.
+async fn cancel_jobs(client: &Client, jobs: &[JobId], is_reached: bool) -> Result<u64, String> {
+    let mut cancelled = 0;
+    for (job, outcome) in client.cancel(jobs, GRACE).await.map_err(message)? {
+        match outcome {
+            CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced => {
+                cancelled += 1;
+            }
+            CancelOutcome::AlreadyEnded(awa::JobState::Cancelled) if is_reached => cancelled += 1,
+            CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound => {}
+            CancelOutcome::Running | CancelOutcome::KeptMoving => {
+                return Err(format!("Timed out waiting for another session’s locks on job {job}"));
+            }
+        }
+    }
+    Ok(cancelled)
+}
+
+/// Cancels level by level, so that no handler reacts to the cancellation of its child.
+async fn cancel_tree(
+    client: &Client,
+    root: JobId,
+    with_detached: bool,
+    count: &AtomicU64,
+) -> Result<(), String> {
+    let read = async || client.tree(root).await.map(|tree| unfinished(tree, with_detached));
+    let (mut open, mut seen) = (read().await.map_err(message)?, BTreeSet::new());
+    count.fetch_add(cancel_jobs(client, &[root], false).await?, Ordering::Relaxed);
+    loop {
+        seen.extend(open.iter().map(|node| node.id));
+        open.sort_by_key(|node| node.depth);
+        let mut batches = BTreeSet::new();
+        for level in open.chunk_by(|a, b| a.depth == b.depth) {
+            let mut jobs = Vec::new();
+            for node in level.iter() {
+                if node.is_batch {
+                    let members = cancel_batch(client, node.id).await.map_err(message)?;
+                    count.fetch_add(members.unwrap_or(0), Ordering::Relaxed);
+                    batches.extend(members.map(|_| node.id));
+                } else if !batches.contains(&node.parent) {
+                    jobs.push(node.id);
+                }
+            }
+            count.fetch_add(cancel_jobs(client, &jobs, true).await?, Ordering::Relaxed);
+        }
+        // Running jobs may have spawned more.
+        open = read().await.map_err(message)?;
+        open.retain(|node| !seen.contains(&node.id));
+        if open.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+pub(super) async fn tree(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(job): Path<i64>,
+    Form(fields): Form<Fields>,
+) -> Response {
+    let with_detached = fields.contains_key("detached");
+    let also = if with_detached { " with detached children" } else { "" };
+    let record = Record::new(&app, &viewer, "cancel-tree", format!("job {job}{also}"));
+    let count = record.counter();
+    let cancel = async move |client: Client| {
+        cancel_tree(&client, JobId(job), with_detached, &count).await.map_err(|why| {
+            format!("{why}. Some jobs may have been cancelled: cancel the tree again for the rest.")
+        })?;
+        match count.load(Ordering::Relaxed) {
+            0 if with_detached => Err("No job of the tree is unfinished.".to_owned()),
+            0 => Err("No job of the tree is unfinished, unless it is detached.".to_owned()),
+            _ => Ok(()),
+        }
+    };
+    match logged(&app, record, cancel).await {
+        Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
+        Err(why) => {
+            let heading = format!("The tree of job {job} was not cancelled");
+            let page = layout::failed(Section::Jobs, StatusCode::CONFLICT, &heading, &why);
+            layout::whole(&app, &viewer, &page, false)
+        }
+    }
+}

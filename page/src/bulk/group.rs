@@ -1,0 +1,99 @@
+//! Cancels the unfinished jobs of a group, in whichever state.
+
+use std::sync::Arc;
+
+use awa::{ContentFilter, Instant, JobFilter, QueueName};
+use axum::Form;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::html;
+
+use super::progress::{self, Change, Request};
+use super::run::{Action, follow};
+use super::{answer, cancel_warning, counted_earlier, show, unchanged};
+use crate::App;
+use crate::act::groups::unavailable;
+use crate::act::{GRACE, message};
+use crate::conditions::Fields;
+use crate::group::Group;
+use crate::layout::{self, Page, Section, Viewer};
+use crate::live::{self, Updates};
+use crate::views::{query, queue_path};
+use crate::words::counted;
+
+/// The group's jobs that were enqueued by `until`.
+fn filters(group: &Group, until: Instant) -> Result<(JobFilter, ContentFilter), String> {
+    let queue = QueueName::existing(&group.queue).map_err(|why| why.to_string())?;
+    let jobs = JobFilter { until: Some(until), ..JobFilter::of_queue(queue) };
+    Ok((jobs, ContentFilter::default().in_group(&group.name)))
+}
+
+async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, String> {
+    let group = Group::read(app, address)?;
+    let now = app.client.database_time().await.map_err(message)?;
+    let (jobs, content) = filters(&group, now)?;
+    let count = app.client.cancel_all(None, jobs, GRACE).matching(content).count();
+    let count = count.await.map_err(message)?;
+    let jobs = counted(count, "job");
+    let main = html! {
+        p.lede {
+            "This applies to the jobs in " (group.described()) " that were enqueued by " (now.utc()) " UTC, and changes no more than " (jobs) ". "
+            "Pause the group first if no more of them may start."
+        }
+        @if count > 0 {
+            div.do { details.ask {
+                summary { "Cancel " (jobs) "…" }
+                form method="post" action={ (viewer.root) (group.path("groups/cancel")) } {
+                    input type="hidden" name="until" value=(now.unix_us());
+                    input type="hidden" name="jobs" value=(count);
+                    (cancel_warning()) " " button.gone { "Cancel " (jobs) }
+                }
+            } }
+        }
+        p.below { a href={ (viewer.root) (queue_path(&group.queue)) } { "Back to the queue" } }
+    };
+    let title = format!("The group has {}", counted(count, "unfinished job"));
+    Ok(Page { section: Section::Queues, ..answer(title, main) })
+}
+
+/// Counts the jobs, and offers to cancel exactly these.
+pub(super) async fn preview(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(address): Query<Fields>,
+) -> Response {
+    let render = |app: Arc<App>, viewer| async move {
+        offer(&app, &viewer, &address).await.unwrap_or_else(|why| unavailable(&why))
+    };
+    live::document(app, viewer, Section::Queues, Updates::None, render).await
+}
+
+fn begin(
+    app: &Arc<App>,
+    viewer: &Viewer,
+    address: &Fields,
+    asked: &Fields,
+) -> Result<Arc<Change>, String> {
+    let (group, (until, jobs)) = (Group::read(app, address)?, counted_earlier(asked)?);
+    let (filter, content) = filters(&group, until)?;
+    let described = format!("unfinished jobs in {}", group.described());
+    let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
+    let request = Request { action: Action::Cancel, described, jobs, list };
+    Ok(progress::start(app, viewer, request, move |app, processed| async move {
+        let cancel = app.client.cancel_all(None, filter, GRACE).matching(content);
+        follow(cancel, (jobs, &processed)).await
+    }))
+}
+
+pub(super) async fn start(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Query(address): Query<Fields>,
+    Form(asked): Form<Fields>,
+) -> Response {
+    match begin(&app, &viewer, &address, &asked) {
+        Ok(change) => show(&viewer, &change).await,
+        Err(why) => layout::whole(&app, &viewer, &unchanged(StatusCode::BAD_REQUEST, &why), false),
+    }
+}
