@@ -1,7 +1,9 @@
 //! Runs each command: calls `awa` and reports the result.
 
+mod absent;
 mod activation;
 mod any_state;
+mod blocker;
 mod cancel;
 mod completions;
 mod copies;
@@ -39,10 +41,11 @@ use serde_json::{Value, json};
 
 use crate::draw::{self, Style};
 use crate::options::{Command, Explain, List, Options, Prune};
-use crate::output::{Failed, ListedView, NOT_ALLOWED, NOT_FOUND, instant, listed_line, say};
+use crate::output::{Failed, ListedView, NOT_ALLOWED, instant, listed_line, say};
 use crate::progress::Progress;
 use crate::suggest;
 use crate::wording::counted;
+use absent::{no_such, not_a_job, not_found, why_absent};
 
 type Done = Result<ExitCode, Failed>;
 
@@ -323,19 +326,6 @@ async fn list(place: &Place, list: List) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-fn no_such(job: JobId) -> String {
-    format!("Job {job} was not found: it never existed, or was pruned or discarded.")
-}
-
-fn not_found(place: &Place, job: JobId) -> Done {
-    let text = match place.list.as_slice() {
-        [listed] => format!("{}: {}", listed.name, no_such(job)),
-        _ => no_such(job),
-    };
-    place.say(&text, &json!({ "job": job.0, "found": false }))?;
-    Ok(ExitCode::from(NOT_FOUND))
-}
-
 async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> Done {
     let client = place.client().await?;
     let at = crate::options::times::resolve(at, &client).await?;
@@ -346,7 +336,7 @@ async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> 
         (RescheduleOutcome::Rescheduled(_), Some(at)) => {
             (format!("Job {job} will run at {}.", instant(at)), 0)
         }
-        (RescheduleOutcome::NotFound, _) => return not_found(place, job),
+        (RescheduleOutcome::NotFound, _) => return not_a_job(place, &client, job).await,
         (RescheduleOutcome::NotDeferred(awa::JobState::WaitingExternal), _) => (
             suggest::in_text(&format!(
                 "Job {job} is waiting for a signal or another job, so it cannot be rescheduled: see `awa show {job}`."
@@ -474,6 +464,7 @@ async fn prune(place: &Place, options: &Prune) -> Done {
         | PruneOutcome::SkippedActive { .. } => NOT_ALLOWED,
         PruneOutcome::Faulty { .. } => 1,
     };
-    place.say(&suggest::in_text(&outcome.to_string()), &value)?;
+    let text = blocker::describe(&client, &outcome, &mut value).await;
+    place.say(&text, &value)?;
     Ok(ExitCode::from(code))
 }

@@ -1,4 +1,5 @@
 //! Reads jobs from a stream of JSON: one object per line, pretty-printed objects, or arrays of them.
+//! Jobs of one kind can also be the rows of CSV.
 //!
 //! [`HELP`] lists the keys. Any other key is rejected, so that typos are found; so is a key given
 //! twice.
@@ -15,14 +16,19 @@ use awa::engine::{JsonReason, Priority, Shard, limits};
 use awa::parse::ParseError;
 use awa::{Instant, Kind, QueueName, Until, UserError};
 
+mod choice;
 mod encoding;
 mod fields;
 mod formats;
 mod split;
+mod table;
 #[cfg(test)]
 mod tests;
 
+use crate::options::format::FormatOptions;
+use choice::Chosen;
 use split::{Position, Splitter};
+use table::{Table, TableFlaw};
 
 /// Maximum length of one job: the largest args, and 1 MiB for everything else.
 pub(crate) const JOB_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
@@ -31,7 +37,8 @@ pub(crate) const JOB_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
 pub(crate) const HELP: &str = "\
 Each job is a JSON object. The input can have one per line (NDJSON), pretty-printed
 objects, or arrays of objects, in UTF-8 or UTF-16. If any job has an error, nothing is
-enqueued; the message gives its line, column and path.
+enqueued; the message gives its line, column and path. With --kind, the input has only
+args, and can also be CSV whose header names them.
 
   kind          text, 1 to 200 bytes; required
   args          any JSON, at most 16 MiB (16777216 bytes), at most 256 levels deep;
@@ -111,7 +118,7 @@ pub(crate) struct InputError {
     pub(crate) line: usize,
     /// The character in the line, from 1; a byte order mark is not counted.
     pub(crate) column: usize,
-    /// The place in the line's object, as `$.args.items[3]`; `None` if the line holds no JSON.
+    /// The place in the line's object, as `$.args.items[3]`, or a CSV column; `None` if there is none.
     pub(crate) path: Option<String>,
     /// The flaw at that place.
     pub(crate) flaw: Flaw,
@@ -126,6 +133,10 @@ pub(crate) enum Flaw {
     TooLong,
     /// The input is in this other format.
     OtherFormat(&'static str),
+    /// This flaw of JSON, in an input that could be CSV.
+    MayBeCsv(Box<Flaw>),
+    /// A flaw of CSV. It has a line, but no position in it.
+    Table(TableFlaw),
     NotUtf16,
     UnclosedArray,
     MissingComma,
@@ -167,36 +178,82 @@ pub(crate) fn read_jobs(source: impl Read) -> Result<Vec<JobLine>, InputError> {
     std::iter::from_fn(|| reader.next_job().transpose()).collect()
 }
 
+/// Reads a small text in the encodings that jobs may have, with LF as its line end.
+pub(crate) fn read_text(source: impl Read) -> Result<String, InputError> {
+    let (mut text, _) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
+    let mut bytes = Vec::new();
+    let read = text.read_to_end(&mut bytes);
+    let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let text = valid.replace("\r\n", "\n").replace('\r', "\n");
+    let end = Position::START.after(text.as_bytes());
+    read.map_err(|error| end.unreadable(error))?;
+    if valid.len() < bytes.len() {
+        return Err(end.fails(Flaw::NotUtf8 { byte: end.byte }));
+    }
+    Ok(text)
+}
+
+/// How to read an input that has only the args of its jobs.
+#[derive(Clone)]
+pub(crate) struct ArgsOnly {
+    pub(crate) kind: Kind,
+    pub(crate) options: FormatOptions,
+    /// Whether the file's name says that it is CSV.
+    pub(crate) is_named_csv: bool,
+}
+
 /// Reads jobs one at a time, in constant memory.
 pub(crate) struct JobReader<'a> {
+    form: Form<'a>,
+    /// A guess about the input that the user should see.
+    pub(crate) note: Option<String>,
+}
+
+enum Form<'a> {
+    Json(Values<'a>),
+    Csv(Box<Table<'a>>, Kind),
+}
+
+impl<'a> JobReader<'a> {
+    pub(crate) fn new(source: impl Read + 'a, args: Option<&ArgsOnly>) -> Result<Self, InputError> {
+        let (text, head) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
+        let json = |text, may_be_csv| {
+            let kind = args.map(|args| args.kind.clone());
+            Form::Json(Values { values: Splitter::new(text), head, kind, may_be_csv })
+        };
+        let Some(args) = args else { return Ok(Self { form: json(text, false), note: None }) };
+        let (chosen, note) = choice::choose(text, args)?;
+        let form = match chosen {
+            Chosen::Json { text, may_be_csv } => json(text, may_be_csv),
+            Chosen::Csv(table) => Form::Csv(table, args.kind.clone()),
+        };
+        Ok(Self { form, note })
+    }
+
+    /// Returns the next job, or `None` at the end of the input.
+    pub(crate) fn next_job(&mut self) -> Result<Option<JobLine>, InputError> {
+        match &mut self.form {
+            Form::Json(values) => values.next_job().map_err(|error| values.explained(error)),
+            Form::Csv(table, kind) => {
+                Ok(table.next_args()?.map(|(line, args)| fields::with_defaults(line, kind, args)))
+            }
+        }
+    }
+}
+
+/// The JSON values of an input.
+struct Values<'a> {
     values: Splitter<'a>,
     /// The beginning of the input.
     head: Vec<u8>,
     /// If set, each value is the args of a job of this kind.
     kind: Option<Kind>,
+    /// Whether `--format csv` might read it.
+    may_be_csv: bool,
 }
 
-impl<'a> JobReader<'a> {
-    pub(crate) fn new(source: impl Read + 'a, kind: Option<Kind>) -> Result<Self, InputError> {
-        let (text, head) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
-        Ok(Self { values: Splitter::new(text), head, kind })
-    }
-
-    /// Returns the next job, or `None` at the end of the input.
-    pub(crate) fn next_job(&mut self) -> Result<Option<JobLine>, InputError> {
-        self.parse_next().map_err(|error| {
-            let is_syntax = matches!(
-                error.flaw,
-                Flaw::Json(_) | Flaw::NotUtf8 { .. } | Flaw::CommaOutsideArray | Flaw::TooLong
-            );
-            match formats::recognise(&self.head).filter(|_| is_syntax) {
-                Some(format) => InputError { path: None, flaw: Flaw::OtherFormat(format), ..error },
-                None => error,
-            }
-        })
-    }
-
-    fn parse_next(&mut self) -> Result<Option<JobLine>, InputError> {
+impl Values<'_> {
+    fn next_job(&mut self) -> Result<Option<JobLine>, InputError> {
         let start = self.values.advance()?;
         if self.kind.is_some() && self.values.has_array_among_others() {
             return Err(start.unwrap_or(self.values.position()).fails(Flaw::AmbiguousArray));
@@ -207,6 +264,32 @@ impl<'a> JobReader<'a> {
             Some(kind) => fields::args(start, text, kind).map(Some),
             None => fields::job(start, text).map(Some),
         }
+    }
+
+    /// Names the input's format if that is why it is not JSON.
+    fn explained(&self, error: InputError) -> InputError {
+        let is_syntax = matches!(
+            error.flaw,
+            Flaw::Json(_) | Flaw::NotUtf8 { .. } | Flaw::CommaOutsideArray | Flaw::TooLong
+        );
+        if !is_syntax {
+            return error;
+        }
+        let error = match formats::recognise(&self.head) {
+            Some(format) => InputError { path: None, flaw: Flaw::OtherFormat(format), ..error },
+            None => error,
+        };
+        if self.may_be_csv && formats::may_be_table(&self.head, true) {
+            return InputError { flaw: Flaw::MayBeCsv(Box::new(error.flaw)), ..error };
+        }
+        error
+    }
+}
+
+impl Flaw {
+    /// Whether the input is not JSON because it has rows of cells.
+    pub(crate) fn is_tabular(&self) -> bool {
+        matches!(self, Self::OtherFormat(format) if formats::is_tabular(format))
     }
 }
 
@@ -222,7 +305,11 @@ impl InputError {
 
 impl fmt::Display for InputError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, column {}: ", self.line, self.column)?;
+        match (&self.flaw, &self.path) {
+            (Flaw::Table(_), Some(_)) => write!(f, "line {}, ", self.line)?,
+            (Flaw::Table(_), None) => write!(f, "line {}: ", self.line)?,
+            _ => write!(f, "line {}, column {}: ", self.line, self.column)?,
+        }
         if let Some(path) = &self.path {
             write!(f, "{path}: ")?;
         }
@@ -236,6 +323,8 @@ impl fmt::Display for Flaw {
             Self::Unreadable(error) => write!(f, "could not be read: {error}"),
             Self::TooLong => write!(f, "the job is longer than {JOB_BYTES_MAX} bytes"),
             Self::OtherFormat(format) => write!(f, "expected JSON, but this looks like {format}"),
+            Self::MayBeCsv(flaw) => write!(f, "{flaw}. For CSV with a header, pass --format csv"),
+            Self::Table(flaw) => write!(f, "{flaw}"),
             Self::NotUtf16 => write!(f, "{}", encoding::NotUtf16),
             Self::UnclosedArray => f.write_str("the input ends inside an array; is it truncated?"),
             Self::MissingComma => f.write_str("not valid JSON: expected , or ] after an item"),

@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod documented;
+pub(crate) mod format;
 pub(crate) mod help;
 pub(crate) mod installations;
 mod jobs;
@@ -113,7 +114,7 @@ pub(crate) enum Command {
         /// Queue name.
         queue: String,
     },
-    /// Enqueue jobs from JSON or NDJSON, atomically.
+    /// Enqueue jobs from JSON, NDJSON or CSV, atomically.
     #[command(after_help = crate::input::HELP)]
     Enqueue {
         #[command(flatten)]

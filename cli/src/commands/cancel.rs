@@ -7,7 +7,7 @@ use awa::{CancelOutcome, JobId, JobState};
 use serde_json::{Value, json};
 
 use super::repair::{followed, limited, selected, would};
-use super::{Done, Place, no_such};
+use super::{Done, Place, no_such, why_absent};
 use crate::draw::thousands;
 use crate::options::{Cancel, Which};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
@@ -47,7 +47,12 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
         ),
         _ => told(*job, *outcome),
     });
-    let told: Vec<_> = told.collect();
+    let mut told: Vec<_> = told.collect();
+    for (job, (text, code, _)) in outcomes.keys().zip(&mut told) {
+        if *code == NOT_FOUND {
+            *text = why_absent(&client, *job).await;
+        }
+    }
     let text: Vec<_> = told.iter().map(|(text, ..)| text.as_str()).collect();
     let code = exit_code(&told.iter().map(|(_, code, _)| *code).collect::<Vec<_>>());
     let mut values: Vec<_> = told.iter().map(|(.., value)| value.clone()).collect();

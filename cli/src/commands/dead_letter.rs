@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::repair::{LATER, followed, limited, selected, would};
-use super::{Done, Place, no_such};
+use super::{Done, Place, why_absent};
 use crate::options::Which;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::wording::counted;
@@ -75,7 +75,9 @@ async fn move_named(place: &Place, client: &Client, jobs: &[JobId]) -> Done {
 }
 
 async fn left_alone(client: &Client, job: JobId) -> Result<(String, u8), Failed> {
-    let Some(row) = client.load(job).await? else { return Ok((no_such(job), NOT_FOUND)) };
+    let Some(row) = client.load(job).await? else {
+        return Ok((why_absent(client, job).await, NOT_FOUND));
+    };
     Ok(if row.state != JobState::Failed {
         (format!("Job {job} is {}: only failed jobs can be moved.", row.state), NOT_ALLOWED)
     } else if row.is_kept_apart {

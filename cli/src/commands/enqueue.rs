@@ -83,7 +83,7 @@ fn validate<'a>(
     bytes: impl std::io::Read,
     token: Option<&'a str>,
 ) -> Result<Validated<'a>, Failed> {
-    let (mut reader, mut digester) = (source.reader(bytes)?, JobsDigester::default());
+    let (mut reader, mut digester) = (source.first_reader(bytes)?, JobsDigester::default());
     let (mut jobs, mut largest, mut keys) = (0, 0, Keys::new());
     let mut only_chunk = Some(Chunk::default());
     while let Some(chunk) = source.next_chunk(&mut reader)? {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use awa::{Client, ContentFilter, JobFilter, JobId, JobState, MoveOutcome, QueueName};
 use serde_json::json;
 
-use super::{Done, Place, not_found};
+use super::{Done, Place, not_a_job};
 use crate::options::{Move, content};
 use crate::output::{Failed, NOT_ALLOWED};
 use crate::wording::counted;
@@ -21,7 +21,7 @@ pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
             let outcome = client.move_job(job, to.as_deref(), *priority).await?;
             match outcome {
                 MoveOutcome::Moved => (format!("Moved job {job}."), 1, 0),
-                MoveOutcome::NotFound => return not_found(place, job),
+                MoveOutcome::NotFound => return not_a_job(place, &client, job).await,
                 MoveOutcome::NotWaiting(state) => (
                     format!("Job {job} is {state}: only waiting jobs can be moved."),
                     0,
@@ -36,6 +36,9 @@ pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
             let content = content(group.as_deref());
             let moved = client.move_matching(queue, &content, to.as_deref(), *priority).await?;
             let mut text = format!("Moved {}.", counted(moved, "job"));
+            if moved == 0 && priority.is_none() && to.as_ref() == Some(queue) {
+                text += " --to names the queue that they are in.";
+            }
             if let Some(to) = to.as_ref().filter(|to| *to != queue) {
                 let note;
                 (note, remaining) = about_order(&client, (queue, to), content).await?;

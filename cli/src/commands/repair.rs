@@ -6,13 +6,13 @@ mod steps;
 use std::process::ExitCode;
 
 use awa::{
-    Bulk, Client, DiscardOutcome, JobFilter, JobId, JobState, KeyConflict, RetryFailedOutcome,
-    TerminalFilter,
+    Bulk, Client, DiscardOutcome, JobFilter, JobId, JobState, KeyConflict, ListFilter,
+    RetryFailedOutcome, TerminalFilter,
 };
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::{Done, Place, no_such};
+use super::{Done, Place, why_absent};
 use crate::draw::thousands;
 use crate::options::{Discard, Retry, Which};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
@@ -51,12 +51,16 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             if which.dry_run {
                 return would(place, "retry", *state, limited(which, again), &jobs, LATER).await;
             }
-            let count = client.retry_failed(in_state(*state, jobs));
+            let count = client.retry_failed(in_state(*state, jobs.clone()));
             let done = followed(place, "Retrying", which, count, again).await?;
             client.flush_notifications().await;
             downstream::warn(&client, &done.retried).await;
             let said = RetryFailed::of(&done).map_err(|fault| Failed::other("retry", fault))?;
-            place.say(&said.of_state(*state).sentences(), &said.to_json())?;
+            let mut text = said.of_state(*state).sentences();
+            if done.matched == 0 && *state == JobState::Failed {
+                text += retryable_hint(&client, which, jobs).await;
+            }
+            place.say(&text, &said.to_json())?;
             Ok(ExitCode::SUCCESS)
         }
         (jobs, None) => {
@@ -64,6 +68,19 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             client.flush_notifications().await;
             downstream::warn(&client, &done.retried).await;
             each(place, &client, jobs, "retried", &done.retried, &done.conflicts).await
+        }
+    }
+}
+
+/// Jobs whose attempts fail are retryable, and not failed, until they have none left.
+async fn retryable_hint(client: &Client, which: &Which, jobs: JobFilter) -> &'static str {
+    let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Retryable, 1) };
+    match client.list_matching(filter, &which.conditions.content()).await {
+        Ok(found) if found.is_empty() => "",
+        Ok(_) => " Retryable jobs match: --state retryable runs them now.",
+        Err(error) => {
+            eprintln!("awa: {}", Failed::other("could not check for retryable jobs", error));
+            ""
         }
     }
 }
@@ -339,6 +356,6 @@ async fn left_alone(client: &Client, job: JobId, done: &str) -> Result<(String, 
             };
             (why, NOT_ALLOWED)
         }
-        None => (no_such(job), NOT_FOUND),
+        None => (why_absent(client, job).await, NOT_FOUND),
     })
 }

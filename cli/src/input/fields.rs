@@ -39,10 +39,15 @@ pub(super) fn args(start: Position, text: &str, kind: &Kind) -> Result<JobLine, 
             return Err(start.fails(Flaw::WholeJob));
         }
     }
-    Ok(JobLine {
-        line: start.line,
+    Ok(with_defaults(start.line, kind, text.to_owned()))
+}
+
+/// Makes a job that has only a kind and args.
+pub(super) fn with_defaults(line: usize, kind: &Kind, args: String) -> JobLine {
+    JobLine {
+        line,
         kind: kind.clone(),
-        args: text.to_owned(),
+        args,
         queue: None,
         priority: Priority(limits::PRIORITY_DEFAULT),
         shard: Shard(0),
@@ -52,7 +57,7 @@ pub(super) fn args(start: Position, text: &str, kind: &Kind) -> Result<JobLine, 
         deadline: None,
         tags: Vec::new(),
         metadata: None,
-    })
+    }
 }
 
 /// Parses `text`, which begins at `start`, into a job.

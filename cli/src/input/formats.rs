@@ -1,6 +1,9 @@
 //! Recognises other formats by their beginning, to explain why the input is not JSON.
 
-const CSV: &str = "CSV; convert each row to a JSON object";
+const CSV: &str = "CSV";
+const TSV: &str = "tab-separated values";
+const COMMENT: &str = "a comment, which JSON does not allow";
+const YAML: &str = "YAML; convert it to JSON";
 const UTF_32: &str = "UTF-32; convert it to UTF-8";
 
 const SIGNATURES: [(&[u8], &str); 15] = [
@@ -8,8 +11,8 @@ const SIGNATURES: [(&[u8], &str); 15] = [
     (b"\x28\xb5\x2f\xfd", "zstd-compressed data; pipe it through zstdcat"),
     (b"\xfd7zXZ", "xz-compressed data; pipe it through xzcat"),
     (b"BZh", "bzip2-compressed data; pipe it through bzcat"),
-    (b"PK\x03\x04", "a ZIP archive or a spreadsheet; extract or export the jobs as JSON"),
-    (b"\xd0\xcf\x11\xe0", "an Excel workbook; export the jobs as JSON"),
+    (b"PK\x03\x04", "a ZIP archive or a spreadsheet; extract the jobs, or save them as CSV"),
+    (b"\xd0\xcf\x11\xe0", "an Excel workbook; save the jobs as CSV"),
     (b"PAR1", "a Parquet file; export the jobs as JSON"),
     (b"SQLite format", "a SQLite database; export the jobs as JSON"),
     (b"PGDMP", "a pg_dump archive; restore it with pg_restore"),
@@ -38,7 +41,7 @@ pub(super) fn recognise(head: &[u8]) -> Option<&'static str> {
     let inside = text.trim_start_matches(['[', '{', ' ', '\t', '\r', '\n']);
     let is_json = serde_json::from_str::<serde::de::IgnoredAny>(first).is_ok();
     match first {
-        _ if is_psql => Some("a psql table; use psql -At to print only the JSON values"),
+        _ if is_psql => Some("a psql table; use psql --csv, or psql -At to print only JSON values"),
         _ if first.starts_with(['{', '[']) && inside.starts_with('\'') => {
             Some("Python or JavaScript source; JSON needs double quotes")
         }
@@ -47,18 +50,25 @@ pub(super) fn recognise(head: &[u8]) -> Option<&'static str> {
         }
         _ if first.starts_with(['{', '[']) || is_json => None,
         _ if first.starts_with('<') => Some("XML or HTML; convert it to JSON"),
-        _ if first.starts_with(['#', '/']) => Some("a comment, which JSON does not allow"),
+        _ if first.starts_with(['#', '/']) => Some(COMMENT),
         _ if first.starts_with("```") => Some("Markdown; remove the code fences"),
-        _ if first == "---" || first.starts_with("- ") || is_yaml_key(first) => {
-            Some("YAML; convert it to JSON")
-        }
-        _ if first.contains('\t') => {
-            Some("tab-separated values; convert each row to a JSON object")
-        }
+        _ if first == "---" || first.starts_with("- ") || is_yaml_key(first) => Some(YAML),
+        _ if first.contains('\t') => Some(TSV),
         _ if first.contains([',', ';']) || first.starts_with("\"{\"\"") => Some(CSV),
         _ if second.starts_with("\"{\"\"") => Some(CSV),
         _ => None,
     }
+}
+
+/// Whether [`recognise`] has found rows of cells.
+pub(super) fn is_tabular(format: &str) -> bool {
+    [CSV, TSV].contains(&format)
+}
+
+/// Whether the input is in no other known format. A title may look like a comment or like YAML.
+pub(super) fn may_be_table(head: &[u8], is_named_csv: bool) -> bool {
+    let may_be_title = |format| format == COMMENT || format == YAML && is_named_csv;
+    recognise(head).is_none_or(|format| is_tabular(format) || may_be_title(format))
 }
 
 fn is_yaml_key(line: &str) -> bool {

@@ -2,6 +2,7 @@
 
 mod forms;
 mod random;
+mod tables;
 
 use std::io::{BufReader, Cursor, Read};
 

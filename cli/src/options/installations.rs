@@ -23,11 +23,19 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// Collects the names that [`job_id`] has left out.
+    /// Collects the installations in `NAME/ID`, which the commands leave out.
     pub(crate) fn read_job_refs(&mut self, matches: &ArgMatches) {
-        let Some((_, command)) = matches.subcommand() else { return };
-        for name in ["job", "jobs"] {
-            if matches!(command.try_get_many::<i64>(name), Ok(Some(_))) {
+        let mut command = matches;
+        while let Some((_, inner)) = command.subcommand() {
+            command = inner;
+        }
+        for name in ["job", "jobs", "handle", "after"] {
+            // Other commands have arguments of another type with these names.
+            let has_refs = match name {
+                "job" | "jobs" => matches!(command.try_get_many::<i64>(name), Ok(Some(_))),
+                _ => matches!(command.try_get_many::<String>(name), Ok(Some(_))),
+            };
+            if has_refs {
                 let texts = command.get_raw(name).into_iter().flatten();
                 let refs = texts.filter_map(|text| text.to_str()?.parse::<JobRef>().ok());
                 self.of_jobs.extend(refs.map(|job| job.installation().map(str::to_owned)));
@@ -37,6 +45,10 @@ impl Selection {
 }
 
 /// Reads the id in `42` or `eu/42`.
-pub(super) fn job_id(text: &str) -> Result<i64, awa::UserError> {
-    Ok(text.parse::<JobRef>()?.job().0)
+pub(super) fn job_id(text: &str) -> Result<i64, String> {
+    // Its id may be another job's in this installation, so a handle is not accepted in its place.
+    if let Ok(handle) = text.parse::<awa::Handle>() {
+        return Err(format!("this is a handle or a token; give the id in it, {}", handle.id()));
+    }
+    text.parse::<JobRef>().map(|job| job.job().0).map_err(|error| error.to_string())
 }

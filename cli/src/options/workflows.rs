@@ -14,64 +14,73 @@ The input is the same as for `awa enqueue`. With --after, a job cannot have a ru
 
 const RESULT_HELP: &str = "\
 Without --json, only a result goes to standard output; it is null if the job set none.
+An id needs the reader grants, and can also be that of a job that is not tracked.
 
 Exit codes:
   0  the job completed, or the batch finished
-  4  no job or batch has this handle; it may have expired
+  4  no job or batch has this handle or id; it may have expired
   5  it has not finished yet
   6  the job failed permanently, or the batch failed because a member did not succeed
   7  it was cancelled";
 
 const SIGNAL_USAGE: &str = "\
 awa signal [OPTIONS] <TOKEN> [VALUE]
-       awa signal --address ADDRESS [VALUE]";
+       awa signal --address ADDRESS [VALUE]
+       awa signal --job JOB [--name NAME] [VALUE]";
 
 const SIGNAL_HELP: &str = "\
 A token or an address accepts one value, so this command is idempotent. A value for an
-address that no job holds yet is kept for seven days.
+address that no job holds yet is kept for seven days. --job needs the worker grants.
 
 Exit codes:
   0  accepted: the value is stored for the job
   3  duplicate: an earlier signal used this token or address
-  4  unknown token; it may have expired
+  4  unknown token, which may have expired, or the job has no such signal
   5  the job's wait has already timed out
   6  the job that holds the address was cancelled, or completed without the signal";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workflows {
-    /// Enqueue tracked jobs from JSON, atomically, and print a handle for each.
+    /// Enqueue tracked jobs from JSON or CSV, atomically, and print a handle for each.
     ///
     /// A tracked job has a result, and can have dependencies and a failure hook.
     #[command(after_help = TRACK_HELP)]
     Track {
         #[command(flatten)]
         jobs: Jobs,
-        /// Wait for this job or batch, and cancel the jobs unless it succeeds. Repeatable.
+        /// Wait for the tracked job or the batch with this handle or id, and cancel the jobs unless
+        /// it succeeds. Repeatable.
         #[arg(long, value_name = "HANDLE")]
         after: Vec<String>,
     },
-    /// Print the result of a tracked job or a batch.
+    /// Print the result of a job or a batch.
     #[command(after_help = RESULT_HELP)]
     Result {
-        /// Handle of the job or batch.
+        /// Handle or id of the job or batch.
         handle: String,
         /// Wait up to this long for it to finish, such as 90s, 30m, 2h or 7d.
         #[arg(long, value_name = "DURATION", value_parser = super::times::duration)]
         wait: Option<Duration>,
     },
-    /// Send a signal to the job that created a token or holds an address.
+    /// Send a signal to a job, by its token, its address or the job's id.
     #[command(after_help = SIGNAL_HELP, override_usage = SIGNAL_USAGE)]
     Signal {
-        /// The signal's token, which `awa show` prints. Omit it with --address.
-        // With --address, this receives the value.
-        #[arg(required_unless_present = "address", allow_negative_numbers = true)]
+        /// The signal's token, which `awa show` prints. Omit it with --address or --job.
+        // With those, this receives the value.
+        #[arg(required_unless_present_any = ["address", "job"], allow_negative_numbers = true)]
         token: Option<String>,
         /// Up to 64 KiB of JSON, or `-` to read it from standard input.
-        #[arg(default_value = "null", allow_negative_numbers = true, conflicts_with = "address")]
+        #[arg(default_value = "null", allow_negative_numbers = true, conflicts_with_all = ["address", "job"])]
         value: String,
         /// Send to this address, such as order/123, instead of a token.
         #[arg(long)]
         address: Option<String>,
+        /// Send to the job with this id, instead of a token.
+        #[arg(long, value_parser = super::installations::job_id, conflicts_with = "address")]
+        job: Option<i64>,
+        /// With --job, the signal's name. Required if the job has created several signals.
+        #[arg(long, requires = "job", conflicts_with = "address")]
+        name: Option<String>,
     },
     /// List a job with all that it has spawned, or a batch with its members.
     Tree {
@@ -104,7 +113,7 @@ pub(crate) enum Workflows {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Batch {
-    /// Enqueue up to 100,000 jobs from JSON as a batch, atomically.
+    /// Enqueue up to 100,000 jobs from JSON or CSV as a batch, atomically.
     ///
     /// The input is the same as for `awa enqueue`, without unique keys. Prints the handle of the
     /// batch and, on a second line, that of its follow-up.
@@ -122,7 +131,7 @@ pub(crate) enum Batch {
     },
     /// Show a batch's state and count its members by outcome.
     Show {
-        /// Handle of the batch.
+        /// Handle or id of the batch.
         handle: String,
         /// Also list up to this many members with their results, 1 to 10000.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=10_000))]
@@ -136,7 +145,7 @@ pub(crate) enum Batch {
     /// The members no longer start, and a running worker then ends them. Exits with 3 if the batch
     /// had already finished.
     Cancel {
-        /// Handle of the batch.
+        /// Handle or id of the batch.
         handle: String,
         /// Grace period for running members to stop.
         #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = super::times::seconds)]
@@ -153,10 +162,12 @@ pub(crate) struct Input {
     /// Queue for jobs that do not specify one. It must be declared.
     #[arg(long, default_value = "default")]
     pub(crate) queue: String,
-    /// Read only args: each input value, or each item of one array, is the args of a job of this
-    /// kind.
+    /// Read only args: each JSON value, each item of one array, or each CSV row below a header is
+    /// the args of a job of this kind.
     #[arg(long)]
     pub(crate) kind: Option<String>,
+    #[command(flatten)]
+    pub(crate) format: super::format::FormatOptions,
 }
 
 /// The jobs to enqueue.

@@ -45,6 +45,31 @@ fn an_array_is_stored_whole_or_not_at_all() {
     assert_eq!(bench.run(&["show", &ids[5_100].to_string(), "--json"]).json()["args"], 5_100);
 }
 
+#[test]
+fn a_table_is_stored_whole_or_not_at_all() {
+    let bench = Bench::new();
+    let rows: String = (0..JOBS).map(|n| format!("{n};007\r\n")).collect();
+    let table = format!("\u{feff}Orders\r\n\r\norder;zip\r\n{rows}");
+    let typed = [&ENQUEUE[..], &["--kind=k", "--type=order=integer"]].concat();
+    let place = format!("line {}, column \"order\"", JOBS + 4);
+    bench.feed(&typed, &format!("{table}n/a;1")).fails(65, &[&place, "not an integer"]);
+    bench.feed(&ENQUEUE, "order,zip\n1,2").fails(65, &["CSV", "pass --kind"]);
+    assert_eq!(bench.count("total"), 0);
+
+    let done = bench.feed(&typed, &table).done();
+    assert_eq!(done.err.matches("skipped a title").count(), 1, "{}", done.err);
+    let args = |job: &Value| bench.run(&["show", &job.to_string(), "--json"]).json()["args"].take();
+    assert_eq!(args(&done.json()["jobs"][5_100]), json!({ "order": 5_100, "zip": "007" }));
+    assert_eq!(bench.count("total"), JOBS as i64);
+
+    // Only its name says that this is CSV.
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("ORDERS.CSV");
+    std::fs::write(&path, "order\n7\n").unwrap();
+    let tracked = bench.run(&["track", "--queue=q", "--kind=k", "--json", path.to_str().unwrap()]);
+    assert_eq!(args(&tracked.done().json()["jobs"][0]), json!({ "order": "7" }));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_covers_the_whole_input_and_is_shared_with_the_library() {
     let bench = Bench::new();

@@ -1,5 +1,6 @@
 //! Tracked jobs, results, signals and batches from the command line.
 
+mod ids;
 mod repairs;
 
 use std::path::Path;
@@ -77,7 +78,7 @@ fn a_command_returns_its_result_in_a_private_file() {
     assert_eq!(result(&bench, &jobs[10]).1["value"], 2);
     assert!(!Path::new(&marks.lines()[0]).parent().unwrap().exists());
     bench.run(&["result", UNKNOWN]).fails(4, &["may have expired"]);
-    bench.run(&["result", "7"]).fails(65, &["not a handle"]);
+    bench.run(&["result", "job_7"]).fails(65, &["not a handle"]);
 }
 
 #[test]

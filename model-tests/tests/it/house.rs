@@ -95,6 +95,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "axum",
             "clap",
             "clap_complete",
+            "csv",
             "futures-util",
             // For the probes of Kubernetes.
             "hyper",

@@ -10,7 +10,9 @@ use awa::{Job, Kind, QueueName, UserError};
 use super::replay::{self, Origin};
 use super::{CHUNK_BYTES, CHUNK_JOBS};
 use crate::commands::Place;
-use crate::input::{Due, Flaw, InputError, JobLine, JobReader};
+use crate::draw::shown_lines;
+use crate::input::{ArgsOnly, Due, Flaw, InputError, JobLine, JobReader};
+use crate::options::format::Format;
 use crate::options::workflows::Input;
 use crate::output::Failed;
 use crate::progress::Unit;
@@ -19,7 +21,7 @@ use crate::progress::Unit;
 pub(crate) struct Source {
     pub(super) name: String,
     queue: QueueName,
-    kind: Option<Kind>,
+    args: Option<ArgsOnly>,
 }
 
 /// Some jobs, with the place of each.
@@ -43,13 +45,21 @@ pub(crate) struct LinePlace {
 impl Source {
     pub(super) fn open(place: &Place, input: &Input) -> Result<(Self, Origin), Failed> {
         let is_stdin = input.file == Path::new("-");
+        if input.format.format == Some(Format::Json) && input.format.describes_csv() {
+            return Err(
+                Failed::input("CSV options cannot be combined with --format json").with_code(2)
+            );
+        }
+        let ending = input.file.extension().unwrap_or_default();
+        let is_named_csv = ["csv", "tsv"].iter().any(|csv| ending.eq_ignore_ascii_case(csv));
+        let kind = input.kind.as_deref().map(Kind::new).transpose()?;
         let source = Self {
             name: if is_stdin { "standard input".into() } else { input.file.display().to_string() },
             queue: QueueName::new(&input.queue)?,
-            kind: input.kind.as_deref().map(Kind::new).transpose()?,
+            args: kind.map(|kind| ArgsOnly { kind, options: input.format.clone(), is_named_csv }),
         };
         if is_stdin && stdin().is_terminal() && place.progress.is_told() {
-            eprintln!("awa: reading jobs from the terminal, as JSON; end with Ctrl-D");
+            eprintln!("awa: reading jobs from the terminal; end with Ctrl-D");
         }
         let origin = replay::open(&input.file).map_err(|e| Failed::other(&source.name, e))?;
         Ok((source, origin))
@@ -60,14 +70,23 @@ impl Source {
         let (source, mut origin) = Self::open(place, input)?;
         let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
         let (mut reader, mut all) =
-            (source.reader(bar.wrap_read(origin.reader()))?, Chunk::default());
+            (source.first_reader(bar.wrap_read(origin.reader()))?, Chunk::default());
         while source.read_into(&mut reader, &mut all)? {}
         bar.finish_and_clear();
         Ok((source, all))
     }
 
     pub(super) fn reader<'a>(&self, bytes: impl Read + 'a) -> Result<JobReader<'a>, Failed> {
-        JobReader::new(bytes, self.kind.clone()).map_err(|error| self.invalid(&error))
+        JobReader::new(bytes, self.args.as_ref()).map_err(|error| self.invalid(&error))
+    }
+
+    /// Like [`Source::reader`], and prints what it had to guess.
+    pub(super) fn first_reader<'a>(&self, bytes: impl Read + 'a) -> Result<JobReader<'a>, Failed> {
+        let reader = self.reader(bytes)?;
+        if let Some(note) = &reader.note {
+            eprintln!("awa: {}", shown_lines(&format!("{}: {note}", self.name)));
+        }
+        Ok(reader)
     }
 
     /// Reads the jobs for one statement, or `None` at the end of the input.
@@ -101,6 +120,9 @@ impl Source {
             Flaw::Unreadable(_) => Failed::other(&self.name, error),
             Flaw::UnknownKey(_) | Flaw::MissingKey(_) => {
                 failed.with("If the input has only the jobs' args, pass --kind")
+            }
+            _ if error.flaw.is_tabular() && self.args.is_none() => {
+                failed.with("To make each row the args of a job, pass --kind")
             }
             _ => failed,
         }
@@ -185,7 +207,7 @@ mod tests {
     #[test]
     fn chunks_are_bounded_in_jobs_and_in_bytes() {
         let source =
-            Source { name: String::new(), queue: QueueName::new("q").unwrap(), kind: None };
+            Source { name: String::new(), queue: QueueName::new("q").unwrap(), args: None };
         let sizes = |text: &str| {
             let mut reader = source.reader(text.as_bytes()).unwrap();
             let chunks: Vec<_> =

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use awa::Installations;
 
+use crate::input::read_text;
 use crate::options::installations::Selection;
 use crate::output::Failed;
 
@@ -74,15 +75,18 @@ fn read(path: &Path) -> Result<Vec<Listed>, Failed> {
             "--installations and $AWA_INSTALLATIONS take the path of a file, not URLs",
         ));
     }
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failed::other(&format!("read {}", path.display()), error))?;
+    let reading = format!("read {}", path.display());
+    let file = std::fs::File::open(path).map_err(|error| Failed::other(&reading, error))?;
+    let text = read_text(file).map_err(|error| Failed::other(&reading, error))?;
     parse(&text).map_err(|why| Failed::input(format!("{}: {why}", path.display())))
 }
 
 /// No error quotes a line, which may contain a password.
 fn parse(text: &str) -> Result<Vec<Listed>, String> {
     let (mut list, mut checked) = (Vec::<Listed>::new(), Installations::new());
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+    for (number, line) in (1..).zip(text.lines()) {
+        // Concatenated files have a byte order mark before each of their first lines.
+        let line = line.trim_start_matches('\u{feff}').trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
@@ -126,10 +130,26 @@ mod tests {
     #[test]
     fn a_list_is_read_as_people_save_it() {
         let text = "\u{feff}# shards\r\n\r\neu = postgresql://a/shop?sslmode=disable\r\nus=\"host=b dbname=shop\"";
-        let read: Vec<_> = parse(text).unwrap().into_iter().map(|it| (it.name, it.url)).collect();
         let expected =
             [("eu", "postgresql://a/shop?sslmode=disable"), ("us", "host=b dbname=shop")];
-        assert_eq!(read, expected.map(|(name, url)| (name.to_owned(), url.to_owned())));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let saved = |bytes: &[u8]| {
+            std::fs::write(file.path(), bytes).unwrap();
+            read(file.path()).map_err(|error| error.to_string())
+        };
+        for text in [text, &text[3..], &text.replace('\n', ""), &text.replace('\r', "")] {
+            let utf16 = [u16::to_le_bytes, u16::to_be_bytes]
+                .map(|bytes| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>());
+            for bytes in [text.as_bytes(), &utf16[0], &utf16[1]] {
+                let list = saved(bytes).unwrap();
+                assert!(list.iter().map(|it| (&*it.name, &*it.url)).eq(expected), "{text:?}");
+            }
+        }
+        let why = saved(b"# shards\reu = host=a password=secret\xe9").err().unwrap();
+        assert!(
+            why.contains("line 2") && why.contains("not UTF-8") && !why.contains("secret"),
+            "{why}"
+        );
     }
 
     #[test]

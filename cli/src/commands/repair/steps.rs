@@ -6,7 +6,6 @@ use serde_json::value::RawValue;
 
 use super::LISTED_MAX;
 use crate::output::Failed;
-use crate::suggest;
 
 /// Retries a job with all its steps.
 pub(super) async fn keep(
@@ -21,11 +20,6 @@ pub(super) async fn keep(
         None => client.retry(job).await?,
     };
     match stored {
-        Ok(stored) if stored.batch.is_some_and(|(batch, _)| batch.id() == job) => {
-            let hint =
-                format!("to retry the members of batch {job}, run `awa retry {job} --downstream`.");
-            eprintln!("awa: {}", suggest::in_text(&hint));
-        }
         _ if done.retried.is_empty() => {}
         Ok(stored) => warn_of_replay(job, &stored.steps, args.is_some()),
         Err(error) => eprintln!("awa: {}", Failed::other("could not check stored steps", error)),

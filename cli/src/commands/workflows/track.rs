@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use awa::{Client, Connector, Handle, Job, Tracked, tokio_postgres};
+use awa::{Client, Connector, Job, Tracked, tokio_postgres};
 use serde_json::json;
 
 use super::looked_up;
+use super::target::Target;
 use crate::commands::enqueue::{self, Chunk, Keys, Source};
 use crate::commands::{Done, Place};
 use crate::input::{JobLine, read_jobs};
@@ -14,10 +15,13 @@ use crate::output::Failed;
 use crate::progress::Unit;
 
 pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Done {
-    let parents = after.iter().map(|text| text.parse()).collect::<Result<Vec<Handle>, _>>()?;
+    let targets = after.iter().map(|text| Target::parse(text)).collect::<Result<Vec<_>, _>>()?;
     let (source, mut chunk) = read(place, options)?;
+    let (client, mut parents) = (place.client().await?, Vec::new());
+    for target in targets {
+        parents.push(target.parent(&client).await?);
+    }
     chunk.jobs = chunk.jobs.into_iter().map(|job| job.after(&parents)).collect();
-    let client = place.client().await?;
     let store =
         async |connection: &mut _| Ok(store(place, connection, &client, &source, chunk).await);
     let tracked = Connector::from_text(&place.url())?.with(store).await??;

@@ -7,9 +7,7 @@ pub(super) fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 fn bare_args(text: &str) -> Result<Vec<String>, String> {
-    let mut reader = JobReader::new(text.as_bytes(), Kind::new("k").ok()).unwrap();
-    let jobs = std::iter::from_fn(|| reader.next_job().transpose());
-    jobs.map(|job| job.map(|job| job.args).map_err(|error| error.to_string())).collect()
+    super::tables::read(text, "")
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn check(text: &str, edits: &[(Index, usize, u8)], step: usize) -> Result<(), St
     {
         return Err("the result depends on the encoding".to_owned());
     }
-    let mut bare = JobReader::new(&bytes[..], Kind::new("k").ok()).unwrap();
+    let mut bare = super::tables::reader(&bytes[..], "").unwrap();
     while let Ok(Some(_)) = bare.next_job() {}
     match read(&bytes, step) {
         // Both sides are `None` if the args have a number beyond a float.

@@ -98,14 +98,23 @@ impl Bench {
             Err(_) => None,
         };
         let server = Server::exclusive().unwrap_or_else(|e| panic!("{e}"));
+        let pooler = flags.map(|_| PgBouncer::start(server, 4).unwrap_or_else(|e| panic!("{e}")));
+        Self::create(server, pooler, flags.unwrap_or_default())
+    }
+
+    /// Like [`Bench::new`], directly on any private server.
+    pub fn on(server: &Server) -> Self {
+        Self::create(server, None, &[])
+    }
+
+    fn create(server: &Server, pooler: Option<PgBouncer>, flags: &'static [&'static str]) -> Self {
         let script = awa::migration_script(&awa::SchemaName::new(SCHEMA).unwrap());
         let database = server.create_database(&script).unwrap_or_else(|e| panic!("{e}"));
-        let pooler = flags.map(|_| PgBouncer::start(server, 4).unwrap_or_else(|e| panic!("{e}")));
         let address = pooler.as_ref().map_or_else(|| server.url().to_owned(), PgBouncer::url);
         let bench = Self {
             url: format!("{address} dbname={database}"),
             schema: SCHEMA.to_owned(),
-            flags: flags.unwrap_or_default(),
+            flags,
             _pooler: pooler,
         };
         bench.run(&["declare-queue", "q"]).done();

@@ -84,7 +84,7 @@ fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     assert_eq!(result(&bench, &batch[1]).0, Some(7));
     assert!(bench.run(&["batch", "show", &batch[0]]).done().out.contains("--downstream"));
     assert!(bench.run(&["show", id(&batch[0])]).done().out.contains("1 of its 2 members"));
-    assert!(bench.run(&["retry", id(&batch[0])]).err.contains("--downstream"));
+    assert!(bench.run(&["retry", id(&batch[0])]).out.contains("--downstream"));
     assert_eq!(retry(&bench, &[id(&batch[0]), "--downstream"])["retried"], 2);
     drain(&bench, EVAL, &[]);
 

@@ -1,0 +1,51 @@
+//! Says why an id is not that of a stored job.
+
+use std::process::ExitCode;
+
+use awa::{Client, JobId, PromiseKind};
+use serde_json::json;
+
+use super::{Done, Place};
+use crate::output::{Failed, NOT_FOUND};
+use crate::suggest;
+
+pub(super) fn no_such(job: JobId) -> String {
+    format!("Job {job} was not found: it never existed, or was pruned or discarded.")
+}
+
+/// Like [`no_such`], for a command that has not checked whether the id is a batch's, or has a result left.
+pub(super) async fn why_absent(client: &Client, job: JobId) -> String {
+    let text = match client.workflow(job).await.map(|workflow| workflow.own) {
+        Ok(None) => return no_such(job),
+        Ok(Some(own)) if own.kind == PromiseKind::Batch => format!(
+            "{job} is a batch, not a job. Use `awa batch show {job}`, `awa batch cancel {job}` or `awa retry {job} --downstream`."
+        ),
+        Ok(Some(_)) => {
+            format!("Job {job} was pruned or discarded. `awa result {job}` still has its outcome.")
+        }
+        // The command may have changed other jobs, and must still report that.
+        Err(error) => {
+            eprintln!("awa: {}", Failed::other("could not check for a batch with this id", error));
+            return no_such(job);
+        }
+    };
+    suggest::in_text(&text)
+}
+
+pub(super) fn not_found(place: &Place, job: JobId) -> Done {
+    report(place, job, &no_such(job))
+}
+
+/// Like [`not_found`], with the text of [`why_absent`].
+pub(super) async fn not_a_job(place: &Place, client: &Client, job: JobId) -> Done {
+    report(place, job, &why_absent(client, job).await)
+}
+
+fn report(place: &Place, job: JobId, why: &str) -> Done {
+    let text = match place.list.as_slice() {
+        [listed] => format!("{}: {why}", listed.name),
+        _ => why.to_owned(),
+    };
+    place.say(&text, &json!({ "job": job.0, "found": false }))?;
+    Ok(ExitCode::from(NOT_FOUND))
+}

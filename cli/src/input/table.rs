@@ -1,0 +1,129 @@
+//! Reads CSV: each row below the header becomes a JSON object with a member for each column.
+
+mod cells;
+mod flaw;
+mod layout;
+mod rows;
+
+use std::io::Read;
+
+use super::InputError;
+use crate::options::format::{ColumnType, FormatOptions};
+pub(crate) use flaw::TableFlaw;
+pub(super) use layout::{Layout, is_table};
+use rows::{Row, Rows};
+
+struct Column {
+    /// Empty for a column that must have no values.
+    name: String,
+    /// The name as a JSON string.
+    key: String,
+    kind: ColumnType,
+}
+
+pub(super) struct Table<'a> {
+    rows: Rows<Box<dyn Read + 'a>>,
+    /// Up to the last column that has a name.
+    columns: Vec<Column>,
+    header_line: usize,
+    /// Whether spaces after delimiters belong to the layout, and not to the values.
+    is_padded: bool,
+    numbers: cells::Numbers,
+}
+
+impl<'a> Table<'a> {
+    /// Reads the header, with which `source` begins.
+    pub(super) fn new(
+        source: Box<dyn Read + 'a>,
+        layout: Layout,
+        options: &FormatOptions,
+    ) -> Result<Self, InputError> {
+        let mut rows = Rows::new(source, layout.delimiter, layout.line);
+        let (columns, header_line, is_padded) = match rows.advance()? {
+            Some(header) => {
+                let columns = columns(header, options).map_err(|flaw| flaw.at(header.line))?;
+                (columns, header.line, header.is_padded())
+            }
+            None => (Vec::new(), layout.line, false),
+        };
+        let numbers = cells::Numbers::new(options.decimal_mark, layout.delimiter);
+        Ok(Self { rows, columns, header_line, is_padded, numbers })
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.columns.iter().map(|column| column.name.as_str()).collect()
+    }
+
+    /// Returns the line and the args of the next row, or `None` at the end of the input.
+    pub(super) fn next_args(&mut self) -> Result<Option<(usize, String)>, InputError> {
+        let Some(row) = self.rows.advance()? else { return Ok(None) };
+        let (line, header_line) = (row.line, self.header_line);
+        if !row.fits(self.columns.len()) {
+            let (cells, columns) = (row.cells.len(), self.columns.len());
+            return Err(TableFlaw::Width { cells, columns, header_line }.at(line));
+        }
+        // Concatenated files have a byte order mark before each header.
+        let is_name = |(cell, column): (&str, &Column)| {
+            cell.trim_start_matches('\u{feff}').trim().trim_matches('"') == column.name
+        };
+        if row.cells.iter().zip(&self.columns).all(is_name) {
+            return Err(TableFlaw::RepeatedHeader.at(line));
+        }
+        let mut args = String::with_capacity(2 * row.cells.as_slice().len());
+        for (index, (cell, column)) in row.cells.iter().zip(&self.columns).enumerate() {
+            let cell = if self.is_padded && !row.quoted[index] { cell.trim() } else { cell };
+            if column.name.is_empty() {
+                if !cell.trim().is_empty() {
+                    return Err(TableFlaw::Unnamed { column: index + 1, header_line }.at(line));
+                }
+                continue;
+            }
+            let value = cells::json(cell, column.kind, self.numbers).map_err(|flaw| {
+                InputError { path: Some(format!("column {:?}", column.name)), ..flaw.at(line) }
+            })?;
+            args.extend([if args.is_empty() { "{" } else { "," }, &column.key, ":", &value]);
+        }
+        args.push('}');
+        Ok(Some((line, args)))
+    }
+}
+
+fn columns(header: &Row, options: &FormatOptions) -> Result<Vec<Column>, TableFlaw> {
+    let names: Vec<_> = header.cells.iter().take(header.width()).map(str::trim).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    for &name in names.iter().filter(|name| !name.is_empty()) {
+        if options.header_line.is_none() && is_value(name) {
+            return Err(TableFlaw::NoHeader(name.to_owned()));
+        }
+        if !seen.insert(name) {
+            return Err(TableFlaw::RepeatedName(name.to_owned()));
+        }
+    }
+    if seen.contains("kind") && seen.contains("args") {
+        return Err(TableFlaw::WholeJobs);
+    }
+    for (index, (name, _)) in options.types.iter().enumerate() {
+        if !seen.contains(name.as_str()) {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            return Err(TableFlaw::UnknownColumn { name: name.clone(), names });
+        }
+        if options.types[..index].iter().any(|(earlier, _)| earlier == name) {
+            return Err(TableFlaw::TwoTypes(name.clone()));
+        }
+    }
+    let column = |name: &str| {
+        let given = options.types.iter().find(|(typed, _)| typed == name);
+        let kind = given.map_or(ColumnType::Text, |(_, kind)| *kind);
+        Ok(Column { name: name.to_owned(), key: cells::string(name)?, kind })
+    };
+    names.into_iter().map(column).collect()
+}
+
+/// Whether a cell is a number, a date or an address, which a header rarely has.
+fn is_value(cell: &str) -> bool {
+    let count = |fits: fn(char) -> bool| cell.chars().filter(|c| fits(*c)).count();
+    let is_numeric = !cell.starts_with(char::is_alphabetic)
+        && count(char::is_numeric) > count(char::is_alphabetic);
+    let is_mail = cell.split_once('@').is_some_and(|(to, at)| !to.is_empty() && at.contains('.'));
+    is_numeric || is_mail || cell.contains("://")
+}

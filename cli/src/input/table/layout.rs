@@ -1,0 +1,160 @@
+//! Finds the delimiter and the header in the beginning of an input. Where two readings are likely, it chooses neither.
+
+use super::TableFlaw;
+use super::rows::{Lines, Row, Rows};
+use crate::input::InputError;
+use crate::options::format::FormatOptions;
+
+const DELIMITERS: [u8; 4] = *b",;\t|";
+/// The most lines of a title, not counting empty ones.
+const TITLES_MAX: usize = 10;
+const SAMPLED_ROWS: usize = 100;
+
+#[derive(Clone, Copy)]
+pub(in crate::input) struct Layout {
+    pub(super) delimiter: u8,
+    /// The header's line, or an empty line before it.
+    pub(in crate::input) line: usize,
+    /// The first byte of that line.
+    pub(in crate::input) offset: usize,
+    /// Whether lines above the header were taken for a title.
+    pub(in crate::input) has_title: bool,
+}
+
+/// The input as one delimiter splits it, if that gives several columns.
+struct Reading {
+    delimiter: u8,
+    rows: Vec<Row>,
+    /// Whether a malformed row follows them.
+    is_flawed: bool,
+    /// The number of rows above the header.
+    titles: usize,
+}
+
+/// Whether the input has several columns and a row below its header.
+pub(in crate::input) fn is_table(head: &[u8]) -> bool {
+    let (_, _, readings) = readings(head, &FormatOptions::default());
+    readings.iter().any(|reading| reading.is_flawed || !reading.body().is_empty())
+}
+
+impl Layout {
+    pub(in crate::input) fn find(head: &[u8], options: &FormatOptions) -> Result<Self, InputError> {
+        let (given, first, readings) = readings(head, options);
+        let is_guessed = options.header_line.is_none();
+        let (delimiter, line, has_title) = match readings.as_slice() {
+            [] => {
+                let delimiter = given.unwrap_or(b',');
+                if is_guessed {
+                    check_one_column(&sample(head, delimiter, first).0)?;
+                }
+                (delimiter, first, false)
+            }
+            [one, other, ..] if one.rank() == other.rank() => {
+                let both = [one.delimiter, other.delimiter].map(char::from);
+                return Err(TableFlaw::TwoDelimiters(both).at(one.header().line));
+            }
+            [best, ..] if is_guessed && best.is_doubtful() => {
+                return Err(TableFlaw::TitleOrHeader.at(best.rows[0].line));
+            }
+            [best, ..] => (best.delimiter, best.header().line, best.titles > 0),
+        };
+        let offset = offset_of(head, line).ok_or_else(|| TableFlaw::NoSuchLine.at(line))?;
+        Ok(Self { delimiter, line, offset, has_title })
+    }
+}
+
+/// The delimiter if it is stated, the first line that may be the header, and the readings with the best one first.
+fn readings(head: &[u8], options: &FormatOptions) -> (Option<u8>, usize, Vec<Reading>) {
+    // Excel's way to state the delimiter.
+    let (stated, first) = match head.strip_prefix(b"sep=") {
+        Some([byte, b'\r' | b'\n', ..]) => (Some(*byte), 2),
+        Some(_) | None => (None, 1),
+    };
+    let (first, titles_max) =
+        options.header_line.map_or((first, TITLES_MAX), |line| (line.into(), 0));
+    let given = options.delimiter.or(stated);
+    let read = |&delimiter: &u8| {
+        let (rows, is_flawed) = sample(head, delimiter, first);
+        let is_header = |at: &usize| match options.header_line {
+            Some(_) => rows[*at].width() > 1,
+            None => !is_title(&rows[*at], rows.get(at + 1)),
+        };
+        let titles = (0..rows.len().min(titles_max + 1)).find(is_header)?;
+        Some(Reading { delimiter, rows, is_flawed, titles })
+    };
+    let delimiters = given.as_ref().map_or(&DELIMITERS[..], std::slice::from_ref);
+    let mut readings: Vec<_> = delimiters.iter().filter_map(read).collect();
+    readings.sort_by_key(Reading::rank);
+    (given, first, readings)
+}
+
+/// The rows from a line on, and whether an error has ended them. If that matters, the real reading reports it.
+fn sample(head: &[u8], delimiter: u8, line: usize) -> (Vec<Row>, bool) {
+    let text = String::from_utf8_lossy(&head[offset_of(head, line).unwrap_or(head.len())..]);
+    let text = text.trim_start_matches('\u{feff}');
+    let (mut rows, mut sample) = (Rows::new(text.as_bytes(), delimiter, line), Vec::new());
+    while sample.len() < SAMPLED_ROWS {
+        match rows.advance() {
+            Ok(Some(row)) => sample.push(row.clone()),
+            Ok(None) => break,
+            Err(_) => return (sample, true),
+        }
+    }
+    (sample, false)
+}
+
+/// Where a line begins.
+fn offset_of(head: &[u8], line: usize) -> Option<usize> {
+    if line == 1 {
+        return Some(0);
+    }
+    let mut lines = Lines::at(1);
+    let end = head.iter().position(|byte| lines.pass(&[*byte]) == line)?;
+    Some(end + if head[end..].starts_with(b"\r\n") { 2 } else { 1 })
+}
+
+/// A title has only its first cell, or is a phrase with commas above a wider row.
+fn is_title(row: &Row, next: Option<&Row>) -> bool {
+    let is_wider = |next: &Row| next.width() > row.width() && !next.is_padded();
+    row.width() == 1 || row.is_padded() && next.is_some_and(is_wider)
+}
+
+/// With one column, a title has the shape of a header. A phrase above a word, or a line that stands apart, may be either.
+fn check_one_column(rows: &[Row]) -> Result<(), InputError> {
+    let [first, second, third, ..] = rows else { return Ok(()) };
+    let stands_apart = second.line - first.line > third.line - second.line;
+    let is_phrase = first.cells[0].trim().contains(' ');
+    if (stands_apart || is_phrase) && !super::is_value(second.cells[0].trim()) {
+        return Err(TableFlaw::TitleOrHeader.at(first.line));
+    }
+    Ok(())
+}
+
+impl Reading {
+    fn header(&self) -> &Row {
+        &self.rows[self.titles]
+    }
+
+    fn body(&self) -> &[Row] {
+        &self.rows[self.titles + 1..]
+    }
+
+    fn fitting_rows(&self) -> usize {
+        self.body().iter().filter(|row| row.fits(self.header().width())).count()
+    }
+
+    /// Lowest for the best reading. The earlier header wins, so that a flawed row is reported and not taken for the header.
+    fn rank(&self) -> (bool, usize, std::cmp::Reverse<usize>) {
+        let fitting = self.fitting_rows();
+        (fitting == 0, self.header().line, std::cmp::Reverse(fitting))
+    }
+
+    /// Whether the header may be part of a title, or the title may be the header of one column.
+    fn is_doubtful(&self) -> bool {
+        let (header, has_title) = (self.header(), self.titles > 0);
+        let is_phrase = header.is_padded()
+            && (has_title || self.body().first().is_some_and(|next| !next.is_padded()));
+        let is_label = header.cells[0].ends_with(':');
+        is_phrase || is_label || has_title && self.fitting_rows() == 0 && !self.is_flawed
+    }
+}

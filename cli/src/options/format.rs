@@ -1,0 +1,73 @@
+//! Options that describe the format of an input.
+
+use clap::{Args, ValueEnum};
+
+const CSV: &str = "CSV options";
+
+/// How to read an input that has only args.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct FormatOptions {
+    /// Format of the input. Default: JSON if it is valid JSON, and otherwise CSV if --kind is given.
+    #[arg(long, value_enum, requires_if("csv", "kind"))]
+    pub(crate) format: Option<Format>,
+    /// Type of a column, such as order=integer: text (the default), integer, number, boolean or
+    /// json. An empty cell is null unless its column is text. Repeatable.
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = typed_column)]
+    #[arg(requires = "kind", help_heading = CSV)]
+    pub(crate) types: Vec<(String, ColumnType)>,
+    /// Character between cells, or `tab`. Default: a comma, semicolon, tab or |, as detected.
+    #[arg(long, value_name = "CHAR", value_parser = delimiter, requires = "kind", help_heading = CSV)]
+    pub(crate) delimiter: Option<u8>,
+    /// Line that has the column names, from 1. Default: the first that is not empty or a title.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(requires = "kind", help_heading = CSV)]
+    pub(crate) header_line: Option<u16>,
+    /// Decimal mark in columns of type number. Default: a point, where that is unambiguous.
+    #[arg(long, value_name = "MARK", value_enum, requires = "kind", help_heading = CSV)]
+    pub(crate) decimal_mark: Option<DecimalMark>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    Json,
+    Csv,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ColumnType {
+    Text,
+    Integer,
+    Number,
+    Boolean,
+    Json,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DecimalMark {
+    #[value(alias = ".")]
+    Point,
+    #[value(alias = ",")]
+    Comma,
+}
+
+impl FormatOptions {
+    /// Whether an option is given that only CSV has. That selects the format.
+    pub(crate) fn describes_csv(&self) -> bool {
+        let Self { format: _, types, delimiter, header_line, decimal_mark } = self;
+        !types.is_empty() || delimiter.is_some() || header_line.is_some() || decimal_mark.is_some()
+    }
+}
+
+fn typed_column(text: &str) -> Result<(String, ColumnType), String> {
+    let wrong = || "write COLUMN=TYPE, with text, integer, number, boolean or json".to_owned();
+    let (name, word) = text.rsplit_once('=').ok_or_else(wrong)?;
+    Ok((name.trim().to_owned(), ColumnType::from_str(word.trim(), true).map_err(|_| wrong())?))
+}
+
+fn delimiter(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | br"\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("give one ASCII character other than a quote or a line end, or `tab`".to_owned()),
+    }
+}
