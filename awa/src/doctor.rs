@@ -42,6 +42,9 @@ pub use jobs::UnsupportedKind;
 use ring::RingOutlook;
 pub use worker_status::WorkerStatus;
 
+/// The time limit of a check that is not a single statement. Those have the same.
+const CHECK_WITHIN: Duration = Duration::from_secs(3);
+
 /// Thresholds for [`Client::diagnose_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct DiagnoseOptions {
@@ -85,6 +88,9 @@ impl Client {
         let silent_us = self.heartbeats().silent_after.us();
         let (session, has_own_pool) = (self.checkout().await?, self.sessions().is_some());
         let mut found = looks::examine(session, options, silent_us, has_own_pool).await?;
+        if found.iter().all(Finding::leaves_jobs_readable) {
+            found.extend(limits::missing_args(self).await?);
+        }
         for finding in &mut found {
             if finding.ends_with_retries {
                 failing::excuse_if_idle(self, finding).await?;

@@ -8,6 +8,8 @@ use crate::error_summary;
 const MARK: char = '…';
 /// Bytes after which a pattern is cut off.
 const LEN_MAX: usize = 400;
+/// Digits up to which an error that is only a number is a code.
+const BARE_CODE_MAX: usize = 5;
 /// Words after which a number of up to three digits is a code.
 const CODE_WORDS: [&str; 16] = [
     "code",
@@ -49,7 +51,8 @@ const REASONS: [&str; 16] = [
 
 /// Returns the text by which the doctor and the dashboard group errors: the [cause](error_summary),
 /// with `…` in place of e-mail addresses, IP addresses, UUIDs, hexadecimal ids and numbers. Status,
-/// exit and error codes are kept. A pattern is cut off after 400 bytes.
+/// exit and error codes are kept, as is an error that is only a number of up to five digits. A
+/// pattern is cut off after 400 bytes.
 ///
 /// ```
 /// let error = "HTTP 503 from 10.0.0.7 for ada@example.org after 3 tries";
@@ -58,6 +61,10 @@ const REASONS: [&str; 16] = [
 #[must_use]
 pub fn error_pattern(error: &str) -> String {
     let cause = error_summary(error);
+    let digits = cause.strip_prefix('-').unwrap_or(cause);
+    if digits.len() <= BARE_CODE_MAX && digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return cause.to_owned();
+    }
     let (mut pattern, mut at) = (String::new(), 0);
     while let Some(first) = cause[at..].chars().next() {
         let (before, rest) = cause.split_at(at);
@@ -185,6 +192,7 @@ mod tests {
             ("timeout after 503 ms", "timeout after … ms"),
             ("error 123456, error: 1.5 s", "error …, error: ….… s"),
             ("a\0b", "a…b"),
+            ("1234567", "…"),
         ] {
             assert_eq!(error_pattern(error), pattern);
         }
@@ -202,6 +210,9 @@ mod tests {
             "the command exited with 137",
             "connection refused (os error 111)",
             "SQLSTATE[40P01]",
+            "503",
+            "-1",
+            "40001",
         ] {
             assert_eq!(error_pattern(error), error);
         }

@@ -77,6 +77,8 @@ pub enum Inspection {
     FailingQueues,
     /// Privileges beyond a role's access level.
     ExcessGrants,
+    /// What keeps running workers from taking the lease of leadership.
+    LeaderObstacles,
 }
 
 impl From<Look> for Inspection {
@@ -95,6 +97,7 @@ impl Display for Inspection {
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
             Self::ExcessGrants => f.write_str("excess privileges"),
+            Self::LeaderObstacles => f.write_str("why no worker leads"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -186,6 +189,7 @@ impl Sql {
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),
             Inspection::ExcessGrants => template!("doctor/ExcessGrants"),
+            Inspection::LeaderObstacles => template!("doctor/LeaderObstacles"),
             Inspection::Publications => template!("doctor/Publications"),
             Inspection::IncompleteCopy => template!("doctor/IncompleteCopy"),
             Inspection::Schedules(silent_us) => {

@@ -1,5 +1,6 @@
 //! Backups that delay pruning, and restored dumps that a prune has damaged.
 
+use awa_driver::Remedy;
 use awa_driver::core::human_bytes;
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use serde::Deserialize;
@@ -34,9 +35,14 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
                 format!("standby {subject:?}, which lags or runs a dump or another long query,")
             }
         };
+        let pid = subject.parse().ok().filter(|_| !matches!(cause, Cause::Standby));
+        let found = |severity, sentence| Finding {
+            mend: pid.map(|pid| Remedy::ShowSession { pid }.to_string()),
+            ..Finding::new(Problem::PruningYields, severity, &subject, sentence)
+        };
         let Some(since_us) = since_us else {
             let sentence = format!("Pruning yields to {reader}: the rings grow until it ends.");
-            return Finding::new(Problem::PruningYields, Severity::Note, subject, sentence);
+            return found(Severity::Note, sentence);
         };
         let limit = YIELD_AGE_MAX.into();
         let sentence = format!(
@@ -46,7 +52,7 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
             human_bytes(YIELD_BYTES_MAX)
         );
         let severity = if scene.age(since_us) < limit / 2 { Severity::Note } else { Severity::Warning };
-        Finding::new(Problem::PruningYields, severity, subject, sentence).begun(since_us)
+        found(severity, sentence).begun(since_us)
     });
     found.collect()
 }

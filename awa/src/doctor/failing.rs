@@ -1,11 +1,10 @@
 //! Queues in which a high share of the latest attempts failed, according to the workers' reports.
 
-use std::time::Duration;
-
 use awa_driver::Error;
 use awa_driver::core::{JobFilter, JobState, ListFilter, QueueName};
 use serde::Deserialize;
 
+use super::CHECK_WITHIN;
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
@@ -14,9 +13,6 @@ use crate::client::Client;
 /// The least number of failed attempts, and their least percentage, for each severity.
 const THRESHOLDS: [(Severity, i64, i64); 2] =
     [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25)];
-
-/// The time limit of the doctor's other queries.
-const COUNT_WITHIN: Duration = Duration::from_secs(3);
 
 /// The latest attempts of a queue.
 #[derive(Debug, Deserialize)]
@@ -46,6 +42,10 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
     let error = one_line(&of.error);
     let quoted = match error.trim_end_matches('.') {
         "" => sentence.clone(),
+        // The pattern has masked all of it.
+        error if error.contains('…') && !error.contains(char::is_alphanumeric) => format!(
+            "{sentence} The most common error, in jobs of kind {kind:?}, is only a number, an id or an address."
+        ),
         error => format!("{sentence} The most common error, in jobs of kind {kind:?}: {error}."),
     };
     let state = if of.failed >= of.retried { "failed" } else { "retryable" };
@@ -69,7 +69,7 @@ fn grade(failures: i64, attempts: i64) -> Option<(Severity, i64)> {
 /// The connection is lost. If the queue cannot be counted for another reason, that is logged and the finding stands.
 pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Result<(), Error> {
     let queue = finding.subject.as_str();
-    let checked = match tokio::time::timeout(COUNT_WITHIN, is_idle(client, queue)).await {
+    let checked = match tokio::time::timeout(CHECK_WITHIN, is_idle(client, queue)).await {
         Ok(Err(error)) if error.is_connection() => return Err(error),
         Ok(checked) => checked.map_err(|error| format!("{error:#}")),
         Err(elapsed) => Err(elapsed.to_string()),

@@ -37,6 +37,9 @@ macro_rules! problems {
         }
 
         impl Problem {
+            /// Every category of this release.
+            pub const ALL: &[Self] = &[$(Self::$name,)+];
+
             /// Returns the `snake_case` name, which is stable across releases.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
@@ -111,6 +114,8 @@ problems! {
     WorkerExcluded = "worker_excluded",
     /// A role has privileges beyond its access level. Subject: the role, or `PUBLIC`.
     GrantExcess = "grant_excess",
+    /// None of a queue's newest jobs has the argument that it is grouped or ordered by. Subject: the queue.
+    LimitArgMissing = "limit_arg_missing",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -73,8 +73,7 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         let sentence = format!(
             "{waits}, and the queue has no workers. Start your service's workers, or `awa work`."
         );
-        found(Severity::Urgent, sentence)
-            .mended_by(Command::new(scene.schema, "counts").name(queue))
+        found(Severity::Urgent, sentence).mended_by(Command::new(scene.schema, "queues"))
     } else if let Some(throttle) = of.throttle {
         found(Severity::Note, format!("{waits}, because {}.", throttle.cause()))
             .mended_by(Command::new(scene.schema, &format!("show {job}")))

@@ -1,10 +1,15 @@
 //! Jobs that limits hold back. Findings name no group, because group names come from job args.
 
+use awa_driver::Error;
+use awa_driver::core::flow::{LimitedQueue, Limits};
 use serde::Deserialize;
 
+use super::CHECK_WITHIN;
 use super::finding::{Finding, Problem, Severity};
+use super::looks::unseen;
 use super::scene::Scene;
 use super::words::Command;
+use crate::client::Client;
 
 /// The limit that holds back a queue's oldest job.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -66,7 +71,50 @@ pub(super) fn stranded(scene: &Scene<'_>, queues: Vec<Stranded>) -> Vec<Finding>
             "The limits of queue {queue:?} are missing from the table queue_limits, so the jobs that they held back, such as job {job}, cannot run. Set limits again with `awa limit set`."
         );
         Finding::new(Problem::LimitsMissing, Severity::Urgent, &queue, sentence)
-            .mended_by(Command::new(scene.schema, "counts").name(&queue))
+            .mended_by(Command::new(scene.schema, "limit show").name(&queue))
     });
     found.collect()
+}
+
+/// Reports group and ordering arguments that no job has.
+///
+/// # Errors
+/// The connection is lost.
+pub(super) async fn missing_args(client: &Client) -> Result<Vec<Finding>, Error> {
+    const PART: &str = "the arguments of limited queues";
+    let mut found = Vec::new();
+    let check = async {
+        for LimitedQueue { queue, limits, .. } in client.limited_queues().await? {
+            let Some(limits) = limits.filter(Limits::has_keys) else { continue };
+            for path in client.missing_limit_args(queue.as_str()).await? {
+                let show = Command::new(client.sql().schema(), "limit show").name(queue.as_str());
+                found.push(missing_arg(queue.as_str(), &limits, &path).mended_by(show));
+            }
+        }
+        Ok::<_, Error>(())
+    };
+    match tokio::time::timeout(CHECK_WITHIN, check).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) if error.is_connection() => return Err(error),
+        Ok(Err(error)) => found.push(unseen(Severity::Warning, PART, &error)),
+        // Hundreds of limited queues take this long without any fault.
+        Err(_) => {
+            found.push(unseen(Severity::Note, PART, &Error::overdue("read jobs", CHECK_WITHIN)));
+        }
+    }
+    Ok(found)
+}
+
+fn missing_arg(queue: &str, limits: &Limits, path: &[String]) -> Finding {
+    let is = |named: Option<Vec<&str>>| named.is_some_and(|named| named == path);
+    let (role, harm) = match (is(limits.group_path()), is(limits.order_path())) {
+        (true, true) => ("grouped and ordered", "they share one group and run in no strict order"),
+        (true, false) => ("grouped", "they all share one group"),
+        (false, _) => ("ordered", "they run in no strict order"),
+    };
+    let sentence = format!(
+        "Queue {queue:?} is {role} by the argument {:?}, which none of its newest jobs has, so {harm}. Correct it with `awa limit set`.",
+        path.join(".")
+    );
+    Finding::new(Problem::LimitArgMissing, Severity::Warning, queue, sentence)
 }

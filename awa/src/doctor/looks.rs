@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use awa_driver::core::{Instant, Span, UserError};
+use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Checkout, Error, Inspection, Look, Mend, Mismatch};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -91,7 +92,9 @@ impl Examination<'_> {
                 return Err(error);
             }
             // Nothing is known of the jobs then.
-            self.found.push(unseen(Severity::Urgent, "the schema", &error));
+            let found = unseen(Severity::Urgent, "the schema", &error);
+            let found = if lacks_grants(&error) { found.mended_by(self.grants()) } else { found };
+            self.found.push(found);
             return Ok(false);
         };
         let found =
@@ -116,7 +119,7 @@ impl Examination<'_> {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
             self.judge(Inspection::FailingQueues, failing::judge).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;
-            self.judge(Look::Maintenance, workers::leaderless).await?;
+            self.maintenance().await?;
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;
             self.judge(Inspection::OlderLeader, retention::older_leader).await?;
         }
@@ -129,6 +132,16 @@ impl Examination<'_> {
         self.judge(Look::Sequences, server::sequences).await?;
         self.judge(Look::Grants, privileges::missing).await?;
         self.judge(Inspection::ExcessGrants, privileges::excess).await
+    }
+
+    async fn maintenance(&mut self) -> Result<(), Error> {
+        let ended = self.ask::<workers::Ended>(Look::Maintenance).await?;
+        let Some(lease) = ended.unwrap_or_default().pop() else { return Ok(()) };
+        let obstacles =
+            if lease.workers > 0 { self.ask(Inspection::LeaderObstacles).await? } else { None };
+        let obstacles = obstacles.unwrap_or_default().pop().unwrap_or_default();
+        self.found.push(workers::leaderless(&self.scene, &lease, obstacles));
+        Ok(())
     }
 
     /// Checks failed jobs against the stored retention, or against the options where none is stored.
@@ -199,12 +212,19 @@ impl Examination<'_> {
         if error.is_connection() {
             return Err(error);
         }
-        if error.sqlstate().is_some_and(|state| state.code() == "42501") {
+        if lacks_grants(&error) {
             self.denied.push(part.to_owned());
             return Ok(());
         }
         self.found.push(unseen(Severity::Warning, part, &error));
         Ok(())
+    }
+
+    /// The command that lets this role run the checks.
+    fn grants(&self) -> Command {
+        Command::new(self.scene.schema, "grants reader")
+            .option("to", &self.scene.role)
+            .run_by_psql()
     }
 
     /// The findings, with notes on what could not be checked.
@@ -214,8 +234,10 @@ impl Examination<'_> {
             |severity, sentence| Finding::new(Problem::NotSeen, severity, role, sentence);
         if !self.denied.is_empty() {
             let parts = self.denied.join(", ");
-            let sentence = format!("Role {role:?} lacks the privileges to check: {parts}.");
-            let grants = Command::new(schema, "grants reader").option("to", role).run_by_psql();
+            let sentence = format!(
+                "Role {role:?} lacks the privileges to check: {parts}. Only the schema's owner can grant them."
+            );
+            let grants = self.grants();
             // Silence about jobs is no sign of health.
             self.found.push(not_seen(Severity::Warning, sentence).mended_by(grants));
         }
@@ -236,12 +258,24 @@ impl Examination<'_> {
     }
 }
 
+/// The server's message. The error itself repeats what was asked.
+fn cause(error: &Error) -> String {
+    error.source().map_or_else(|| format!("{error:#}"), |cause| format!("{cause:#}"))
+}
+
+/// Whether `awa grants` would help. It does not cover PostgreSQL's own views and functions, whose names are in the message.
+fn lacks_grants(error: &Error) -> bool {
+    let is_system = |word: &str| word.starts_with("pg_");
+    error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
+        && !cause(error).split(|c: char| !c.is_alphanumeric() && c != '_').any(is_system)
+}
+
 /// A part that could not be looked at.
-fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
-    // The error itself repeats what was asked.
-    let why = error.source().map_or_else(|| format!("{error:#}"), |cause| format!("{cause:#}"));
-    let sentence = format!("Could not check {part}: {}.", one_line(&why));
-    Finding::new(Problem::NotSeen, severity, part, sentence)
+pub(super) fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
+    let sentence = format!("Could not check {part}: {}.", one_line(&cause(error)));
+    let found = Finding::new(Problem::NotSeen, severity, part, sentence);
+    let is_locked = error.sqlstate() == Some(&SqlState::LOCK_NOT_AVAILABLE);
+    if is_locked { found.mended_by(Mend::FindOldest) } else { found }
 }
 
 /// An error as a sentence.

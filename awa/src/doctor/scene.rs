@@ -52,6 +52,12 @@ impl Finding {
         }
     }
 
+    /// Whether jobs can be read in spite of this finding.
+    pub(super) fn leaves_jobs_readable(&self) -> bool {
+        !matches!(self.problem, Problem::Schema | Problem::NotSeen)
+            || self.severity == Severity::Note
+    }
+
     /// The same finding, with a `sentence` that quotes an error of a job of this kind.
     pub(super) fn quoting(self, kind: &str, sentence: String) -> Self {
         Self { quote: Some((kind.to_owned(), self.sentence)), sentence, ..self }

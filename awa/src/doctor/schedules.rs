@@ -18,17 +18,17 @@ pub(super) struct Suspect {
 }
 
 pub(super) fn stuck(scene: &Scene<'_>, schedules: Vec<Suspect>) -> Vec<Finding> {
-    let found = schedules.iter().filter_map(|schedule| judge(scene, schedule));
-    found.map(|found| found.mended_by(Command::new(scene.schema, "schedules"))).collect()
+    schedules.iter().filter_map(|schedule| judge(scene, schedule)).collect()
 }
 
 fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
     let Suspect { name, error, is_pending, has_worker, due_us } = schedule;
+    let list = |what| Command::new(scene.schema, what);
     if let Some(error) = error {
         let sentence =
             format!("Schedule {name:?} is invalid and never fires: {}.", one_line(error));
         let found = Finding::new(Problem::ScheduleInvalid, Severity::Warning, name, sentence);
-        return Some(found.begun(*due_us));
+        return Some(found.begun(*due_us).mended_by(list("schedules")));
     }
     let why = if *has_worker {
         "workers that fire schedules are running, so check their logs, and look for an open transaction that changes it"
@@ -40,8 +40,8 @@ fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
     if scene.age(*due_us) > scene.options.waiting {
         let (state, since) = (if *is_pending { "pending" } else { "due" }, scene.since(*due_us));
         let sentence = format!("Schedule {name:?} has been {state} {since}: {why}.");
-        return Some(found(Severity::Urgent, sentence).begun(*due_us));
+        return Some(found(Severity::Urgent, sentence).begun(*due_us).mended_by(list("schedules")));
     }
-    (!has_worker)
-        .then(|| found(Severity::Warning, format!("Schedule {name:?} will not run: {why}.")))
+    let sentence = format!("Schedule {name:?} will not run: {why}.");
+    (!has_worker).then(|| found(Severity::Warning, sentence).mended_by(list("workers")))
 }

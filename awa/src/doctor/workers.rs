@@ -1,5 +1,6 @@
 //! Workers that fell silent, and maintenance that nobody does.
 
+use awa_driver::Remedy;
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
@@ -41,28 +42,50 @@ pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
     found.collect()
 }
 
-/// A lease of leadership that nobody renewed.
+/// A lease of leadership that nobody renewed, or took.
 #[derive(Debug, Deserialize)]
 pub(super) struct Ended {
     ended_us: i64,
-    workers: i64,
+    pub(super) workers: i64,
 }
 
-/// Reports that no process does the maintenance.
-pub(super) fn leaderless(scene: &Scene<'_>, leases: Vec<Ended>) -> Vec<Finding> {
-    let found = leases.into_iter().map(|of| {
-        let since = scene.since(of.ended_us);
-        let harm = "scheduled and retryable jobs do not start, and no disk space is reclaimed";
-        let (why, mend) = if of.workers == 0 {
-            ("no worker is running", Command::new(scene.schema, "queues"))
-        } else {
-            let grants = Command::new(scene.schema, "grants maintainer --to=ROLE").run_by_psql();
-            ("the running workers lack the privileges or have maintenance disabled", grants)
-        };
-        let sentence = format!("Maintenance has not run {since}, because {why}: {harm}.");
-        Finding::new(Problem::NoMaintenance, Severity::Urgent, scene.schema.as_str(), sentence)
-            .begun(of.ended_us)
-            .mended_by(mend)
-    });
-    found.collect()
+/// What keeps running workers from leading, as far as the server shows it.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Obstacles {
+    /// The session that has locked the lease.
+    locker: Option<i64>,
+    /// A connected role that may run jobs, but may not lead.
+    role: Option<String>,
+}
+
+/// Reports that no process does the maintenance. It blames privileges only if a connected role lacks them.
+pub(super) fn leaderless(scene: &Scene<'_>, lease: &Ended, obstacles: Obstacles) -> Finding {
+    let workers = Command::new(scene.schema, "workers").to_string();
+    let (why, mend) = match obstacles {
+        _ if lease.workers == 0 => ("No worker is running.".to_owned(), workers),
+        Obstacles { locker: Some(pid), .. } => (
+            format!(
+                "No worker can lead until session {pid} ends its transaction, which has locked the table leadership."
+            ),
+            Remedy::ShowSession { pid }.to_string(),
+        ),
+        Obstacles { role: Some(role), .. } => {
+            let grants = Command::new(scene.schema, "grants maintainer").option("to", &role);
+            let why = format!(
+                "Role {role:?} is connected with the privileges to run jobs, but not maintenance. Start the process that should run it, or grant them as the schema's owner."
+            );
+            (why, grants.run_by_psql().to_string())
+        }
+        Obstacles { locker: None, role: None } => (
+            "Workers are running, but none leads: either they were started with maintenance disabled, or their logs give the reason.".to_owned(),
+            workers,
+        ),
+    };
+    let sentence = format!(
+        "Maintenance has not run {}, so scheduled and retryable jobs do not start, and no disk space is reclaimed. {why}",
+        scene.since(lease.ended_us)
+    );
+    Finding::new(Problem::NoMaintenance, Severity::Urgent, scene.schema.as_str(), sentence)
+        .begun(lease.ended_us)
+        .mended_by(mend)
 }

@@ -1,4 +1,5 @@
 //! The doctor: each test causes a fault on a real server, reads the sentence and, where the command is SQL, runs it.
+//! `cli/tests/it/doctor.rs` runs the suggested command of every problem.
 
 mod failing;
 mod jobs;

@@ -1,6 +1,82 @@
-//! `awa doctor`: its text, its JSON and its exit codes.
+//! `awa doctor`: its text, its JSON and its exit codes, and the command that it suggests for each problem.
+
+mod clinic;
+mod jobs;
+mod server;
+mod workers;
+
+use awa::Problem;
+use awa_devpg::Server;
 
 use crate::common::{Bench, run};
+use clinic::{Checked, Clinic};
+
+/// Makes a test of each case, and lists the problems that they stage. A case can only end by checking a finding of its problem.
+macro_rules! cases {
+    ($($(#[$tier:meta])? $problem:ident: $module:ident::$case:ident,)+) => {
+        pub const STAGED: &[Problem] = &[$(Problem::$problem),+];
+        $(
+            #[tokio::test(flavor = "multi_thread")]
+            $(#[$tier])?
+            async fn $case() {
+                let clinic = Clinic::new(Problem::$problem, Bench::on(Server::exclusive().unwrap()));
+                let _: Checked = $module::$case(clinic.await).await;
+            }
+        )+
+    };
+}
+
+cases! {
+    Schema: server::no_installation,
+    Copy: server::a_copy,
+    IncompleteCopy: server::an_incomplete_copy,
+    SequenceBehind: server::a_sequence_that_is_behind,
+    SessionPins: server::an_open_transaction,
+    PreparedPins: server::a_prepared_transaction,
+    ReplicationSlotPins: server::an_inactive_slot,
+    Setting: server::a_harmful_setting,
+    Pooler: server::a_pooler,
+    Publication: server::a_publication,
+    PruningYields: server::a_hold,
+    GrantMissing: server::a_missing_grant,
+    GrantExcess: server::excess_grants,
+    NotSeen: server::checks_that_cannot_run,
+    OldestJobWaits: jobs::a_backlog,
+    UnknownKind: jobs::an_unknown_kind,
+    FailuresExpire: jobs::expiring_failures,
+    FailuresCopied: jobs::copied_failures,
+    AttemptsFail: jobs::numeric_errors,
+    RingFull: jobs::a_full_ring,
+    SlotBlocked: jobs::a_blocked_slot,
+    ScheduleInvalid: jobs::an_invalid_schedule,
+    ScheduleNotFired: jobs::an_unfired_schedule,
+    OrderBlocked: jobs::a_head_that_awaits_its_successor,
+    LimitsMissing: jobs::deleted_limits,
+    LimitArgMissing: jobs::a_mistyped_argument,
+    WorkerSilent: workers::a_silent_worker,
+    WorkerExcluded: workers::an_excluded_worker,
+    OlderLeader: workers::an_older_leader,
+    NoMaintenance: workers::no_leader_despite_privileges,
+    NoMaintenance: workers::no_role_may_lead,
+}
+
+mod slow {
+    use super::*;
+
+    cases! {
+        #[ignore = "slow tier"]
+        StandbyPins: server::a_query_on_a_standby,
+        #[ignore = "slow tier"]
+        CatalogBloat: server::a_bloated_catalog,
+    }
+}
+
+#[test]
+fn every_problem_has_a_case() {
+    let is_staged = |problem: &&Problem| STAGED.contains(problem) || slow::STAGED.contains(problem);
+    let missing: Vec<_> = Problem::ALL.iter().filter(|problem| !is_staged(problem)).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+}
 
 #[test]
 fn it_exits_with_the_worst_severity() {
@@ -13,7 +89,7 @@ fn it_exits_with_the_worst_severity() {
     let lines: Vec<_> = urgent.out.lines().collect();
     let start = format!("urgent   Job {} in queue \"q\" has been waiting since 2", jobs[0]);
     assert!(lines[0].starts_with(&start), "{urgent:?}");
-    let mend = format!("awa --schema={} counts q", bench.schema);
+    let mend = format!("awa --schema={} queues", bench.schema);
     assert_eq!(lines[1], format!("{:9}{mend}", ""));
 
     let told = bench.run(&["doctor", "--waiting-s", "0", "--open-s", "100000", "--json"]).json();
@@ -25,23 +101,6 @@ fn it_exits_with_the_worst_severity() {
     assert_eq!((&found["subject"], &found["mend"]), (&"q".into(), &mend.into()));
     assert!(found["since"].as_str().unwrap().ends_with('Z'), "{found}");
     assert!(found["sentence"].as_str().unwrap().starts_with("Job "), "{found}");
-}
-
-#[test]
-fn the_suggested_retry_covers_only_the_reported_failures() {
-    let bench = Bench::new();
-    let fail = || bench.run(&["work", "q", "--drain", "--exec", "exit 198"]).done();
-    bench.enqueue("{\"kind\":\"k\"}");
-    fail();
-    let found = bench.run(&["doctor", "--failed-retention-s", "1800", "--json"]).json();
-    let found = found.as_array().unwrap().iter().find(|f| f["problem"] == "failures_expire");
-    // Without `awa --schema=..`.
-    let retry: Vec<_> = found.unwrap()["mend"].as_str().unwrap().split(' ').skip(2).collect();
-    bench.run(&retry).done();
-    assert_eq!((bench.count("available"), bench.count("failed")), (1, 0));
-    fail();
-    bench.run(&retry);
-    assert_eq!((bench.count("available"), bench.count("failed")), (0, 1));
 }
 
 /// A monitor must not take silence for health.

@@ -58,6 +58,7 @@ pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str)
         Problem::FailuresCopied,
         Problem::OrderBlocked,
         Problem::LimitsMissing,
+        Problem::LimitArgMissing,
     ];
     listed(app, viewer, read, |found| found.subject == queue && problems.contains(&found.problem))
 }

@@ -33,6 +33,8 @@ pub enum Remedy<'a> {
     },
     /// Sets a sequence to `target` if it is still below `needed`.
     AdvanceIfBehind { schema: &'a SchemaName, name: &'a str, needed: i64, target: i64 },
+    /// Shows a session.
+    ShowSession { pid: i64 },
 }
 
 impl Display for Remedy<'_> {
@@ -52,6 +54,7 @@ impl Display for Remedy<'_> {
             Self::ShowReplicationSlot { name } => {
                 named(template!("mend/ShowReplicationSlot"), name)
             }
+            Self::ShowSession { pid } => render(template!("mend/ShowSession"), &[("pid", &pid)]),
             Self::ShowSetting { name } => named(template!("mend/ShowSetting"), name),
             Self::ResetIfUnchanged { role, database, name, value } => {
                 let ((role_oid, role), (database_oid, database)) = (role.unzip(), database.unzip());

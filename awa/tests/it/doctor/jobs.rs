@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{DiagnoseOptions, Job, Maintenance, Problem, Severity, Worker};
+use awa::{DiagnoseOptions, Job, Problem, Severity, Worker};
 
 use super::common::{Bench, WAIT_MAX};
 use super::{awa_on, finding, findings, reads, soon, strict};
@@ -28,7 +28,7 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
     reads(&found, Severity::Urgent, &waits, ", or `awa work`.");
     assert!(found.to_string().contains(" s), and the queue has no workers."), "{found}");
     assert_eq!((found.subject.as_str(), found.since.is_some()), ("q", true));
-    assert_eq!(found.mend, Some(awa_on(&bench) + "counts q"));
+    assert_eq!(found.mend, Some(awa_on(&bench) + "queues"));
 
     let worker = Worker::new(bench.client.clone()).queue("q", 1).claim_ahead(false);
     let worker = worker.handler_of("k", |_, _: i64| std::future::pending());
@@ -95,22 +95,6 @@ async fn failures_that_go_within_the_hour_are_reported() {
     assert!(found.mend.as_ref().unwrap().starts_with(&retry), "{found:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn failures_that_are_copied_again_and_again_are_reported() {
-    let bench = Bench::new().await;
-    for _ in 0..3 {
-        bench.fail(2_500).await;
-    }
-    assert!(findings(&bench.client, Problem::FailuresCopied).await.is_empty());
-    bench.fail(2_500).await;
-    let found = finding(&bench.client, Problem::FailuresCopied).await;
-    let start = "Queue \"q\" has 10,000 failed jobs in the job ring, where each is copied to ";
-    reads(&found, Severity::Note, start, ". Dead letters are written only once.");
-    assert_eq!(found.mend, Some(awa_on(&bench) + "keep-dead-letters q"));
-    bench.client.keep_dead_letters("q", true).await.unwrap();
-    assert!(findings(&bench.client, Problem::FailuresCopied).await.is_empty());
-}
-
 /// A worker whose heartbeats don't come as often as the installation expects is taken for silent.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_fell_silent_is_reported() {
@@ -128,23 +112,6 @@ async fn a_worker_that_fell_silent_is_reported() {
         ": it has crashed, is frozen or cannot reach the server.",
     );
     worker.shutdown(WAIT_MAX).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn maintenance_that_nobody_does_is_reported() {
-    let bench = Bench::new().await;
-    let service = awa::MaintenanceService::start(bench.client.clone(), Maintenance::default());
-    let leads = async {
-        while bench.rows("leadership").await == 0 {
-            common::pause().await
-        }
-    };
-    soon("it leads", leads).await;
-    service.shutdown().await;
-    bench.execute("update S.leadership set expires_at = now() - interval '1 h'").await;
-    let found = finding(&bench.client, Problem::NoMaintenance).await;
-    let end = "(60 min), because no worker is running: scheduled and retryable jobs do not start, and no disk space is reclaimed.";
-    reads(&found, Severity::Urgent, "Maintenance has not run since 2", end);
 }
 
 /// A queue from before names were checked, with a name that would break a line.
@@ -165,5 +132,8 @@ async fn a_name_breaks_no_line() {
         .await;
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
     assert!(found.to_string().contains(r#"queue "a\nb\u{1b}" has"#), "{found}");
-    assert_eq!(found.mend, Some(awa_on(&bench) + r"counts $'a\012b\033'"));
+    let queue = "a\nb\u{1b}";
+    bench.client.set_limits(queue, awa::Limits::new().group_by_arg("tenant")).await.unwrap();
+    let found = finding(&bench.client, Problem::LimitArgMissing).await;
+    assert_eq!(found.mend, Some(awa_on(&bench) + r"limit show $'a\012b\033'"));
 }

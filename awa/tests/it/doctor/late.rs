@@ -90,7 +90,12 @@ async fn an_unreadable_sequence_is_not_taken_for_an_unused_one() {
     let client = Client::connect(as_role(&bench.url, &role), schema).await.unwrap();
     assert_eq!(findings(&client, Problem::SequenceBehind).await, []);
     let unseen = findings(&client, Problem::NotSeen).await;
-    reads(&unseen[0], Severity::Warning, "Role ", "sequences.");
+    reads(
+        &unseen[0],
+        Severity::Warning,
+        "Role ",
+        "sequences. Only the schema's owner can grant them.",
+    );
     let position = awa::engine::ask::ReadPosition { lane: bench.lane().await };
     let last_id = client.run(awa::engine::ask::ReadLastId).await.unwrap_err();
     for error in [last_id, client.run(position).await.unwrap_err()] {

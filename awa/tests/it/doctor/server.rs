@@ -1,56 +1,15 @@
-//! The server, its settings and catalogs, and the rights of roles.
+//! The server, its settings, and the rights of roles.
 
-use std::sync::OnceLock;
+use awa::{Access, Client, ClientOptions, Problem, Severity};
 
-use awa::tokio_postgres::{self, NoTls};
-use awa::{Access, Client, ClientOptions, DiagnoseOptions, Problem, Severity};
-use awa_devpg::{Options, Server};
-
-use super::common::faults::{private, soon, until};
-use super::common::{self, Bench, as_role, connect_to, fresh_schema, of_database};
+use super::common::faults::{private, soon};
+use super::common::{self, Bench, as_role, connect_to};
 use super::{awa_on, finding, findings, mend, reads, strict};
-
-/// A database of its own on a server whose settings these tests may change.
-async fn changeable() -> Bench {
-    static SERVER: OnceLock<Server> = OnceLock::new();
-    let server = SERVER.get_or_init(|| private(&[("max_prepared_transactions", "4")]));
-    let name = fresh_schema();
-    let admin = awa::connect(server.url()).await.unwrap();
-    admin.batch_execute(&format!("create database {name}")).await.unwrap();
-    Bench::at(&of_database(server.url(), &name), "awa").await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_that_is_left_over_is_reported() {
-    let bench = changeable().await;
-    bench.execute("begin; select pg_current_xact_id(); prepare transaction E'it''s\\n1'").await;
-    let found = finding(&bench.client, Problem::PreparedPins).await;
-    let end = " s): it holds its locks, and vacuum cannot remove dead rows. Ask its transaction manager whether it needs COMMIT PREPARED or ROLLBACK PREPARED.";
-    reads(&found, Severity::Warning, "Prepared transaction \"it's\\n1\" (role ", end);
-    let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
-    assert_eq!(shown.get::<_, &str>("gid"), "it's\n1");
-    // The transaction manager can still commit it.
-    bench.execute("commit prepared E'it''s\\n1'").await;
-    assert_eq!(findings(&bench.client, Problem::PreparedPins).await, []);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_replication_slot_that_nobody_reads_is_reported() {
-    let bench = changeable().await;
-    bench.execute("select pg_create_physical_replication_slot('left_over', true)").await;
-    let found = finding(&bench.client, Problem::ReplicationSlotPins).await;
-    let end = " of WAL for it. Reconnect its standby or subscriber. Drop the slot only if that is gone permanently, because it could not resume afterwards.";
-    reads(&found, Severity::Warning, "Replication slot \"left_over\" has been inactive", end);
-    let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
-    assert_eq!(shown.get::<_, &str>("slot_name"), "left_over");
-    // The slot still exists.
-    bench.execute("select pg_drop_replication_slot('left_over')").await;
-    assert_eq!(findings(&bench.client, Problem::ReplicationSlotPins).await, []);
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_that_hurt_are_reported() {
-    let bench = changeable().await;
+    let server = private(&[]);
+    let bench = Bench::at(server.url(), "awa").await;
     let role = "Ada \"L\"\n";
     bench.execute("create role \"Ada \"\"L\"\"\n\"; alter role \"Ada \"\"L\"\"\n\" set statement_timeout = '1s'").await;
     assert!(findings(&bench.client, Problem::Setting).await.is_empty(), "it has no rights here");
@@ -99,18 +58,6 @@ async fn too_few_locks_are_reported() {
     assert!(found.to_string().contains(advice), "{found}");
     let shown = bench.sql.query_one(found.mend.as_deref().unwrap(), &[]).await.unwrap();
     assert_eq!(shown.get::<_, &str>("setting"), "20");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sequences_that_are_behind_are_reported() {
-    let bench = Bench::new().await;
-    bench.enqueue(10).await;
-    bench.execute("select setval('S.position_seq', 2)").await;
-    let found = finding(&bench.client, Problem::SequenceBehind).await;
-    let start =
-        "Sequence \"position_seq\" is at 2, but rows have values up to 10, which can happen after ";
-    reads(&found, Severity::Urgent, start, " leader repairs it.");
-    mend(&bench, &found).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -220,69 +167,4 @@ async fn a_stranger_learns_that_nothing_was_seen() {
     let found = awa::diagnose(&*url, &bench.schema, connections, strict()).await.unwrap();
     let start = "Could not check the schema: permission denied for schema ";
     reads(&found[0], Severity::Urgent, start, "(SQLSTATE 42501).");
-}
-
-/// Workers that connect through a pooler cost more: that is worth knowing, and no fault.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_pooler_is_a_note() {
-    let bench = Bench::new().await;
-    let connections = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
-    let limits = DiagnoseOptions::default();
-    let found = awa::diagnose(&*bench.url, &bench.schema, connections, limits).await.unwrap();
-    let [found] = found.as_slice() else { panic!("{found:#?}") };
-    reads(
-        found,
-        Severity::Note,
-        "This connection goes through a pooler or a proxy. ",
-        " in session mode.",
-    );
-}
-
-mod slow {
-    use super::*;
-
-    /// With hot_standby_feedback, a long query on a standby holds the primary back.
-    #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "slow tier"]
-    async fn a_standby_that_keeps_rows_is_reported() {
-        let primary = private(&[]);
-        let own = [("hot_standby_feedback", "on"), ("wal_receiver_status_interval", "1s")];
-        let settings = own.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-        let options = Options { ignore_database_url: true, settings, ..Options::default() };
-        let standby = primary.standby(&options).unwrap();
-        let bench = Bench::at(primary.url(), "awa").await;
-        let (reader, connection) = tokio_postgres::connect(standby.url(), NoTls).await.unwrap();
-        tokio::spawn(connection);
-        reader.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
-        let is_held = "select count(*) from pg_stat_replication where backend_xmin is not null";
-        until("the primary knows", async || bench.number(is_held).await > 0).await;
-        // Each savepoint that writes has a transaction id.
-        let burn = "create unlogged table burnt (n int);
-        do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";
-        bench.execute(burn).await;
-        let found = finding(&bench.client, Problem::StandbyPins).await;
-        let end = "which has hot_standby_feedback on. Find the query there and terminate it.";
-        reads(&found, Severity::Warning, "Vacuum is held back by 1000", end);
-        reader.batch_execute(found.mend.as_deref().unwrap()).await.unwrap();
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "slow tier"]
-    async fn catalogs_with_mostly_dead_rows_are_reported() {
-        let server = private(&[("autovacuum", "off")]);
-        let bench = Bench::at(server.url(), "awa").await;
-        let churn = "do $$
-        declare columns text := (select string_agg(format('c%s int', n), ', ') from generate_series(1, 1500) n);
-        begin
-          for n in 1..100 loop
-            execute format('create table public.churned (%s)', columns);
-            drop table public.churned;
-          end loop;
-        end $$";
-        bench.execute(churn).await;
-        let found = finding(&bench.client, Problem::CatalogBloat).await;
-        let end = "never vacuumed: this slows down query planning.";
-        reads(&found, Severity::Warning, "System catalog \"pg_attribute\" has 1", end);
-        mend(&bench, &found).await;
-    }
 }

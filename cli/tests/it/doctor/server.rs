@@ -1,0 +1,161 @@
+//! Findings about the installation, its roles and its server.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use awa_devpg::{Options, Server};
+
+use super::clinic::{Checked, Clinic};
+use crate::common::Bench;
+use crate::common::wait::until;
+
+const MOVED: &str = "update S.schema_home set database = 'original', xid = '1', table_oid = 1";
+
+fn options(settings: &[(&str, &str)]) -> Options {
+    let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    Options { ignore_database_url: true, settings: settings.collect(), ..Options::default() }
+}
+
+/// An installation on a server whose slots and prepared transactions disturb no other test.
+fn apart() -> Bench {
+    static SERVER: OnceLock<Server> = OnceLock::new();
+    let settings = [("max_prepared_transactions", "2")];
+    Bench::on(SERVER.get_or_init(|| Server::acquire(&options(&settings)).unwrap()))
+}
+
+pub async fn no_installation(c: Clinic) -> Checked {
+    c.execute(&format!("drop schema {} cascade", c.bench.schema)).await;
+    c.fixes("urgent", "has no Awa installation").await
+}
+
+pub async fn a_copy(c: Clinic) -> Checked {
+    c.execute(MOVED).await;
+    c.fixes("urgent", "its jobs are on hold").await
+}
+
+pub async fn an_incomplete_copy(c: Clinic) -> Checked {
+    c.execute(&format!("{MOVED}; select nextval('S.truncations_seq')")).await;
+    c.has_no_command("urgent", "Restore another backup").await
+}
+
+pub async fn a_sequence_that_is_behind(c: Clinic) -> Checked {
+    c.bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(10));
+    c.execute("select setval('S.position_seq', 2)").await;
+    c.fixes("urgent", "\"position_seq\" is at 2, but rows have values up to 10").await
+}
+
+pub async fn an_open_transaction(c: Clinic) -> Checked {
+    let session = c.session("set application_name = 'report'; begin; select 1").await;
+    let checked = c.fixes("warning", "application \"report\"").await;
+    assert!(session.simple_query("select").await.is_err());
+    checked
+}
+
+pub async fn a_prepared_transaction(c: Clinic) -> Checked {
+    let c = Clinic::new(c.problem, apart()).await;
+    c.execute("begin; select pg_current_xact_id(); prepare transaction E'it''s\\n1'").await;
+    let checked = c.shows("warning", r#"transaction "it's\n1""#, &["it's 1"]).await;
+    c.execute("commit prepared E'it''s\\n1'").await;
+    assert!(c.look("").is_none());
+    checked
+}
+
+pub async fn an_inactive_slot(c: Clinic) -> Checked {
+    let c = Clinic::new(c.problem, apart()).await;
+    c.execute("select pg_create_physical_replication_slot('left_over', true)").await;
+    let checked = c.shows("warning", "\"left_over\" has been inactive", &["left_over"]).await;
+    c.execute("select pg_drop_replication_slot('left_over')").await;
+    assert!(c.look("left_over").is_none());
+    checked
+}
+
+pub async fn a_harmful_setting(c: Clinic) -> Checked {
+    let (role, _) = c.role(Some("producer")).await;
+    c.execute(&format!("alter role {role} set lock_timeout = '10ms'")).await;
+    c.fixes("warning", "lock_timeout is 10ms").await
+}
+
+pub async fn a_pooler(mut c: Clinic) -> Checked {
+    c.flags.push("--behind-pooler".to_owned());
+    c.has_no_command("note", "goes through a pooler").await
+}
+
+pub async fn a_publication(c: Clinic) -> Checked {
+    c.execute("create publication cdc for all tables with (publish_via_partition_root)").await;
+    c.shows("warning", "Publication \"cdc\"", &["done_entries"]).await
+}
+
+pub async fn a_hold(c: Clinic) -> Checked {
+    let _hold = c.client.hold_pruning(Duration::from_secs(3_600)).await.unwrap();
+    c.shows("note", "yields to a hold", &["awa hold-pruning"]).await
+}
+
+pub async fn a_missing_grant(c: Clinic) -> Checked {
+    let (role, _) = c.role(Some("worker")).await;
+    c.execute(&format!("revoke insert on S.time_reports from {role}")).await;
+    c.fixes("warning", "lacks the privilege to insert on time_reports").await
+}
+
+pub async fn excess_grants(c: Clinic) -> Checked {
+    let (role, _) = c.role(Some("reader")).await;
+    c.execute(&format!("grant delete on S.pauses to {role}")).await;
+    c.has_no_command("note", "delete on pauses. Revoke").await;
+    let schema = &c.bench.schema;
+    c.execute(&format!(
+        "update pg_proc set proacl = null where pronamespace = '{schema}'::regnamespace"
+    ))
+    .await;
+    c.fixes("warning", "--no-acl").await
+}
+
+pub async fn checks_that_cannot_run(mut c: Clinic) -> Checked {
+    let locker = c.session("begin; lock table S.done_entries_0").await;
+    c.shows("warning", "lock timeout", &["lock table"]).await;
+    locker.batch_execute("rollback").await.unwrap();
+
+    c.flags.push(format!("--database-url={}", c.role(None).await.1));
+    c.fixes("urgent", "Could not check the schema").await;
+    c.flags.pop();
+    c.flags.push(format!("--database-url={}", c.role(Some("producer")).await.1));
+    c.fixes("warning", "lacks the privileges to check").await;
+    c.fixes("note", "cannot see the age").await;
+
+    // Awa's grants don't cover the server's own views.
+    c.execute("revoke select on pg_replication_slots from public").await;
+    assert!(c.look("lacks the privileges").is_none());
+    c.has_no_command("warning", "pg_replication_slots").await
+}
+
+/// With `hot_standby_feedback`, a long query on a standby holds the primary back.
+pub async fn a_query_on_a_standby(c: Clinic) -> Checked {
+    let primary = Server::acquire(&options(&[])).unwrap();
+    let mut c = Clinic::new(c.problem, Bench::on(&primary)).await;
+    let feedback = [("hot_standby_feedback", "on"), ("wal_receiver_status_interval", "1s")];
+    let standby = primary.standby(&options(&feedback)).unwrap();
+    let reader = awa::connect(standby.url()).await.unwrap();
+    reader.batch_execute("begin isolation level repeatable read; select 'report'").await.unwrap();
+    let is_held = "select exists (select from pg_stat_replication where backend_xmin is not null)";
+    until("the primary knows", async || c.sql.query_one(is_held, &[]).await.unwrap().get(0)).await;
+    // Each savepoint that writes has a transaction id.
+    let burn = "create unlogged table burnt (n int);
+        do $$ begin for n in 1..1000100 loop begin insert into burnt values (1); exception when others then null; end; end loop; end $$";
+    c.execute(burn).await;
+    c.sql = awa::connect(standby.url()).await.unwrap();
+    c.shows("warning", "Find the query there", &["select 'report'"]).await
+}
+
+pub async fn a_bloated_catalog(c: Clinic) -> Checked {
+    let server = Server::acquire(&options(&[("autovacuum", "off")])).unwrap();
+    let c = Clinic::new(c.problem, Bench::on(&server)).await;
+    let churn = "do $$
+        declare columns text := (select string_agg(format('c%s int', n), ', ') from generate_series(1, 1500) n);
+        begin
+          for n in 1..100 loop
+            execute format('create table public.churned (%s)', columns);
+            drop table public.churned;
+          end loop;
+        end $$";
+    // A session reports its statistics when it ends.
+    drop(c.session(churn).await);
+    c.fixes("warning", "System catalog \"pg_attribute\" has 1").await
+}
