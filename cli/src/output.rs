@@ -73,7 +73,8 @@ impl From<awa::Error> for Failed {
     fn from(error: awa::Error) -> Self {
         let code = if error.as_user_error().is_some() { BAD_INPUT } else { 1 };
         let failed = Self { what: format!("{error:#}"), code };
-        if matches!(error.as_user_error(), Some(awa::UserError::UnknownQueue { .. })) {
+        let is_unknown = matches!(error.as_user_error(), Some(awa::UserError::UnknownQueue { .. }));
+        if is_unknown && !error.is_removed_queue() {
             return failed.with("If the name is mistyped, `awa queues` lists the declared ones");
         }
         failed

@@ -8,7 +8,7 @@ use core::time::Duration;
 use crate::damage::{Unreadable, UnreadableJob, WrongCounts};
 use crate::ids::JobId;
 use crate::words::texts;
-use crate::workflow::promise::Handle;
+use crate::workflow::promise::{Handle, PromiseKind};
 
 /// Invalid input that the caller can correct. Nothing was written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -52,7 +52,7 @@ pub enum UserError {
     OwnKey { job: JobId },
     /// The handler for this kind needs a state value that the worker does not have.
     NoState { kind: String, state: String },
-    /// The queue is not declared.
+    /// The queue is not declared, or was removed.
     UnknownQueue { queue: String },
     /// The job's shard does not exist in the queue.
     UnknownShard { queue: String, shard: i16 },
@@ -308,8 +308,11 @@ impl fmt::Display for UserError {
             Self::Schedule { name, why } => write!(f, "schedule {name:?}: {why}"),
             Self::InMemory => f.write_str("an in-memory queue runs no SQL and shares no transactions with PostgreSQL: use testing::Memory::transaction, or a client of a testing::Database"),
             Self::NotAHandle => f.write_str("this is not a handle: one begins with job_ or batch_, followed by an id and 32 hex digits"),
+            Self::UnknownHandle { handle } if handle.kind() == PromiseKind::Signal => {
+                write!(f, "this is the token of a signal of job {}, not the handle of a job or a batch", handle.id())
+            }
             Self::UnknownHandle { handle } => {
-                write!(f, "no {} {} has this handle: it may have expired", handle.kind(), handle.id())
+                write!(f, "no {} {} has this handle: it may have expired, or belong to another installation", handle.kind(), handle.id())
             }
             Self::UntrackedHolder { job } => {
                 write!(f, "job {job} holds the unique key, and is not tracked or its outcome has expired: track every job with this key, and read its outcome within seven days")

@@ -41,6 +41,8 @@ enum Kind {
     Panicked { doing: String, said: String },
     /// The input can't be stored.
     User(UserError),
+    /// The queue was removed. To callers, that is the [`UserError::UnknownQueue`] in `unknown`.
+    Removed { queue: String, unknown: UserError },
     /// The schema or the server doesn't fit this build.
     Installation(Mismatch),
     /// Nothing was done, because another session kept a table locked. `holder` names it and says how to end it.
@@ -91,6 +93,12 @@ impl Error {
     /// Reports a panic with its message.
     pub fn panicked(doing: impl Into<String>, said: impl Into<String>) -> Self {
         Self(Arc::new(Kind::Panicked { doing: doing.into(), said: said.into() }))
+    }
+
+    /// Reports that a removed queue accepts no jobs, as a [`UserError::UnknownQueue`].
+    pub fn removed_queue(queue: &str) -> Self {
+        let unknown = UserError::UnknownQueue { queue: queue.to_owned() };
+        Self(Arc::new(Kind::Removed { queue: queue.to_owned(), unknown }))
     }
 
     pub(crate) fn installation(mismatch: Mismatch) -> Self {
@@ -146,6 +154,7 @@ impl Error {
             | Kind::Fault { .. }
             | Kind::Panicked { .. }
             | Kind::User(_)
+            | Kind::Removed { .. }
             | Kind::Installation(_)
             | Kind::Locked { .. }
             | Kind::Refused { .. }
@@ -221,7 +230,7 @@ impl Error {
             Kind::Postgres { source, .. } => source.refuses_a_statement(),
             // PostgreSQL refused a row, because its lane or slot doesn't exist.
             Kind::Installation(mismatch) => mismatch.has_no_open_slot(),
-            Kind::User(_) | Kind::Refused { .. } => true,
+            Kind::User(_) | Kind::Removed { .. } | Kind::Refused { .. } => true,
             // The jobs may be stored. Answers that don't fit are found after COMMIT, too.
             Kind::Unknown { .. } | Kind::Fault { .. } | Kind::Panicked { .. } => false,
             // Nothing was done, and each caller's jobs would fare the same.
@@ -243,7 +252,16 @@ impl Error {
     /// Returns the invalid input, if that is the cause. Nothing was written.
     #[must_use]
     pub fn as_user_error(&self) -> Option<&UserError> {
-        if let Kind::User(user) = &*self.0 { Some(user) } else { None }
+        let (Kind::User(user) | Kind::Removed { unknown: user, .. }) = &*self.0 else {
+            return None;
+        };
+        Some(user)
+    }
+
+    /// Whether this is a [`UserError::UnknownQueue`] for a queue that was removed.
+    #[must_use]
+    pub fn is_removed_queue(&self) -> bool {
+        matches!(&*self.0, Kind::Removed { .. })
     }
 
     /// Returns why the installation is incompatible, if that is the cause. Nothing was written.
@@ -354,6 +372,11 @@ impl Kind {
             Self::Fault { doing, .. } => write!(f, "{doing} failed and was rolled back"),
             Self::Panicked { doing, said } => write!(f, "{doing} panicked: {said}"),
             Self::User(user) => write!(f, "{user}"),
+            Self::Removed { queue, .. } => write!(
+                f,
+                "queue {queue:?} was removed, and accepts no jobs: to restore it, run `awa declare-queue '{}'`, or call Client::declare_queue",
+                queue.replace('\'', r"'\''")
+            ),
             Self::Installation(mismatch) => write!(f, "{mismatch}"),
             Self::Locked { doing, patience, holder } => {
                 write!(f, "{doing}: waited {patience:?} for a lock: {holder}; then try again")
@@ -378,6 +401,7 @@ impl std::error::Error for Error {
             | Kind::Pooled { .. }
             | Kind::Panicked { .. }
             | Kind::User(_)
+            | Kind::Removed { .. }
             | Kind::Installation(_)
             | Kind::Locked { .. }
             | Kind::Refused { .. }

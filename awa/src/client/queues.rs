@@ -163,8 +163,11 @@ impl Client {
             return Ok(self.remember(queue.clone(), open));
         }
         let all = self.run_settled(FindLanes { queue: queue.clone() }).await?;
-        if all.is_empty() || !self.run_settled(ReopenQueue { queue: queue.clone() }).await? {
+        if all.is_empty() {
             return Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into());
+        }
+        if !self.run_settled(ReopenQueue { queue: queue.clone() }).await? {
+            return Err(Error::removed_queue(queue.as_str()));
         }
         Ok(self.remember(queue.clone(), all))
     }

@@ -10,9 +10,11 @@ use awa::engine::ask::ReadGroups;
 use awa::{Client, Limit, Limits, QueueName, UserError};
 use serde_json::{Map, Value, json};
 
+use super::pause::still_paused;
 use super::{Done, Place, shown};
 use crate::options::limits::{Action, Group, Override, Set};
 use crate::output::{Failed, NOT_ALLOWED};
+use crate::suggest;
 use report::{group_json, groups_table, limit_json, limits_json, limits_text, quoted};
 
 /// Groups that `awa limit show QUEUE` lists.
@@ -32,20 +34,25 @@ pub(super) async fn run(place: &Place, action: Action) -> Done {
         }
         Action::Groups { queue, limit } => {
             let groups = client.list_groups(&queue, limit).await?;
-            (groups_table(&groups), groups.iter().map(group_json).collect(), true)
+            let limits = limits_of(client, &queue).await?;
+            let text = if groups.is_empty() && limits.as_ref().and_then(Limits::group_arg).is_none()
+            {
+                let advice = suggest::in_text("Use `awa limit set` with --group-by.");
+                format!("Queue {} is not grouped by an argument. {advice}", shown(&queue))
+            } else {
+                groups_table(&groups)
+            };
+            (text, groups.iter().map(group_json).collect(), true)
         }
         Action::Override(options) => set_override(client, &options).await?,
         Action::Reset(of) => {
-            let reset = client.remove_group_limit(&of.queue, &of.group).await?;
+            let reset =
+                client.remove_group_limit(&of.queue, &of.group).await.map_err(with_advice)?;
             let text = if reset { "override removed" } else { "no override" };
             about(&of, text, json!({ "reset": reset }), reset)
         }
         Action::Pause { group, duration } => pause(client, &group, duration).await?,
-        Action::Resume(of) => {
-            let resumed = client.resume_group(&of.queue, &of.group).await?;
-            let text = if resumed { "resumed" } else { "not paused" };
-            about(&of, text, json!({ "resumed": resumed }), resumed)
-        }
+        Action::Resume(of) => resume(client, &of).await?,
     };
     client.flush_notifications().await;
     place.say(&text, &value)?;
@@ -79,7 +86,10 @@ async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Faile
 }
 
 fn queue_line(queue: &str, limits: Option<&Limits>) -> String {
-    format!("Queue {}: {}", shown(queue), limits.map_or("no limits".to_owned(), limits_text))
+    match limits {
+        Some(limits) => format!("Limits of queue {}: {}", shown(queue), limits_text(limits)),
+        None => format!("Queue {} has no limits.", shown(queue)),
+    }
 }
 
 async fn show_all(client: &Client) -> Result<Output, Failed> {
@@ -174,4 +184,30 @@ async fn pause(client: &Client, of: &Group, duration: Option<Duration>) -> Resul
     let text = until.map_or("the pause has already ended".to_owned(), report::pause_text);
     let value = json!({ "paused": until.is_some(), "paused_until": report::pause_end(until) });
     Ok(about(of, &text, value, true))
+}
+
+/// Also names the pauses that the user may have meant, or that still hold the group's jobs.
+async fn resume(client: &Client, of: &Group) -> Result<Output, Failed> {
+    let resumed = client.resume_group(&of.queue, &of.group).await.map_err(|error| {
+        let is_ungrouped = matches!(error.as_user_error(), Some(UserError::NotGrouped { .. }));
+        let failed = Failed::from(error);
+        if is_ungrouped {
+            failed.with("To resume the whole queue, use `awa resume`")
+        } else {
+            failed
+        }
+    })?;
+    let verb = if resumed { "resumed" } else { "not paused" };
+    let (text, value, _) = about(of, verb, json!({ "resumed": resumed }), resumed);
+    let others = async {
+        let groups = if resumed { None } else { report::paused_groups(client, &of.queue).await? };
+        let pauses = still_paused(&client.pauses().await?, Some(&of.queue));
+        Ok::<_, awa::Error>(pauses.into_iter().chain(groups).collect())
+    };
+    // The group is resumed already, which the command must report even if this fails.
+    let others = others.await.unwrap_or_else(|error| {
+        eprintln!("awa: {}", Failed::other("could not check for other pauses", error));
+        Vec::new()
+    });
+    Ok(([vec![text], others].concat().join("\n"), value, resumed))
 }

@@ -3,12 +3,14 @@
 use std::env;
 use std::process::ExitCode;
 
-use awa::{Pause, PauseOutcome};
+use awa::{Client, Pause, PauseOutcome};
 use serde_json::{Value, json};
 
+use super::limits::report::paused_groups;
 use super::{Done, Place, shown};
 use crate::options::{PauseQueue, Paused, times};
-use crate::output::{NOT_ALLOWED, instant};
+use crate::output::{Failed, NOT_ALLOWED, instant};
+use crate::suggest;
 
 /// The queue of a pause as a sentence's subject.
 fn subject(queue: Option<&str>) -> String {
@@ -48,17 +50,55 @@ pub(super) async fn resume(place: &Place, paused: &Paused) -> Done {
     let ended = client.resume(paused.queue.as_deref()).await?;
     let pauses = client.pauses().await?;
     let queue = paused.queue.as_deref();
-    let still = pauses.iter().find(|pause| queue.is_none_or(|queue| pause.covers(queue)));
-    let (mut text, code) = match ended {
-        Some(_) => (format!("{}: resumed.", subject(queue)), 0),
-        None => (format!("{}: no such pause.", subject(queue)), NOT_ALLOWED),
+    let still = still_paused(&pauses, queue);
+    // The queue is resumed already, which the command must report even if this fails.
+    let groups = groups_still_paused(&client, queue).await.unwrap_or_else(|error| {
+        eprintln!("awa: {}", Failed::other("could not check for paused groups", error));
+        Vec::new()
+    });
+    let first = match (&ended, queue) {
+        (Some(_), _) => format!("{}: resumed.", subject(queue)),
+        (None, None) => "--all ends only a pause of all queues, and there is none.".to_owned(),
+        (None, Some(_)) if !still.is_empty() => {
+            format!("{} has no pause of its own.", subject(queue))
+        }
+        (None, Some(_)) if !groups.is_empty() => {
+            format!("{} itself is not paused.", subject(queue))
+        }
+        (None, Some(_)) => format!("{} is not paused.", subject(queue)),
     };
-    if let Some(pause) = still {
-        text += &format!("\nStill paused. {}", pause_text(pause));
+    let value = json!({ "queue": queue, "resumed": ended.is_some(), "paused": !still.is_empty() });
+    place.say(&[vec![first], still, groups].concat().join("\n"), &value)?;
+    Ok(ExitCode::from(if ended.is_some() { 0 } else { NOT_ALLOWED }))
+}
+
+/// A line for each pause that holds the queue, or any queue, with the command that ends it.
+pub(super) fn still_paused(pauses: &[Pause], queue: Option<&str>) -> Vec<String> {
+    let line = |pause: &Pause| {
+        let advice = match &pause.queue {
+            // Its reason names the command.
+            None if pause.by == "awa" => "",
+            None => " (end it with `awa resume --all`)",
+            Some(_) => " (end it with `awa resume QUEUE`)",
+        };
+        format!("Still paused. {}{}", pause_text(pause), suggest::in_text(advice))
+    };
+    pauses.iter().filter(|pause| queue.is_none_or(|queue| pause.covers(queue))).map(line).collect()
+}
+
+async fn groups_still_paused(
+    client: &Client,
+    queue: Option<&str>,
+) -> Result<Vec<String>, awa::Error> {
+    let mut lines = Vec::new();
+    for limited in client.limited_queues().await? {
+        let name = limited.queue.as_str();
+        let has_groups = limited.limits.as_ref().is_some_and(|limits| limits.group_arg().is_some());
+        if has_groups && queue.is_none_or(|queue| queue == name) {
+            lines.extend(paused_groups(client, name).await?);
+        }
     }
-    place
-        .say(&text, &json!({ "queue": queue, "resumed": code == 0, "paused": still.is_some() }))?;
-    Ok(ExitCode::from(code))
+    Ok(lines)
 }
 
 /// A pause as text.
@@ -67,7 +107,7 @@ pub(super) fn pause_text(pause: &Pause) -> String {
     let until = pause.until.map_or_else(String::new, |until| format!(" until {}", instant(until)));
     let (by, reason) = (shown(&pause.by), shown(&pause.reason));
     // Awa itself pauses a copy, and names the command that accepts it.
-    let reason = if by == "awa" { crate::suggest::in_text(&reason) } else { reason };
+    let reason = if by == "awa" { suggest::in_text(&reason) } else { reason };
     format!("{queue}: paused by {by} since {}{until}: {reason}", instant(pause.paused_at))
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         }
         ScheduleAction::Resume => {
             client.resume_schedule(&name).await?;
-            ("is not paused".to_owned(), json!({ "paused": false }))
+            ("is resumed".to_owned(), json!({ "paused": false }))
         }
         ScheduleAction::Run => {
             let job = client.run_schedule(&name).await.map_err(|error| {

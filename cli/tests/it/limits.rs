@@ -19,8 +19,11 @@ fn limits_are_set_changed_and_removed() {
     assert_eq!(run(&bench, "limit show").done().out, "No queue has limits.\n");
     run(&bench, "limit set q --running 9 --group-by tenant --group-rate 100/5m").done();
     let changed = run(&bench, "limit set q --running 4").done().out;
-    let rest = "running; each \"tenant\": 100/300s (burst 1)";
-    assert_eq!(changed, format!("Queue q: 4 {rest}\nPreviously: 9 {rest}\n"));
+    let rest = "running in total; at most 100/300s (burst 1) for each \"tenant\"";
+    assert_eq!(
+        changed,
+        format!("Limits of queue q: at most 4 {rest}\nPreviously: at most 9 {rest}\n")
+    );
     let each = json!({ "running": null, "rate": { "count": 100, "period_s": 300.0, "burst": 1 } });
     let stored = json!({ "running": 4, "rate": null, "group_by": "tenant", "each_group": each, "order_by": null });
 
@@ -45,14 +48,14 @@ fn limits_are_set_changed_and_removed() {
 
     run(&bench, "limit override q -7 --running 2").done();
     let both = run(&bench, "limit override q -7 --burst 5").done().out;
-    assert_eq!(both, "Group \"-7\" of queue q: 2 running, 100/300s (burst 5).\n");
+    assert_eq!(both, "Group \"-7\" of queue q: at most 2 running, 100/300s (burst 5).\n");
     assert!(answer(&bench, "limit pause q -7 --for 1h")["paused_until"].is_string());
     let group = &answer(&bench, "limit show q")["groups"][0];
     assert_eq!((&group["override"]["running"], &group["paused"]), (&json!(2), &json!(true)));
     for line in ["limit resume q -7", "limit reset q -7", "limit remove q"] {
         assert_eq!([(); 2].map(|()| run(&bench, line).code), [Some(0), Some(3)], "{line}");
     }
-    assert_eq!(run(&bench, "limit show q").done().out, "Queue q: no limits\n");
+    assert_eq!(run(&bench, "limit show q").done().out, "Queue q has no limits.\n");
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod imports;
 mod incidents;
 mod installations;
 mod limits;
+mod messages;
 mod metrics;
 mod names;
 mod parsers;

@@ -161,9 +161,9 @@ impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.running, self.rate) {
             (None, None) => f.write_str("unlimited"),
-            (Some(jobs), None) => write!(f, "{jobs} running"),
-            (None, Some(rate)) => rate.fmt(f),
-            (Some(jobs), Some(rate)) => write!(f, "{jobs} running, {rate}"),
+            (Some(jobs), None) => write!(f, "at most {jobs} running"),
+            (None, Some(rate)) => write!(f, "at most {rate}"),
+            (Some(jobs), Some(rate)) => write!(f, "at most {jobs} running, {rate}"),
         }
     }
 }
@@ -373,14 +373,24 @@ impl Limits {
 
 impl fmt::Display for Limits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.total.fmt(f)?;
-        if let Some(arg) = self.group_arg() {
-            write!(f, "; each {}: {}", Quoted(arg), self.each_group)?;
+        let Self { total, each_group, fairness, .. } = *self;
+        let mut separator = "";
+        let mut part = |text: fmt::Arguments<'_>| {
+            write!(f, "{}{text}", core::mem::replace(&mut separator, "; "))
+        };
+        if total != Limit::default() || !self.has_keys() {
+            let scope = if self.group_arg.is_some() { " in total" } else { "" };
+            part(format_args!("{total}{scope}"))?;
         }
-        if self.fairness != Fairness::Turn {
-            write!(f, "; fair by {}", self.fairness.as_str())?;
+        match self.group_arg().map(Quoted) {
+            Some(arg) if each_group == Limit::default() => part(format_args!("grouped by {arg}"))?,
+            Some(arg) => part(format_args!("{each_group} for each {arg}"))?,
+            None => {}
         }
-        self.order_arg().map_or(Ok(()), |arg| write!(f, "; ordered by {}", Quoted(arg)))
+        if fairness != Fairness::Turn {
+            part(format_args!("fair by {}", fairness.as_str()))?;
+        }
+        self.order_arg().map_or(Ok(()), |arg| part(format_args!("ordered by {}", Quoted(arg))))
     }
 }
 

@@ -28,7 +28,7 @@ async fn a_throttled_queue_shows_its_groups_and_needs_no_attention() {
     let site = bench.page(Settings::default()).await;
     let hidden_kinds = vec!["k".to_owned()];
     let hiding = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;
-    let queues = ["1 is held back by limits", ": 2 running", "2 waiting, 0 running; paused"];
+    let queues = ["1 is held back by limits", "at most 2 running", "2 waiting, 0 running; paused"];
     let head = ["is paused and resumes"];
     for (path, parts) in
         [("/queues".to_owned(), &queues[..]), (format!("/jobs/{}", jobs[0]), &head)]

@@ -76,23 +76,29 @@ mod tests {
     fn only_the_named_settings_change() {
         let mut stored = None;
         for (flags, expected) in [
-            ("--running 9 --rate 50/s", "9 running, 50/s (burst 6)"),
-            ("--rate 100/s", "9 running, 100/s (burst 11)"),
-            ("--burst 3", "9 running, 100/s (burst 3)"),
-            ("--rate 20/s --unset running", "20/s (burst 3)"),
-            ("--burst 7", "20/s (burst 7)"),
-            ("--rate 30/s", "30/s (burst 7)"),
-            ("--unset burst --order-by k", r#"30/s (burst 4); ordered by "k""#),
-            ("--replace --group-by t --group-running 2", r#"unlimited; each "t": 2 running"#),
-            ("--group-by u --group-rate 1/h", r#"unlimited; each "u": 2 running, 1/h (burst 1)"#),
-            ("--unset group-running,group-rate", r#"unlimited; each "u": unlimited"#),
-            ("--group-running 4 --running 8", r#"8 running; each "u": 4 running"#),
+            ("--running 9 --rate 50/s", "at most 9 running, 50/s (burst 6)"),
+            ("--rate 100/s", "at most 9 running, 100/s (burst 11)"),
+            ("--burst 3", "at most 9 running, 100/s (burst 3)"),
+            ("--rate 20/s --unset running", "at most 20/s (burst 3)"),
+            ("--burst 7", "at most 20/s (burst 7)"),
+            ("--rate 30/s", "at most 30/s (burst 7)"),
+            ("--unset burst --order-by k", r#"at most 30/s (burst 4); ordered by "k""#),
+            ("--replace --group-by t --group-running 2", r#"at most 2 running for each "t""#),
+            ("--group-by u --group-rate 1/h", r#"at most 2 running, 1/h (burst 1) for each "u""#),
+            ("--unset group-running,group-rate", r#"grouped by "u""#),
+            (
+                "--group-running 4 --running 8",
+                r#"at most 8 running in total; at most 4 running for each "u""#,
+            ),
             (
                 "--group-by-path a.b --fair-by running",
-                r#"8 running; each "a"."b": 4 running; fair by running"#,
+                r#"at most 8 running in total; at most 4 running for each "a"."b"; fair by running"#,
             ),
-            ("--running 7", r#"7 running; each "a"."b": 4 running; fair by running"#),
-            ("--unset group-by --running 8", "8 running"),
+            (
+                "--running 7",
+                r#"at most 7 running in total; at most 4 running for each "a"."b"; fair by running"#,
+            ),
+            ("--unset group-by --running 8", "at most 8 running"),
         ] {
             let words = ["awa", "limit", "set", "q"].into_iter().chain(flags.split(' '));
             let Command::Limit(Action::Set(set)) = Options::parse_from(words).command else {

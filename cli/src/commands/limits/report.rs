@@ -8,9 +8,13 @@ use serde_json::{Value, json};
 use crate::commands::shown;
 use crate::draw::thousands;
 use crate::output::instant;
+use crate::suggest;
 
 /// Groups that `awa queues` lists for each queue.
 const LISTED_GROUPS: i64 = 3;
+
+/// Paused groups that a message names.
+const NAMED_GROUPS: usize = 10;
 
 /// The first groups of each queue that has groups.
 pub(crate) type Groups = BTreeMap<String, Vec<GroupStatus>>;
@@ -54,6 +58,24 @@ pub(crate) fn of_queue(
         .into_iter()
         .chain(lines)
         .collect()
+}
+
+/// Names a queue's paused groups, if it has any.
+pub(crate) async fn paused_groups(
+    client: &Client,
+    queue: &str,
+) -> Result<Option<String>, awa::Error> {
+    // Paused groups are listed first.
+    let groups = client.list_groups(queue, NAMED_GROUPS as i64 + 1).await?;
+    let paused = groups.iter().filter(|group| group.paused_until.is_some());
+    let mut names: Vec<_> = paused.map(|group| quoted(&group.name)).collect();
+    if let Some(last) = names.get_mut(NAMED_GROUPS) {
+        *last = "and more".to_owned();
+    }
+    let advice = suggest::in_text("Resume each with `awa limit resume QUEUE GROUP`.");
+    Ok((!names.is_empty()).then(|| {
+        format!("Paused groups of queue {}: {}. {advice}", shown(queue), names.join(", "))
+    }))
 }
 
 /// Quotes make an empty or blank name visible.
