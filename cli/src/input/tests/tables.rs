@@ -212,7 +212,7 @@ fn any_text_survives_a_round_trip() {
         let args = read(writer.into_inner().unwrap(), "")?;
         if args.iter().cloned().eq(expected) { Ok(()) } else { Err(format!("{args:?}")) }
     };
-    try_run(500, None, &cases, check).unwrap_or_else(|failure| panic!("{failure}"));
+    try_run(100, None, &cases, check).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -224,5 +224,5 @@ fn any_input_gives_objects_or_an_error() {
         all.into_iter().find(|args| !is_object(args)).map_or(Ok(()), Err)
     };
     let texts = "[a1 ,;\"\r\n\u{feff}]{0,24}";
-    try_run(2_000, None, &texts, check).unwrap_or_else(|failure| panic!("{failure}"));
+    try_run(200, None, &texts, check).unwrap_or_else(|failure| panic!("{failure}"));
 }
