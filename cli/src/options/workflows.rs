@@ -26,7 +26,7 @@ Exit codes:
 const SIGNAL_USAGE: &str = "\
 awa signal [OPTIONS] <TOKEN> [VALUE]
        awa signal --address ADDRESS [VALUE]
-       awa signal --job JOB [--name NAME] [VALUE]";
+       awa signal --job JOB [VALUE]";
 
 const SIGNAL_HELP: &str = "\
 A token or an address accepts one value, so this command is idempotent. A value for an

@@ -56,7 +56,7 @@ fn an_unused_queue_is_removed() {
     assert_eq!(bench.run(&["remove-queue", "q"]).done().out, "Queue q is removed.\n");
     assert!(!is_listed());
     assert_eq!(bench.count("cancelled"), 1);
-    bench.feed(&["enqueue", "--queue", "q"], r#"{"kind":"k"}"#).fails(65, &["not declared"]);
+    bench.feed(&["enqueue", "--queue", "q"], r#"{"kind":"k"}"#).fails(65, &["was removed"]);
     bench.run(&["declare-queue", "q"]).done();
     assert!(is_listed());
 }
