@@ -70,19 +70,14 @@ pub(super) async fn section(
     }
 }
 
-/// Words that cannot be mistaken for a count.
-fn at_most(limit: Limit) -> String {
-    if limit == Limit::default() { limit.to_string() } else { format!("at most {limit}") }
-}
-
 fn facts(limits: &Limits) -> Markup {
     let arg = |path: &[&str]| html! { code { (shown(&path.join("."))) } };
     html! {
         dl.facts.close {
-            div { dt { "The whole queue" } dd { (at_most(limits.queue_limit())) } }
+            div { dt { "The whole queue" } dd { (limits.queue_limit().to_string()) } }
             @if let Some(path) = limits.group_path() {
                 div { dt { "Grouped by" } dd { (arg(&path)) } }
-                div { dt { "Each group" } dd { (at_most(limits.group_limit())) } }
+                div { dt { "Each group" } dd { (limits.group_limit().to_string()) } }
                 @if limits.fairness() != Fairness::Turn { div { dt { "Fair by" } dd { (limits.fairness().as_str()) } } }
             }
             @if let Some(path) = limits.order_path() { div { dt { "Ordered by" } dd { (arg(&path)) } } }
@@ -105,7 +100,7 @@ fn table(app: &App, viewer: &Viewer, queue: &str, groups: &[GroupStatus], now: I
                     }
                     td.n data-l="Waiting" { (thousands(group.waiting)) }
                     td.n data-l="Running" { (thousands(group.running)) }
-                    td data-l="Override" { @if group.limit != Limit::default() { (at_most(group.limit)) } }
+                    td data-l="Override" { @if group.limit != Limit::default() { (group.limit.to_string()) } }
                     @if may_change { td.wide { (act::groups::controls(app, viewer, queue, group)) } }
                 } } }
             }
