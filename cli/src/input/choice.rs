@@ -69,8 +69,9 @@ fn unmarked(mut bytes: &[u8]) -> &[u8] {
 /// Whether this is a series of JSON values, of which the last may be cut off.
 fn is_json(head: &[u8]) -> bool {
     let text = String::from_utf8_lossy(head);
-    // The head may end inside a byte order mark.
-    let text = text.trim_end_matches('\u{fffd}').replace('\u{feff}', " ");
+    // The head may end inside a byte order mark or a number, which serde_json would take for a syntax error.
+    let text =
+        text.trim_end_matches(['\u{fffd}', '-', '+', '.', 'e', 'E']).replace('\u{feff}', " ");
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<IgnoredAny>();
     values.find_map(Result::err).is_none_or(|error| error.is_eof())
 }

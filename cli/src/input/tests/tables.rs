@@ -111,6 +111,15 @@ fn valid_json_stays_json_and_a_guess_is_reported() {
 }
 
 #[test]
+fn json_stays_json_wherever_the_sample_ends() {
+    let line = "-1.5e+3\ttrue\t\"\\u00e9é\"\n\u{feff}";
+    for shift in 0..=line.len() {
+        let text = format!("1\t2\n{}{line}3", " ".repeat((64 << 10) - 4 - shift));
+        assert_eq!(read(text, "--named").unwrap().len(), 6, "{shift}");
+    }
+}
+
+#[test]
 fn a_type_converts_its_column_without_rounding() {
     let (big, comma) = ("123456789012345678901234567890", "number --decimal-mark=comma");
     let cell = |kind: &str, cell: &str| read(format!("a;b\n{cell};x"), &format!("--type a={kind}"));
