@@ -66,8 +66,10 @@ async fn tidy_up(operator: &Operator<'_>) {
     operator.click("//form", "Cancel 29 jobs").await;
     operator.sees("cancelled", "Cancelled 29 jobs").await;
     operator.click("//nav", "Jobs").await;
-    browser.click("//input[@name='id']").await;
-    browser.press("1\u{e007}").await;
+    browser.click("//input[@name='q']").await;
+    browser.press("order=20881\u{e007}").await;
+    operator.sees("found", "Found 1 job").await;
+    browser.click("//td[@class='id']/a").await;
     operator.click("", "Edit args").await;
     browser.click("//textarea").await;
     browser.press("}").await;
