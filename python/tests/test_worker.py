@@ -194,6 +194,26 @@ def test_a_broken_deploy_claims_nothing_and_is_never_ready(app):
     assert app.connection.execute(claims, [jobs]).fetchone() == (20, 0)
 
 
+def test_an_import_that_hangs_is_reported_with_its_place(app):
+    (app.directory / "tasks.py").write_text("import time\ndef connect(): time.sleep(1000)\nconnect()")
+    app.start("--ready-timeout=3s")
+    output = app.end(1)
+    assert "--ready-timeout" in output and "Traceback" in output
+
+
+def test_a_script_enqueues_the_kind_that_the_worker_imports(app):
+    (app.directory / "shop").mkdir()
+    (app.directory / "shop/mail.py").write_text(
+        "import awa, os, psycopg\n"
+        f"@awa.task(queue='{app.queue}')\n"
+        "def send(): pass\n"
+        "if __name__ == '__main__': send.enqueue(psycopg.connect(os.environ['DATABASE_URL'], autocommit=True))"
+    )
+    for arguments in (["shop/mail.py"], ["-m", "shop.mail"], ["-m", "awa", "--schema", "awa", "work", "shop.mail", "--drain"]):
+        subprocess.run([sys.executable, *arguments], cwd=app.directory, check=True)
+    assert awa.counts(app.connection, app.queue).completed == 2
+
+
 def test_killing_a_process_with_fifty_jobs_loses_none(app):
     jobs = app.enqueue("wait", 40) + app.enqueue("wait_in_thread", 10)
     app.start("--concurrency=50", "--drain")

@@ -34,7 +34,7 @@ fn a_command_that_never_becomes_ready_costs_no_attempt() {
     let job = enqueue(&bench, [0])[0];
     drain(&bench, "echo no such module >&2; exit 3", &["q"]).fails(1, &["3", "no such module"]);
     drain(&bench, "send nonsense; sleep 600", &["q"]).fails(1, &["invalid line", "nonsense"]);
-    drain(&bench, "sleep 600", &["q", "--ready-timeout", "1s"]).fails(1, &["--ready-timeout"]);
+    drain(&bench, "exec sleep 600", &["q", "--ready-timeout", "1s"]).fails(1, &["--ready-timeout"]);
     drain(&bench, r#"send '{"ready":true}'; next"#, &[]).fails(1, &["no queues"]);
     assert_eq!(shown(&bench, job)["run_lease"], 0, "it was never claimed");
 

@@ -13,12 +13,17 @@ _WORK = """\
 Imports the modules, and runs their tasks. With DJANGO_SETTINGS_MODULE, it also sets up Django and imports
 each app's `tasks` module. Other options, such as --concurrency, --processes and --health, are those of
 `awa work --help`."""
+_GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--installations", "--on")
 
 
 def main(arguments: list[str]) -> NoReturn:
     added = _django_defaults(arguments)
-    if arguments[:1] == ["work"] and not any(word.startswith("--exec") for word in arguments):
-        arguments = _work(arguments[1:], added)
+    # Global options may come first.
+    verb = 0
+    while verb < len(arguments) and arguments[verb].startswith("-"):
+        verb += 2 if arguments[verb] in _GLOBAL_OPTIONS_WITH_VALUE else 1
+    if arguments[verb : verb + 1] == ["work"] and not any(word.startswith("--exec") for word in arguments):
+        arguments = [*arguments[:verb], *_work(arguments[verb + 1 :], added)]
     command = _command()
     os.execve(command, [command, *arguments], {**os.environ, **added})
 

@@ -11,7 +11,7 @@ from ._attempt import GiveUp, Handler, RetryAfter, Snooze, Unsupported
 Response = dict[str, object]
 
 # The worker keeps the first 8 KiB of an error, but a traceback's last lines matter most.
-_TRACEBACK_START, _TRACEBACK_END, _MESSAGE = 1500, 3500, 2500
+_START, _END, _MESSAGE = 1500, 6500, 4000
 
 
 def take_input() -> int:
@@ -67,8 +67,10 @@ def traceback_of(error: BaseException) -> str:
     described = traceback.TracebackException.from_exception(error)
     own = os.path.dirname(__file__) + os.sep
     described.stack[:] = [frame for frame in described.stack if not frame.filename.startswith(own)] or described.stack
-    parts = (_shortened(encodable(part), _MESSAGE, 0) for part in described.format())
-    return _shortened("".join(parts), _TRACEBACK_START, _TRACEBACK_END + _MESSAGE).rstrip()
+    parts = [encodable(part) for part in described.format()]
+    if len("".join(parts).encode()) > _START + _END:
+        parts = [_shortened(part, _MESSAGE, 0) for part in parts]
+    return _shortened("".join(parts), _START, _END).rstrip()
 
 
 def _shortened(text: str, start: int, end: int) -> str:

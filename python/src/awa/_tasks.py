@@ -247,5 +247,7 @@ def _path_of(function: Callable[..., object]) -> str:
     if module == "__main__":
         # The worker imports the script under its own name.
         main = sys.modules[module]
-        module = main.__spec__.name if main.__spec__ else Path(getattr(main, "__file__", module)).stem
+        script = Path(getattr(main, "__file__", module)).absolute().with_suffix("")
+        parts = script.relative_to(Path.cwd()).parts if script.is_relative_to(Path.cwd()) else [script.name]
+        module = main.__spec__.name if main.__spec__ else ".".join(parts)
     return f"{module}.{function.__qualname__}"

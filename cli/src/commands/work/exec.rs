@@ -334,6 +334,10 @@ impl Drop for Lines<'_> {
 pub(super) struct Group(pub(super) Option<Pid>);
 
 impl Group {
+    pub(super) fn interrupt(&self) {
+        signal(self.0, Signal::INT);
+    }
+
     pub(super) fn kill(&mut self) {
         signal(self.0.take(), Signal::KILL);
     }

@@ -263,7 +263,13 @@ impl Supervisor<'_> {
                 return;
             }
             End::Closed => timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await.ok(),
-            End::Retired | End::Invalid(_) | End::Abandoned | End::NotReady => None,
+            End::NotReady => {
+                // Many runtimes then print where they were stuck. The exit code says nothing.
+                self.child.group.interrupt();
+                let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
+                None
+            }
+            End::Retired | End::Invalid(_) | End::Abandoned => None,
         };
         let status = status.and_then(Result::ok);
         self.child.group.kill();
@@ -282,7 +288,7 @@ impl Supervisor<'_> {
         let is_new = !said.is_empty() && !settings.outputs.passes;
         let details = if is_new { format!(":\n{said}") } else { String::new() };
         let is_unread = matches!(self.child.is_unread(self.written_while_busy), Ok(true));
-        if is_unread && !self.has_served && !matches!(end, End::Abandoned) {
+        if !self.is_ready || (is_unread && !self.has_served && !matches!(end, End::Abandoned)) {
             let step = if self.is_ready { "read a job" } else { "reported ready" };
             let why = format!("it {how} before it {step}{details}");
             if settings.is_working {
