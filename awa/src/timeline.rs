@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::limits::ERRORS_KEPT_MAX;
 use awa_driver::core::promise::{Promise, PromiseOutcome};
 use awa_driver::core::{Instant, JobId, JobRow, JobState, Span};
 
@@ -66,12 +67,14 @@ pub enum AttemptEnd {
     Running,
     /// It succeeded.
     Succeeded,
-    /// It ended with an error.
+    /// It ended with an error. Once its job has been retried, a cancelled attempt is among these.
     Failed,
     /// It was cancelled, which ended the job.
     Cancelled,
     /// It snoozed, suspended or was released, and so did not count.
     Deferred,
+    /// Only its log is left, because the job has had too many errors since.
+    Unknown,
 }
 
 impl AttemptEnd {
@@ -84,6 +87,7 @@ impl AttemptEnd {
             Self::Failed => "failed",
             Self::Cancelled => "cancelled",
             Self::Deferred => "deferred",
+            Self::Unknown => "ended",
         }
     }
 }
@@ -154,8 +158,15 @@ fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
             if end == AttemptEnd::Succeeded { take_log(&mut logs, number, began) } else { None };
         TimelineEntry::attempt(began, AttemptRecord { number, end, duration, error: None, log })
     });
+    let forgotten_before =
+        all.first().and_then(|oldest| oldest.at).filter(|_| all.len() >= ERRORS_KEPT_MAX);
     all.extend(logs.into_iter().map(|log| {
-        let (number, end, began) = (log.attempt, AttemptEnd::Deferred, log.began());
+        let (number, began) = (log.attempt, log.began());
+        let end = if Some(began) <= forgotten_before {
+            AttemptEnd::Unknown
+        } else {
+            AttemptEnd::Deferred
+        };
         TimelineEntry::attempt(
             began,
             AttemptRecord { number, end, duration: None, error: None, log: Some(log) },

@@ -27,7 +27,7 @@ impl<'a> Selection<'a> {
             }
         };
         let [key, arg, args, tag] = ["key", "arg", "args", "tag"].map(|name| text(from, name));
-        Ok(Self { state, jobs: Conditions::read(from), key, arg, args, tag })
+        Ok(Self { state, jobs: Conditions::read(from), key, arg: arg.trim(), args, tag })
     }
 
     /// The fields that select the same jobs, except for the state.

@@ -13,7 +13,7 @@ use awa_driver::core::{
 
 use super::Client;
 
-/// About how long one step reads. A prune waits for it at most this long.
+/// About how long one step reads, in statements of a third of that. A prune gets its lock between two of them.
 const TURN: Duration = Duration::from_millis(150);
 /// Jobs that one step loads at most, each with all its args.
 const LOADS_MAX: usize = 50;

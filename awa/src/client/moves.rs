@@ -48,7 +48,12 @@ impl Client {
         };
         let order_of = |limits: &Option<Limits>| limits.as_ref()?.order_arg().map(String::from);
         let (old, new) = (self.limits_of(&route.from).await?, self.limits_of(&route.to).await?);
-        let has_whole_keys = content.args.is_none() && content.tag.is_none();
+        let of_group = content
+            .group
+            .as_deref()
+            .into_iter()
+            .fold(ContentFilter::default(), ContentFilter::in_group);
+        let has_whole_keys = *content == of_group;
         let keeps_order =
             has_whole_keys && order_of(&old).is_some() && order_of(&old) == order_of(&new);
         if let Some(keys) = old.filter(|_| keeps_order && route.from != route.to) {

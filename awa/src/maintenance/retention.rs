@@ -86,7 +86,7 @@ impl Maintenance {
 }
 
 impl Shared {
-    /// Schedules prunes by `stored` from now on. Each prune reads the value again itself.
+    /// Schedules prunes by `stored` from now on. Each prune reads its retention floor again itself.
     pub(super) fn adopt(&self, stored: StoredRetention) {
         *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = stored;
         let mut policies = self.policies();

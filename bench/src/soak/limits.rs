@@ -64,6 +64,9 @@ pub(crate) struct Audit {
     jobs: HashMap<i64, Option<Keys>>,
     /// The unfinished jobs of each ordering key, in the order in which claims first parked or took them.
     lines: HashMap<Keys, VecDeque<i64>>,
+    /// The position of each job that waits in a lane, and the number of the transaction that put it there.
+    arriving: HashMap<i64, (i64, u64)>,
+    commits: u64,
     /// The tenant of each open attempt, by receipt.
     open: HashMap<i64, u64>,
     served: usize,
@@ -76,14 +79,16 @@ pub(crate) struct Audit {
 impl Audit {
     /// Judges the next transaction.
     pub(crate) fn commit(&mut self, commit: &Commit) -> Vec<Violation> {
+        self.commits += 1;
         let (mut withdrawn, mut placed) = (HashMap::new(), Vec::new());
         for change in &commit.changes {
             if let Change::Lane { lane, queue } = change {
                 self.lanes.extend((queue == FEATURES_QUEUE).then_some(*lane));
-            } else if let Change::Ready { job, lane, .. } = change
+            } else if let Change::Ready { job, lane, seq, .. } = change
                 && self.lanes.contains(lane)
             {
                 self.jobs.entry(*job).or_default();
+                self.arriving.entry(*job).or_insert((*seq, self.commits));
             } else if let Change::Keyed { job, keys } = change {
                 self.jobs.entry(*job).and_modify(|own| *own = Some(*keys));
             } else if let Change::Withdrawn { job, seq, .. } = change {
@@ -98,16 +103,12 @@ impl Audit {
         }
         // One claim places its jobs by position, whatever their lanes, and whether it parks them or takes them where they are.
         placed.sort_by_key(|(claimed_at, job)| withdrawn.get(job).copied().or(*claimed_at));
-        for (_, job) in placed {
-            if let Some(Some(keys)) = self.jobs.get(&job)
-                && keys.topic.is_some()
-            {
-                let line = self.lines.entry(*keys).or_default();
-                // A retry and a successor that becomes head are placed again, and keep their places.
-                line.extend((!line.contains(&job)).then_some(job));
-            }
-        }
         let mut violations = Vec::new();
+        for (_, job) in placed {
+            let wrong = self.place(job).map(Wrong::Limits);
+            violations.extend(wrong.map(|wrong| Violation { job: Some(job), wrong }));
+        }
+        self.arriving.retain(|job, _| !withdrawn.contains_key(job));
         for change in &commit.changes {
             if let Change::Claimed { job, receipt, .. } = change {
                 let wrong = self.claim(*job, *receipt).map(Wrong::Limits);
@@ -119,6 +120,29 @@ impl Audit {
             }
         }
         violations
+    }
+
+    /// Adds a job to its key's line, and reports an earlier job of that key which is still in a lane.
+    fn place(&mut self, job: i64) -> Option<String> {
+        let arrived = self.arriving.remove(&job);
+        let keys = (*self.jobs.get(&job)?).filter(|keys| keys.topic.is_some())?;
+        let line = self.lines.entry(keys).or_default();
+        // A retry and a successor that becomes head are placed again, and keep their places.
+        if line.contains(&job) {
+            return None;
+        }
+        line.push_back(job);
+        let (seq, commit) = arrived?;
+        let is_passed = |(other, at): &(&i64, &(i64, u64))| {
+            at.0 < seq
+                && at.1 <= commit
+                && self.jobs.get(other) == Some(&Some(keys))
+                && !line.contains(other)
+        };
+        let (passed, _) = self.arriving.iter().find(is_passed)?;
+        Some(format!(
+            "was placed before job {passed} of its ordering key, which was enqueued first"
+        ))
     }
 
     /// Counts an attempt, and returns what is wrong with it.
@@ -233,6 +257,7 @@ mod tests {
         assert_eq!(reported([enqueue(1..=5, 0, None), claim(1..=5)]), [5]);
         let (enqueue, park) = (|jobs| enqueue(jobs, 1, Some(0)), |jobs| park(jobs, 1, Some(0)));
         assert_eq!(reported([enqueue(1..=2), claim(1..=2)]), [2]);
+        assert_eq!(reported([enqueue(1..=2), claim([2])]), [2]);
         assert_eq!(reported([park(1..=1), enqueue(2..=2), claim([2])]), [2]);
         assert_eq!(reported([enqueue(2..=2), [claim([2]), park(1..=1)].concat()]), [2]);
         assert!(

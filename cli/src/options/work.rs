@@ -102,7 +102,8 @@ pub(crate) struct Work {
     pub(crate) store_output: bool,
     #[command(flatten)]
     pub(crate) retention: Retention,
-    /// How long to keep completed and cancelled jobs, if the ring has room.
-    #[arg(long, default_value_t = 24 * 3600, value_name = "SECONDS", value_parser = super::times::seconds)]
+    /// How long to keep completed and cancelled jobs, if the ring has room. A non-default value is
+    /// stored too.
+    #[arg(long, default_value_t = awa::Maintenance::default().completed_retention.as_secs(), value_name = "SECONDS", value_parser = super::times::seconds)]
     pub(crate) completed_retention_s: u64,
 }

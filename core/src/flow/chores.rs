@@ -27,6 +27,16 @@ impl Flow {
         self.checked_at = self.clock + 4 * (self.clock - began).min(CHECK_EVERY_US);
     }
 
+    /// The step that checks all attempts, if there are any.
+    pub(super) fn all_attempts(&self, queue: &QueueName) -> Option<CheckAttempts> {
+        let from = Some(self.attempts_from);
+        (self.running > 0).then(|| CheckAttempts {
+            queue: queue.clone(),
+            receipts: Vec::new(),
+            from,
+        })
+    }
+
     /// The due times of the groups that a claim reads.
     pub(super) const fn due_soon(&self) -> (i64, i64) {
         (self.due_from, self.clock + DUE_AHEAD_US)
@@ -99,6 +109,20 @@ impl Chores {
         Ok(chores)
     }
 
+    /// Takes the reply to [`Flow::all_attempts`].
+    pub(super) fn release_closed(
+        &mut self,
+        flow: &mut Flow,
+        checked: Vec<(FlowAttempt, bool)>,
+    ) -> Result<(), Stop> {
+        balance("attempts of a limited queue", flow.running, len(&checked))?;
+        let open =
+            checked.iter().filter(|(_, is_open)| *is_open).map(|(attempt, _)| attempt.receipt);
+        flow.attempts_from = open.min().unwrap_or(ReceiptId(i64::MAX));
+        self.released = closed(checked);
+        Ok(())
+    }
+
     /// Checks all attempts, and finds a page of heads and of expired groups.
     pub(super) async fn check_all<T: Transaction>(
         &mut self,
@@ -106,12 +130,7 @@ impl Chores {
         queue: &QueueName,
         flow: &mut Flow,
     ) -> Result<(), Stop> {
-        let (queue, from, limit) = (|| queue.clone(), Some(flow.attempts_from), PAGE + 1);
-        let check = (flow.running > 0).then(|| CheckAttempts {
-            queue: queue(),
-            receipts: Vec::new(),
-            from,
-        });
+        let (check, queue, limit) = (flow.all_attempts(queue), || queue.clone(), PAGE + 1);
         // Without heads, a sweep would read nothing but the dead rows of finished keys.
         let sweep = (flow.heads != Some(0)).then(|| ListOrders {
             queue: queue(),
@@ -121,12 +140,7 @@ impl Chores {
         let expire =
             ListIdleGroups { queue: queue(), from: flow.expires_from, to: flow.clock, limit };
         let (checked, swept, expired) = tx.ask((check, sweep, expire)).await?;
-        let checked = checked.unwrap_or_default();
-        balance("attempts of a limited queue", flow.running, len(&checked))?;
-        let open =
-            checked.iter().filter(|(_, is_open)| *is_open).map(|(attempt, _)| attempt.receipt);
-        flow.attempts_from = open.min().unwrap_or(ReceiptId(i64::MAX));
-        self.released = closed(checked);
+        self.release_closed(flow, checked.unwrap_or_default())?;
         let (swept, next) = paged(swept.unwrap_or_default(), PAGE);
         if flow.sweep_from == OrderKey::default() && next.is_none() {
             flow.heads = Some(len(&swept));

@@ -178,9 +178,12 @@ impl Operation for ClaimLimited {
         let mut flow = stored.clone();
         (flow.clock, flow.read_at) = (flow.clock_at(read.now), read.now);
         let mut chores = Chores::find(tx, &self.queue, &settings, &mut flow, checked).await?;
-        // A head that was retried by hand is replaced only once its last attempt is released.
-        if self.checks_all || found.has_rejoining || flow.is_check_due() {
+        if self.checks_all || flow.is_check_due() {
             chores.check_all(tx, &self.queue, &mut flow).await?;
+        } else if found.has_rejoining {
+            // A head that was retried by hand is replaced only once its last attempt is released.
+            let checked = tx.ask(flow.all_attempts(&self.queue)).await?;
+            chores.release_closed(&mut flow, checked.unwrap_or_default())?;
         }
         // Jobs that are parked under other keys arrived first.
         let reads_lanes = settings.limits.is_some() && flow.rekey_after.is_none();

@@ -227,7 +227,11 @@ impl World {
         let mut orders = Vec::new();
         for (key, searches) in keys {
             let Some(order) = self.order(&view, queue, key) else { continue };
-            let has_left = *searches && !waiting.contains(&order.head);
+            let has_other_key = self.parked(&view, queue).any(|(d, at)| {
+                d.job == order.head
+                    && (at.group != key.group || at.order.as_ref() != Some(&key.name))
+            });
+            let has_left = *searches && (has_other_key || !waiting.contains(&order.head));
             let successors = self.parked(&view, queue).filter(|(d, at)| {
                 let is_behind = at.group == key.group
                     && at.order.as_ref() == Some(&key.name)

@@ -1,8 +1,8 @@
 -- Reads ordering keys, and for some searches the head and its successor.
 --
 -- A head that is not running is deferred, or back in a lane as a moved row. One snapshot covers both tables, so a job that is
--- promoted meanwhile is never missed. A head that was retried by hand has left. A successor that is being cancelled is found,
--- and not skipped: that may roll back.
+-- promoted meanwhile is never missed. A head that was retried by hand has left, also once new args have parked it under another
+-- key. A successor that is being cancelled is found, and not skipped: that may roll back.
 --
 -- $1 text: the queue. $2 and $3 text[]: groups and ordering keys. $4 bool[]: whether to search.
 -- Columns, by key: group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left bool;
@@ -11,7 +11,8 @@ with lanes as materialized (select array(select l.lane_id from {schema}.queue_la
 found as materialized (
   select o.*,
          case when not k.searches then false
-              when (select d.lane_id from {schema}.deferred_jobs d
+              when (select case when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
+                      from {schema}.deferred_jobs d
                      where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
               then false
               else not exists (

@@ -111,6 +111,22 @@ async fn a_log_follows_its_job_and_only_logging_jobs_leave_the_compact_path() {
 }
 
 #[tokio::test]
+async fn an_attempt_whose_error_was_dropped_does_not_pass_for_a_snooze() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let job = client.enqueue(Job::new("k", &()).queue("q").max_attempts(17)).await.unwrap();
+    let handler = |attempt: Attempt| async move {
+        attempt.log("x");
+        testing::advance(attempt.client(), Duration::from_millis(5)).await?;
+        Err(Failure::retry_after("no", Duration::ZERO))
+    };
+    testing::drain(worker(&client, handler)).await.unwrap();
+    assert_eq!(
+        told(&client, job).await[1..3],
+        [r#"1 ended None Some("x\n")"#, r#"2 failed timed Some("no") Some("x\n")"#]
+    );
+}
+
+#[tokio::test]
 async fn logs_are_bounded_and_the_newest_are_kept() {
     let client = testing::client(&["q"]).await.unwrap();
     let job = enqueue(&client, "k").await;

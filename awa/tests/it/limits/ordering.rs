@@ -184,3 +184,38 @@ async fn a_head_that_is_retried_at_once_joins_the_back() {
     })
     .await;
 }
+
+/// Each job is parked under the other's key before a claim looks at the key that it has left.
+#[tokio::test]
+async fn heads_that_swap_keys_by_a_retry_do_not_wait_for_each_other() {
+    on_both(async |client| {
+        client.set_limits("q", ordered().running(1)).await.unwrap();
+        let jobs = enqueue(client, "x1 a1 b1").await;
+        let blocker = claim(client, 1).await;
+        for (job, key) in [(jobs[1], "b"), (jobs[2], "a")] {
+            client.cancel(&[job], Duration::ZERO).await.unwrap();
+            client.retry_with(job, &json!({ "key": key })).await.unwrap();
+            let park = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 0, None);
+            client.run(park.unwrap()).await.unwrap().unwrap();
+        }
+        complete(client, &blocker).await;
+        assert_eq!(drain(client).await, "a1 b1");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_move_by_an_exact_argument_leaves_other_keys_alone() {
+    on_both(async |client| {
+        client.declare_queue("r", 1).await.unwrap();
+        for queue in ["q", "r"] {
+            client.set_limits(queue, ordered()).await.unwrap();
+        }
+        enqueue(client, "a1 b1").await;
+        claim(client, 0).await;
+        let content = awa::ContentFilter::default().with_arg("tenant=b".parse().unwrap());
+        assert_eq!(client.move_matching("q", &content, Some("r"), None).await.unwrap(), 1);
+        assert_eq!(drain(client).await, "a1");
+    })
+    .await;
+}
