@@ -12,7 +12,7 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
 
-/// Crates that each crate may use beside itself (ARCHITECTURE.md, "Who may use what").
+/// Crates that each crate may use beside itself (ARCHITECTURE.md, "Crates").
 const MAY_USE: &[(&str, &[&str])] = &[
     ("awa-core", &["serde"]),
     ("awa-sqlgen", &["awa-core", "postgres-types", "bytes"]),
