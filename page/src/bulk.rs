@@ -188,7 +188,7 @@ fn buttons(viewer: &Viewer, state: JobState, jobs: u64, fields: &Markup) -> Mark
 fn cancel_warning() -> String {
     let grace = GRACE.as_secs();
     format!(
-        "Running handlers have {grace} s to stop. The jobs can be retried until their slot is pruned, which may be soon."
+        "Running handlers have {grace} s to stop. Jobs that depend on these, and their children, are cancelled too. The jobs can be retried until their slot is pruned, which may be soon."
     )
 }
 

@@ -37,6 +37,9 @@ impl Group {
 
     /// Such as `group “acme” of queue mail`.
     pub(crate) fn described(&self) -> String {
-        format!("group “{}” of queue {}", shown(&self.name), shown(&self.queue))
+        match self.name.as_str() {
+            "" => format!("group of the jobs without the argument in queue {}", shown(&self.queue)),
+            name => format!("group “{}” of queue {}", shown(name), shown(&self.queue)),
+        }
     }
 }

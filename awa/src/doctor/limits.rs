@@ -116,5 +116,6 @@ fn missing_arg(queue: &str, limits: &Limits, path: &[String]) -> Finding {
         "Queue {queue:?} is {role} by the argument {:?}, which none of its newest jobs has, so {harm}. Correct it with `awa limit set`.",
         path.join(".")
     );
-    Finding::new(Problem::LimitArgMissing, Severity::Warning, queue, sentence)
+    // The argument may be optional, so this must not change the doctor's exit code.
+    Finding::new(Problem::LimitArgMissing, Severity::Note, queue, sentence)
 }

@@ -54,6 +54,7 @@ fn editor(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> 
             div.do.apart { details.ask {
                 summary { "Remove all limits…" }
                 form method="post" action=(address(viewer, "queues/limits/remove", queue)) {
+                    input type="hidden" name="seen" value=(text(typed, "seen"));
                     "This also ends the ordering, and all pauses and overrides of groups. Waiting jobs start as soon as a worker is free. "
                     button.gone { "Remove limits" }
                 }
@@ -119,11 +120,18 @@ pub(super) async fn remove(
     State(app): State<Arc<App>>,
     viewer: Viewer,
     Query(address): Query<Fields>,
+    Form(typed): Form<Fields>,
 ) -> Response {
-    let queue = text(&address, "queue").to_owned();
+    let (queue, shown_limits) =
+        (text(&address, "queue").to_owned(), text(&typed, "seen").to_owned());
     let subject = format!("Queue {}", shown(&queue));
     let record = Record::new(&app, &viewer, "remove-limits", format!("queue {queue}"));
+    let record = record.of_limits(&shown_limits);
     let remove = async move |client: Client| {
+        let stored = limits_of(&client, &queue).await.map_err(message)?;
+        if let Some(now) = stored.filter(|now| seen(Some(now)) != shown_limits) {
+            return Err(format!("Its limits were changed meanwhile, to: {now}."));
+        }
         let had_limits = client.remove_limits(&queue).await.map_err(message)?;
         had_limits.then(|| queue_path(&queue)).ok_or_else(|| "It has no limits.".to_owned())
     };

@@ -48,7 +48,7 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow) -> Markup {
             details.ask id="cancel-tree" {
                 summary { "Cancel this tree…" }
                 form method="post" action=(act("cancel-tree")) {
-                    "This cancels what is unfinished: the job, its children, and theirs in turn. " (grace)
+                    "This cancels what is unfinished: the job, its children, theirs in turn, and the jobs that depend on any of them. " (grace)
                     label.check { input type="checkbox" name="detached"; "Also cancel detached children" }
                     button.gone { "Cancel tree" }
                 }
@@ -162,6 +162,10 @@ pub(super) async fn tree(
     let record = Record::new(&app, &viewer, "cancel-tree", format!("job {job}{also}"));
     let count = record.counter();
     let cancel = async move |client: Client| {
+        let own = client.workflow(JobId(job)).await.map_err(message)?.own;
+        if own.is_some_and(|own| own.kind == PromiseKind::Batch) {
+            return Err("This is a batch: cancel it as one.".to_owned());
+        }
         cancel_tree(&client, JobId(job), with_detached, &count).await.map_err(|why| {
             format!("{why}. Some jobs may have been cancelled: cancel the tree again for the rest.")
         })?;

@@ -15,9 +15,10 @@ use super::{answer, cancel_warning, counted_earlier, show, unchanged};
 use crate::App;
 use crate::act::groups::unavailable;
 use crate::act::{GRACE, message};
-use crate::conditions::Fields;
+use crate::conditions::{Fields, text};
 use crate::group::Group;
 use crate::layout::{self, Page, Section, Viewer};
+use crate::limited::limits_of;
 use crate::live::{self, Updates};
 use crate::views::{query, queue_path};
 use crate::words::counted;
@@ -29,8 +30,15 @@ fn filters(group: &Group, until: Instant) -> Result<(JobFilter, ContentFilter), 
     Ok((jobs, ContentFilter::default().in_group(&group.name)))
 }
 
+/// The argument that the queue is grouped by. With another one, the group's name means other jobs.
+async fn grouping(app: &App, group: &Group) -> Result<String, String> {
+    let limits = limits_of(&app.client, &group.queue).await.map_err(message)?.unwrap_or_default();
+    Ok(format!("{:?}", limits.group_path().unwrap_or_default()))
+}
+
 async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, String> {
     let group = Group::read(app, address)?;
+    let grouped_by = grouping(app, &group).await?;
     let now = app.client.database_time().await.map_err(message)?;
     let (jobs, content) = filters(&group, now)?;
     let count = app.client.cancel_all(None, jobs, GRACE).matching(content).count();
@@ -46,6 +54,7 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
                 summary { "Cancel " (jobs) "…" }
                 form method="post" action={ (viewer.root) (group.path("groups/cancel")) } {
                     input type="hidden" name="until" value=(now.unix_us());
+                    input type="hidden" name="grouped_by" value=(grouped_by);
                     input type="hidden" name="jobs" value=(count);
                     (cancel_warning()) " " button.gone { "Cancel " (jobs) }
                 }
@@ -69,13 +78,19 @@ pub(super) async fn preview(
     live::document(app, viewer, Section::Queues, Updates::None, render).await
 }
 
-fn begin(
+async fn begin(
     app: &Arc<App>,
     viewer: &Viewer,
     address: &Fields,
     asked: &Fields,
 ) -> Result<Arc<Change>, String> {
     let (group, (until, jobs)) = (Group::read(app, address)?, counted_earlier(asked)?);
+    if grouping(app, &group).await? != text(asked, "grouped_by") {
+        return Err(
+            "The queue’s groups have changed since the jobs were counted. Count them again."
+                .to_owned(),
+        );
+    }
     let (filter, content) = filters(&group, until)?;
     let described = format!("unfinished jobs in {}", group.described());
     let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
@@ -92,7 +107,7 @@ pub(super) async fn start(
     Query(address): Query<Fields>,
     Form(asked): Form<Fields>,
 ) -> Response {
-    match begin(&app, &viewer, &address, &asked) {
+    match begin(&app, &viewer, &address, &asked).await {
         Ok(change) => show(&viewer, &change).await,
         Err(why) => layout::whole(&app, &viewer, &unchanged(StatusCode::BAD_REQUEST, &why), false),
     }

@@ -86,8 +86,11 @@ async fn limits_are_set_edited_and_removed() {
     site.post(path, &format!("{}&running=7", warned.form("Save limits"))).await;
     assert_eq!(stored(&bench).await, Some(Limits::new().running(7)));
 
+    let remove = "/queues/limits/remove?queue=mail";
+    site.post(remove, "seen=at+most+5+running").await.has(&["changed meanwhile"]);
+    let form = site.get("/queues/limits?queue=mail").await.form("Remove limits");
     for status in [303, 409] {
-        assert_eq!(site.post("/queues/limits/remove?queue=mail", "").await.status, status);
+        assert_eq!(site.post(remove, &form).await.status, status);
         assert_eq!(stored(&bench).await, None);
     }
 }
@@ -158,4 +161,20 @@ async fn every_paused_group_is_listed_but_only_named_and_changed_where_allowed()
     hiding.get("/groups/cancel?queue=mail&group=tenant-1").await.has(&["hides the name"]);
     let groups = client.list_groups("mail", 100).await.unwrap();
     assert_eq!(groups.iter().filter(|group| group.paused_until.is_some()).count(), 31);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_not_cancelled_once_its_name_means_other_jobs() {
+    let bench = Bench::new().await;
+    let (client, site) = (&bench.client, bench.page(writable()).await);
+    client.set_limits("mail", Limits::new().group_by_arg("tenant")).await.unwrap();
+    let job = |tenant, region| {
+        awa::Job::new("k", &serde_json::json!({ "tenant": tenant, "region": region })).queue("mail")
+    };
+    client.enqueue_many([job("7", "x"), job("other", "7")]).await.unwrap();
+    let cancel = "/groups/cancel?queue=mail&group=7";
+    let form = site.get(cancel).await.has(&["depend on these"]).form("Cancel 1 job");
+    client.set_limits("mail", Limits::new().group_by_arg("region")).await.unwrap();
+    site.post(cancel, &form).await.has(&["groups have changed"]);
+    assert_eq!(client.counts("mail").await.unwrap().available, 2);
 }

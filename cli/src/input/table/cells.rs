@@ -11,15 +11,15 @@ pub(super) enum Numbers {
     Stated(DecimalMark),
     /// Points are assumed.
     Plain,
-    /// Spreadsheets save semicolons where the decimal mark is a comma, so a point may separate thousands.
-    AmongSemicolons,
+    /// Spreadsheets save semicolons or tabs where the decimal mark is a comma, so a point may separate thousands.
+    MaybeGrouped,
 }
 
 impl Numbers {
     pub(super) const fn new(mark: Option<DecimalMark>, delimiter: u8) -> Self {
         match (mark, delimiter) {
             (Some(mark), _) => Self::Stated(mark),
-            (None, b';') => Self::AmongSemicolons,
+            (None, b';' | b'\t') => Self::MaybeGrouped,
             (None, _) => Self::Plain,
         }
     }
@@ -81,11 +81,11 @@ fn integer(value: &str) -> Option<String> {
 fn number(value: &str, numbers: Numbers) -> Result<String, &'static str> {
     let (mark, wanted) = match numbers {
         Numbers::Stated(DecimalMark::Comma) => (',', "a number such as 1200,5"),
-        Numbers::Plain | Numbers::AmongSemicolons if value.contains(',') => (
+        Numbers::Plain | Numbers::MaybeGrouped if value.contains(',') => (
             '.',
             "a number such as 1200.5; remove thousands separators, or pass --decimal-mark comma",
         ),
-        Numbers::Stated(DecimalMark::Point) | Numbers::Plain | Numbers::AmongSemicolons => {
+        Numbers::Stated(DecimalMark::Point) | Numbers::Plain | Numbers::MaybeGrouped => {
             ('.', "a number such as 1200.5")
         }
     };
@@ -97,9 +97,9 @@ fn number(value: &str, numbers: Numbers) -> Result<String, &'static str> {
         return Err(wanted);
     }
     let may_be_grouped = fraction.len() == 3 && (1..=3).contains(&whole.len());
-    if matches!(numbers, Numbers::AmongSemicolons) && may_be_grouped && !whole.starts_with('0') {
+    if matches!(numbers, Numbers::MaybeGrouped) && may_be_grouped && !whole.starts_with('0') {
         return Err(
-            "clear in a file with semicolons; remove thousands separators, or pass --decimal-mark point",
+            "clear in a file with semicolons or tabs; remove thousands separators, or pass --decimal-mark point",
         );
     }
     let point = if fraction.is_empty() { "" } else { "." };

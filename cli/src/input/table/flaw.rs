@@ -79,7 +79,7 @@ impl fmt::Display for TableFlaw {
                 write!(f, "the delimiter could be {one:?} or {other:?}; pass --delimiter")
             }
             Self::TitleOrHeader => f.write_str(
-                "this could be a title or the header; pass --header-line with the line of the column names",
+                "this could be a title or the header; pass --header-line with the line of the column names, and for a single column also --delimiter ,",
             ),
             Self::NoSuchLine => f.write_str("the first 64 KiB of the input have no such line; check --header-line"),
             Self::NoHeader(cell) => write!(

@@ -155,6 +155,27 @@ impl Reading {
         let is_phrase = header.is_padded()
             && (has_title || self.body().first().is_some_and(|next| !next.is_padded()));
         let is_label = header.cells[0].ends_with(':');
-        is_phrase || is_label || has_title && self.fitting_rows() == 0 && !self.is_flawed
+        is_phrase
+            || is_label
+            || self.may_be_one_column()
+            || self.stands_apart()
+            || has_title && self.fitting_rows() == 0 && !self.is_flawed
+    }
+
+    /// Whether a single word lies directly above rows whose delimiter a spreadsheet would not quote in one column.
+    fn may_be_one_column(&self) -> bool {
+        let (first, header) = (&self.rows[0], self.header());
+        let is_word = first.cells.len() == 1 && !first.cells[0].trim().contains(' ');
+        self.titles == 1
+            && is_word
+            && header.line == first.line + 1
+            && b";|".contains(&self.delimiter)
+    }
+
+    /// Whether a gap sets the header off from a row of words, which may be the real header.
+    fn stands_apart(&self) -> bool {
+        let [second, third, ..] = self.body() else { return false };
+        second.line - self.header().line > third.line - second.line
+            && !second.cells.iter().any(|cell| super::is_value(cell.trim()))
     }
 }

@@ -50,7 +50,7 @@ fn every_way_to_save_a_table_has_the_same_jobs() {
             format!("\u{feff}{table}"),
             format!("\n{mark}\n{}", table.replace('\n', &format!("\n\n {mark}\n"))),
             table.replace('\n', &format!("{mark}{mark}\n")),
-            format!("Orders\n{table}"),
+            format!("All orders\n{table}"),
             format!("Orders of März{mark}\nAll shops{mark}\n{mark}\n{table}"),
             format!("\"Orders, March\"\n\n{table}"),
             format!("# exported today\n{table}"),
@@ -90,6 +90,22 @@ fn unusual_tables_are_read() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn a_row_is_not_lost_to_a_guess_about_the_title() {
+    for text in [
+        "sku\nred|small\nblue|large",
+        "to\nada;bob\ncy;dan",
+        "Exported by,Ada\n\norder,name\n1,ada",
+    ] {
+        assert!(read(text, "--named").unwrap_err().contains("a title or the header"), "{text}");
+    }
+    assert_eq!(
+        read("sku\nred|small", "--header-line=1 --delimiter=,").unwrap(),
+        [r#"{"sku":"red|small"}"#]
+    );
+    assert!(read("a\tb\n1\t1.200", "--type b=number").unwrap_err().contains("--decimal-mark"));
 }
 
 #[test]

@@ -164,9 +164,8 @@ pub async fn a_mistyped_argument(c: Clinic) -> Checked {
     c.client.set_limits("q", limits).await.unwrap();
     assert!(c.look("").is_none(), "the queue has no jobs");
     c.client.enqueue(job()).await.unwrap();
-    c.shows("warning", "grouped by the argument \"tennant\"", &["has the argument \"tennant\""])
-        .await;
-    let checked = c.shows("warning", "is ordered by", &["has the argument \"order.id\""]).await;
+    c.shows("note", "grouped by the argument \"tennant\"", &["has the argument \"tennant\""]).await;
+    let checked = c.shows("note", "is ordered by", &["has the argument \"order.id\""]).await;
     c.client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
     assert!(c.look("").is_none());
     checked
