@@ -64,6 +64,11 @@ async def block():
     time.sleep(1000)
 
 @task
+def freeze():
+    time.sleep(0.2)
+    ctypes.PyDLL(None).sleep(1000)
+
+@task
 async def nap():
     await asyncio.sleep(0.4)
 
@@ -268,11 +273,40 @@ def test_a_kill_costs_the_other_jobs_no_attempt(app, kind, stop):
     assert app.outcomes(others) == {("completed", 1): 2}
 
 
-def test_a_blocked_event_loop_fails_only_the_job_that_blocks_it(app):
-    blocker, others = app.enqueue("block"), app.enqueue("nap", 2)
+@pytest.mark.parametrize("kind", ["block", "freeze"])
+def test_a_blocked_event_loop_or_interpreter_fails_only_the_job_that_blocks_it(app, kind):
+    blocker, others = app.enqueue(kind), app.enqueue("nap", 2)
     app.start("--deadline-s=2")
     assert app.outcomes(blocker) == {("failed", 1): 1}
     assert app.outcomes(others) == {("completed", 1): 2}
+
+
+def test_suspects_get_few_processes_and_run_despite_a_slow_start(app):
+    (app.directory / "tasks.py").write_text(TASKS + "time.sleep(0.3)")
+    jobs = app.enqueue("logs_and_dies", 3) + app.enqueue("wait", 5, deadline=timedelta(hours=1))
+    app.start("--concurrency=8", "--deadline-s=2")
+    assert app.outcomes(jobs[:3]) == {("failed", 1): 3}
+    app.go()
+    assert app.outcomes(jobs[3:]) == {("completed", 1): 5}
+
+
+def test_a_program_that_no_longer_starts_ends_the_worker(app):
+    app.enqueue("wait", deadline=timedelta(seconds=1), max_attempts=99)
+    app.start()
+    [process] = app.started(1)
+    (app.directory / "tasks.py").write_text("import time\ntime.sleep(0.5)\nimport a_missing_module")
+    os.kill(process, signal.SIGKILL)
+    assert "a_missing_module" in app.end(1)
+
+
+def test_an_interrupt_of_worker_and_process_releases_the_job(app):
+    app.enqueue("wait")
+    app.start()
+    [process] = app.started(1)
+    app.worker.send_signal(signal.SIGINT)
+    os.kill(process, signal.SIGINT)
+    app.end()
+    assert awa.counts(app.connection, app.queue).available == 1
 
 
 def test_jobs_are_spread_over_processes_and_released_at_shutdown(app):

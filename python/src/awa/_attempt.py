@@ -164,5 +164,7 @@ class Snooze(Exception):
 
     def __init__(self, delay: timedelta, *, pause_group: bool = False, pause_queue: bool = False) -> None:
         _check_delay(delay)
+        if delay > timedelta(days=36_500):
+            raise ValueError(f"the delay must be at most 100 years: {delay!r}")
         super().__init__(delay)
         self.delay, self.pause_group, self.pause_queue = delay, pause_group, pause_queue

@@ -1,6 +1,7 @@
 """The program that ``python -m awa work`` has the worker start: it loads the application and serves its tasks."""
 
 import importlib
+import importlib.util
 import logging
 import os
 import sys
@@ -26,7 +27,7 @@ def main(log_level: str, *modules: str) -> None:
         django.setup()
         autodiscover_modules("tasks")
     for module in modules:
-        importlib.import_module(module)
+        _load(module)
     if not is_handshake_requested():
         # A module has called `awa.work`, which returns when the worker stops.
         return
@@ -36,6 +37,18 @@ def main(log_level: str, *modules: str) -> None:
         registration.prepare()
     _configure_logging(log_level)
     serve(registered_handlers(), {queue for registration in REGISTRY.values() for queue in registration.queues})
+
+
+def _load(name: str) -> None:
+    """Import a module without holding its import lock, which handlers would wait for if it calls `awa.work`."""
+    spec = None if name in sys.modules else importlib.util.find_spec(name)
+    if name in sys.modules or spec is None or spec.loader is None:
+        importlib.import_module(name)
+        return
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    if package := name.rpartition(".")[0]:
+        setattr(sys.modules[package], name.rpartition(".")[2], module)
+    spec.loader.exec_module(module)
 
 
 def _configure_logging(level: str) -> None:

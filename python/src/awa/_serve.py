@@ -9,6 +9,7 @@ import inspect
 import json
 import logging
 import os
+import signal
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
@@ -78,7 +79,7 @@ def serve(handlers: Mapping[str, Handler], queues: Iterable[str] = ()) -> None:
         try:
             loop.run(_serve(handlers, responses, sorted(queues)))
         except BaseException:
-            # SIGINT, or `sys.exit` in a task that a handler started. Cancelling the jobs would make them all fail.
+            # `sys.exit` in a task that a handler started. Cancelling the jobs would make them all fail.
             _crash()
 
 
@@ -89,6 +90,9 @@ async def _serve(handlers: Mapping[str, Handler], responses: int, queues: list[s
     threading.Thread(target=server.read, args=[take_input()], name="awa-input").start()
     flush_output()
     server.send({"ready": True, "concurrency": _CONCURRENCY, "queues": queues})
+    if threading.current_thread() is threading.main_thread():
+        # The worker releases the jobs of a process that its own stop signal has killed.
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
     await server.closed.wait()
     logging.getLogger().removeHandler(log)
 
@@ -186,16 +190,17 @@ class _Server:
 
     def stop(self, run: _Run) -> None:
         run.attempt._known().is_stopping = True
-        if run.begin is None:
-            return
+        self.send({"id": run.id, "blocked" if run.begin and self.is_blocked(run) else "stopping": True})
+
+    def is_blocked(self, run: _Run) -> bool:
+        """Cancel the job's task, and return whether another task keeps the loop from running."""
         self.loop.call_soon_threadsafe(run.cancel)
         if self.is_responsive.is_set():
             self.is_responsive.clear()
             self.loop.call_soon_threadsafe(self.is_responsive.set)
             self.is_responsive.wait(_BLOCKED_AFTER)
         blocker = None if self.is_responsive.is_set() else asyncio.current_task(self.loop)
-        if blocker not in (None, run.task):
-            self.send({"id": run.id, "blocked": True})
+        return blocker not in (None, run.task)
 
     def run_thread(self) -> None:
         try:

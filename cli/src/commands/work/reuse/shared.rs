@@ -21,6 +21,7 @@ use super::lock;
 use crate::commands::work::exec::Program;
 use crate::commands::work::output::Outputs;
 use crate::options::Work;
+use job::{SPLIT, Suspect};
 use message::Ready;
 use supervisor::{Order, Settings, Startup};
 
@@ -36,8 +37,8 @@ pub(crate) struct SharedProcesses {
     members: Mutex<Vec<Arc<Member>>>,
     supervisors: Mutex<JoinSet<()>>,
     next_id: AtomicU64,
-    /// The shares of suspects that have left this worker and may return, by job id and installation.
-    suspects: Mutex<BTreeMap<(i64, Option<String>), usize>>,
+    /// The suspects that have left this worker and may return, by job id and installation.
+    suspects: Mutex<BTreeMap<(i64, Option<String>), Suspect>>,
     /// Holds the reason once the program no longer starts.
     broken: watch::Sender<Option<String>>,
 }
@@ -119,6 +120,7 @@ impl SharedProcesses {
                 ready_within: options.ready_timeout,
                 grace,
                 is_working: false,
+                failed_starts: Arc::default(),
             },
             processes: options.processes as usize,
             concurrency: 1,
@@ -163,8 +165,9 @@ impl SharedProcesses {
     }
 
     /// Reserves capacity in the least busy process, which may still be starting. A suspect gets a process
-    /// that runs at most `share` jobs, all of them suspects.
-    fn seat(&self, share: Option<usize>) -> io::Result<Seat> {
+    /// that runs at most `share` jobs, all of them suspects. `None`: it must wait, because its share has
+    /// [`SPLIT`] processes and all are full.
+    fn seat(&self, share: Option<usize>) -> io::Result<Option<Seat>> {
         let mut members = lock(&self.members);
         members.retain(|member| !member.orders.is_closed());
         let is_open = |member: &Member| {
@@ -187,6 +190,10 @@ impl SharedProcesses {
         let best = members.iter().filter(suits).min_by_key(|it| (!it.is_ready(), seated(it)));
         let member = if let Some(member) = best {
             Arc::clone(member)
+        } else if share.is_some()
+            && members.iter().filter(|it| it.share == share && is_open(it)).count() >= SPLIT
+        {
+            return Ok(None);
         } else {
             let member = self.spawn(share)?;
             members.push(Arc::clone(&member));
@@ -194,7 +201,7 @@ impl SharedProcesses {
         };
         member.seated.fetch_add(1, Ordering::Relaxed);
         member.reserved.fetch_add(1, Ordering::Relaxed);
-        Ok(Seat { member, is_used: false })
+        Ok(Some(Seat { member, is_used: false }))
     }
 
     /// Counts a job against its process's limit. After the last one, the process exits.

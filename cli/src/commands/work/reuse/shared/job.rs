@@ -18,19 +18,30 @@ use crate::commands::work::reuse::lock;
 
 /// Among how many processes the jobs of a dead process are split. More would cost memory, and fewer would
 /// run innocent jobs more often.
-const SPLIT: usize = 4;
+pub(super) const SPLIT: usize = 4;
 /// Time for a job to respond to a stop other than a cancellation. Less than the half second that a worker
 /// gives a handler to return.
 const STOP_WITHIN: Duration = Duration::from_millis(350);
-/// How many processes may fail to start for one job before the program counts as broken.
+/// How many processes may fail to start in a row before the program counts as broken.
 const STARTS_MAX: u32 = 3;
 const START_PAUSE: Duration = Duration::from_millis(500);
+/// How often a suspect looks for room in a process.
+const SEAT_PAUSE: Duration = Duration::from_millis(50);
 /// How many suspects a worker remembers.
 const SUSPECTS_MAX: usize = 10_000;
 
 const DELAYED: &str = "no process of the command was ready for it in time";
-const BLOCKED: &str = "another job blocked its process";
+const BLOCKED: &str = "another job may have blocked its process";
 const INTERRUPTED: &str = "its process ended while the worker was stopping";
+
+/// What a worker remembers about a job. The default is a job that is not a suspect.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Suspect {
+    share: Option<usize>,
+    /// Whether it was last released because no process was ready in time. Waiting for a start then no longer releases it,
+    /// or a slow start could do so for ever.
+    was_delayed: bool,
+}
 
 /// A job that a process has. Dropping it kills the process unless the job has ended there.
 struct Running {
@@ -39,6 +50,8 @@ struct Running {
     events: mpsc::UnboundedReceiver<Event>,
     /// Whether another job has held it up.
     is_blocked: bool,
+    /// Whether the process has confirmed a stop. One that a job has frozen cannot.
+    is_stopping: bool,
     has_ended: bool,
 }
 
@@ -53,6 +66,7 @@ impl Running {
         let ending = loop {
             match self.events.recv().await {
                 Some(Event::Blocked) => self.is_blocked = true,
+                Some(Event::Stopping) => self.is_stopping = true,
                 Some(Event::Ended(ending)) => break Some(ending),
                 None => break None,
             }
@@ -74,16 +88,15 @@ impl SharedProcesses {
     /// Runs a job. Dropping the future kills the process that has it.
     pub(crate) async fn run(&self, attempt: &Attempt, stopping: &watch::Sender<bool>) -> Verdict {
         let key = (attempt.job().0, attempt.client().installation().map(str::to_owned));
-        let mut share = lock(&self.suspects).remove(&key);
-        let verdict = self.run_as(attempt, &mut share, stopping).await;
-        if let Some(share) = share
-            && !matches!(verdict, Verdict::Completed | Verdict::Failed(_))
-        {
+        let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
+        let verdict = self.run_as(attempt, &mut suspect, stopping).await;
+        suspect.was_delayed = matches!(verdict, Verdict::Released(DELAYED));
+        if suspect.share.is_some() && !matches!(verdict, Verdict::Completed | Verdict::Failed(_)) {
             let mut suspects = lock(&self.suspects);
             if suspects.len() >= SUSPECTS_MAX {
                 suspects.pop_first();
             }
-            suspects.insert(key, share);
+            suspects.insert(key, suspect);
         }
         verdict
     }
@@ -91,19 +104,19 @@ impl SharedProcesses {
     async fn run_as(
         &self,
         attempt: &Attempt,
-        share: &mut Option<usize>,
+        suspect: &mut Suspect,
         stopping: &watch::Sender<bool>,
     ) -> Verdict {
         // A job that cannot start within a tenth of its time is released, to get a new deadline.
         let begun = Instant::now();
         let latest = attempt.deadline().map(|at| begun + at.saturating_duration_since(begun) / 10);
-        let (mut is_delayed, mut failed_starts) = (false, 0);
+        let mut is_delayed = false;
         loop {
-            let run = match self.ready_seat(attempt, *share, &mut is_delayed).await {
+            let run = match self.ready_seat(attempt, *suspect, &mut is_delayed).await {
                 Ok(Some(_)) if is_delayed && latest.is_some_and(|at| at < Instant::now()) => {
                     return Verdict::Released(DELAYED);
                 }
-                Ok(Some(seat)) => self.run_in(seat, attempt, share).await,
+                Ok(Some(seat)) => self.run_in(seat, attempt, &mut suspect.share).await,
                 Ok(None) => return Verdict::Released(DELAYED),
                 Err(why) => Err(why),
             };
@@ -111,8 +124,7 @@ impl SharedProcesses {
                 Ok(Some(verdict)) => return verdict,
                 Ok(None) => {}
                 Err(why) => {
-                    failed_starts += 1;
-                    if failed_starts == STARTS_MAX {
+                    if self.settings.failed_starts.load(Ordering::Relaxed) >= STARTS_MAX {
                         self.broken.send_replace(Some(why));
                     }
                     // A timeout means that the attempt goes on.
@@ -141,15 +153,19 @@ impl SharedProcesses {
     async fn ready_seat(
         &self,
         attempt: &Attempt,
-        share: Option<usize>,
+        suspect: Suspect,
         is_delayed: &mut bool,
     ) -> Result<Option<Seat>, String> {
         let ready = async {
             loop {
-                match self.seat(share) {
-                    Ok(seat) if seat.member.is_ready() => return Ok(Some(seat)),
-                    Ok(seat) => {
+                match self.seat(suspect.share) {
+                    Ok(Some(seat)) if seat.member.is_ready() => return Ok(Some(seat)),
+                    Ok(None) => {
                         *is_delayed = true;
+                        sleep(SEAT_PAUSE).await;
+                    }
+                    Ok(Some(seat)) => {
+                        *is_delayed |= !suspect.was_delayed;
                         let offered = seat.member.ready().await?.concurrency.get();
                         // A program that was replaced on disk may offer less than its predecessor.
                         if seat.member.seated.load(Ordering::Relaxed) <= offered {
@@ -160,7 +176,10 @@ impl SharedProcesses {
                         *is_delayed = true;
                         sleep(SHORTAGE_PAUSE).await;
                     }
-                    Err(error) => return Err(format!("sh could not be started: {error}")),
+                    Err(error) => {
+                        self.settings.failed_starts.fetch_add(1, Ordering::Relaxed);
+                        return Err(format!("sh could not be started: {error}"));
+                    }
                 }
             }
         };
@@ -185,18 +204,22 @@ impl SharedProcesses {
         let concurrency = seat.member.concurrency(self.concurrency);
         let (id, (sender, events)) =
             (self.next_id.fetch_add(1, Ordering::Relaxed), mpsc::unbounded_channel());
-        let mut running = Running { seat, id, events, is_blocked: false, has_ended: false };
+        let mut running =
+            Running { seat, id, events, is_blocked: false, is_stopping: false, has_ended: false };
         let job = Job { attempt: attempt.clone(), events: sender, is_alone: concurrency == 1 };
         running.order(Order::Run(id, job));
         let end = tokio::select! {
             biased;
             end = running.end() => end,
             reason = attempt.stopping() => {
-                return Ok(Some(self.stop(running, reason, concurrency, share).await));
+                return Ok(Some(self.stop(running, reason, share).await));
             }
         };
         match end {
-            Some(Ending::Responded(verdict)) => Ok(Some(verdict)),
+            Some(Ending::Responded(verdict)) => {
+                *share = None;
+                Ok(Some(verdict))
+            }
             Some(Ending::Crashed(verdict)) => {
                 self.suspect(share, 1);
                 Ok(Some(verdict))
@@ -214,9 +237,9 @@ impl SharedProcesses {
         &self,
         mut running: Running,
         reason: StopReason,
-        concurrency: usize,
         share: &mut Option<usize>,
     ) -> Verdict {
+        let jobs = running.seat.member.seated.load(Ordering::Relaxed);
         running.order(Order::Stop(running.id, reason));
         let end = if reason == StopReason::Cancelled {
             // The worker drops this future when the cancellation's grace period ends.
@@ -224,10 +247,14 @@ impl SharedProcesses {
         } else {
             timeout(STOP_WITHIN, running.end()).await.unwrap_or_default()
         };
+        let is_silent = !running.is_stopping && !matches!(end, Some(Ending::Responded(_)));
         match end {
             Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(_)))) => verdict,
-            _ if running.is_blocked && concurrency > 1 && reason == StopReason::Deadline => {
-                self.suspect(share, concurrency);
+            _ if (running.is_blocked || is_silent)
+                && jobs > 1
+                && reason == StopReason::Deadline =>
+            {
+                self.suspect(share, jobs);
                 Verdict::Released(BLOCKED)
             }
             Some(Ending::Responded(_)) => Verdict::Stopped,

@@ -39,6 +39,8 @@ pub(super) enum Report {
     Log(String),
     /// Another job has kept this job from running.
     Blocked,
+    /// The process has read a stop, and nothing else holds this job up.
+    Stopping,
     /// The outcome, and the result as JSON text.
     Ended(Response, Option<Box<RawValue>>),
 }
@@ -52,11 +54,14 @@ impl Report {
             log: Option<AnyText>,
             #[serde(default)]
             blocked: bool,
+            #[serde(default)]
+            stopping: bool,
             result: Option<Box<RawValue>>,
         }
         let report = match parse(line)? {
             Members { id, log: Some(text), .. } => (id, Self::Log(text.0)),
             Members { id, blocked: true, .. } => (id, Self::Blocked),
+            Members { id, stopping: true, .. } => (id, Self::Stopping),
             Members { id, result, .. } => (id, Self::Ended(parse(line)?, result)),
         };
         Ok(report)

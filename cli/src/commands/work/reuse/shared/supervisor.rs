@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::{Attempt, StopReason};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message::{self, Ready, Report};
 use crate::commands::work::exec::{self, Said, Verdict};
@@ -29,6 +30,8 @@ pub(super) struct Settings {
     pub(super) grace: Duration,
     /// Whether the worker has started. Before that, a process that fails to start ends it.
     pub(super) is_working: bool,
+    /// How many processes have failed to start since one last served its first job.
+    pub(super) failed_starts: Arc<AtomicU32>,
 }
 
 pub(super) enum Startup {
@@ -55,6 +58,7 @@ pub(super) struct Job {
 
 pub(super) enum Event {
     Blocked,
+    Stopping,
     Ended(Ending),
 }
 
@@ -91,6 +95,7 @@ struct Supervisor<'a> {
     startup: watch::Sender<Startup>,
     is_ready: bool,
     has_served: bool,
+    failed_starts: &'a AtomicU32,
     jobs: BTreeMap<u64, Job>,
     /// Lines for the process, of which the first `written` bytes are in the pipe.
     unsent: Vec<u8>,
@@ -115,6 +120,7 @@ pub(super) async fn run(
         startup,
         is_ready: false,
         has_served: false,
+        failed_starts: &settings.failed_starts,
         jobs: BTreeMap::new(),
         unsent: Vec::new(),
         written: 0,
@@ -134,12 +140,13 @@ impl Supervisor<'_> {
     ) -> Result<std::convert::Infallible, End> {
         let not_ready = sleep(ready_within);
         tokio::pin!(not_ready);
-        let mut received = Vec::new();
+        let (mut received, mut retires_at) = (Vec::new(), None);
         loop {
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
             let is_spare = is_temporary && self.is_ready && self.jobs.is_empty();
+            retires_at = is_spare.then(|| retires_at.unwrap_or_else(|| Instant::now() + LINGER));
             tokio::select! {
                 count = orders.recv_many(&mut received, 256) => if count == 0 {
                     return Err(End::Retired);
@@ -154,7 +161,7 @@ impl Supervisor<'_> {
                     descriptor.close()?;
                 }
                 () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
-                () = async { sleep(LINGER).await }, if is_spare => return Err(End::Retired),
+                () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if is_spare => return Err(End::Retired),
             }
             self.log_output();
             while let Some(line) = self.child.descriptor.take_line() {
@@ -213,8 +220,9 @@ impl Supervisor<'_> {
         match (report, self.jobs.get(&id)) {
             (Report::Log(text), Some(job)) => job.attempt.log(&text),
             (Report::Blocked, Some(job)) => drop(job.events.send(Event::Blocked)),
+            (Report::Stopping, Some(job)) => drop(job.events.send(Event::Stopping)),
             // Work that a job left behind may still report.
-            (Report::Log(_) | Report::Blocked, None) => {}
+            (Report::Log(_) | Report::Blocked | Report::Stopping, None) => {}
             (Report::Ended(..), None) => {
                 return Err(End::Invalid(format!("no running job has the \"id\" {id}")));
             }
@@ -231,7 +239,9 @@ impl Supervisor<'_> {
                     (verdict, _) => verdict,
                 };
                 self.jobs.remove(&id);
-                self.has_served = true;
+                if !std::mem::replace(&mut self.has_served, true) {
+                    self.failed_starts.store(0, Ordering::Relaxed);
+                }
                 drop(events.send(Event::Ended(Ending::Responded(verdict))));
             }
         }
@@ -294,6 +304,7 @@ impl Supervisor<'_> {
             if settings.is_working {
                 tracing::warn!("a process of the command {how} before it {step}");
             }
+            self.failed_starts.fetch_add(1, Ordering::Relaxed);
             self.startup.send_replace(Startup::Failed(why));
             return;
         }
