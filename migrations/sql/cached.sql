@@ -690,7 +690,8 @@ requested as materialized (
    where (select exists (select from %2$s.cancel_requests where ctid >= '(0,0)'))
 ),
 left_progress as materialized (
-  select nullif(current_setting('awa.progress', true), '')::jsonb as progress
+  select nullif(current_setting('awa.progress', true), '')::jsonb as progress,
+         nullif(current_setting('awa.logs', true), '')::jsonb as logs
 ),
 proved as materialized (
   select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
@@ -709,11 +710,11 @@ proved as materialized (
 closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
          case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
-         case when e.ending = 'completed' and ((select nullif(current_setting('awa.logs', true), '')::jsonb) -> (p.job_id || ':' || p.run_lease)) is null then null
+         case when e.ending = 'completed' and ((select logs from left_progress) -> (p.job_id || ':' || p.run_lease)) is null then null
               else (case when r.payload is null then '{}'
                          when jsonb_typeof(r.payload) = 'object' then r.payload
                          else jsonb_build_object('payload', r.payload) end)
-                   || coalesce(((select nullif(current_setting('awa.logs', true), '')::jsonb) -> (p.job_id || ':' || p.run_lease)), '{}')
+                   || coalesce(((select logs from left_progress) -> (p.job_id || ':' || p.run_lease)), '{}')
                    || case when e.ending = 'completed' then '{}'
                       when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
                         'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
@@ -1081,7 +1082,8 @@ with lanes as materialized (select array(select l.lane_id from %2$s.queue_lanes 
 found as materialized (
   select o.*,
          case when not k.searches then false
-              when (select d.lane_id from %2$s.deferred_jobs d
+              when (select case when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
+                      from %2$s.deferred_jobs d
                      where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
               then false
               else not exists (
