@@ -11,8 +11,12 @@ const EXTENSIONS: [&str; 10] =
     [".rs", ".sql", ".tla", ".cfg", ".md", ".py", ".toml", ".txt", ".svg", ".png"];
 
 /// Files that the docs tell the reader to create.
-const READERS_FILES: [&str; 3] =
-    ["tests/jobs.rs", "migrations/0007_install_awa.sql", "migrations/0031_upgrade_awa.sql"];
+const READERS_FILES: [&str; 4] = [
+    "tasks.py",
+    "tests/jobs.rs",
+    "migrations/0007_install_awa.sql",
+    "migrations/0031_upgrade_awa.sql",
+];
 
 /// Files with checksummed SQL whose comments cite the claim protocol by its former name, `VISIBILITY.md`.
 const CHECKSUMMED: [&str; 3] =
