@@ -1142,6 +1142,9 @@ begin
   if wrong is null and lane is null then
     wrong := case
       when not exists (select from {schema}.queue_ring_state) then {schema}.damage_message()
+      when is_marked then
+        format('queue "%s" was removed, and accepts no jobs: to restore it, run `awa declare-queue %L`, or call Client::declare_queue',
+               check_job.queue, check_job.queue)
       when is_marked is null and exists (select from {schema}.queues q where q.queue = check_job.queue) then
         format('shard %s of queue "%s" is not declared: run `awa declare-queue %L --shards %s`, or call Client::declare_queue',
                check_job.shard, check_job.queue, check_job.queue, check_job.shard + 1)

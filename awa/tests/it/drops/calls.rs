@@ -94,6 +94,7 @@ const READS: &[Case] = cases! { |s|
     "Client::search Search::advance", Waiting, Nothing => search(s);
     "Client::search_content ContentSearch::advance", Waiting, Nothing => search_content(s);
     "Client::find Client::start_find JobSearch::advance", Waiting, Nothing => s.client.find("0".parse().unwrap(), 5);
+    "Client::list_workflows", Any, Nothing => s.client.list_workflows(None, None, 5);
     "Client::timeline", Waiting, Nothing => s.client.timeline(s.job);
     "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
     "Client::retention", Any, Nothing => s.client.retention();

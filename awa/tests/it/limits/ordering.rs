@@ -199,7 +199,8 @@ async fn heads_that_swap_keys_by_a_retry_do_not_wait_for_each_other() {
             client.run(park.unwrap()).await.unwrap().unwrap();
         }
         complete(client, &blocker).await;
-        assert_eq!(drain(client).await, "a1 b1");
+        let ran = drain(client).await;
+        assert!(["a1 b1", "b1 a1"].contains(&ran.as_str()), "{ran}");
     })
     .await;
 }

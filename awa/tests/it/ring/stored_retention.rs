@@ -204,7 +204,7 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
     assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }
 
-/// The leader's own setting alone would prune the job at once.
+/// The leader's own setting alone would prune the job after the shortest rotation, of ten minutes.
 #[tokio::test(start_paused = true)]
 async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     let client = awa::testing::client(&["q"]).await.unwrap();
@@ -216,7 +216,7 @@ async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     let pass_minutes = async || {
         for _ in 0..5 {
             tokio::time::sleep(Duration::from_secs(60)).await;
-            awa::testing::advance(&client, Duration::from_secs(60)).await.unwrap();
+            awa::testing::advance(&client, Duration::from_secs(600)).await.unwrap();
         }
     };
     let job = client.enqueue(common::job(1)).await.unwrap();

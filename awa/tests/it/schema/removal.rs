@@ -72,10 +72,7 @@ async fn a_removed_queue_keeps_its_counts_and_rejects_new_producers() {
         let error = rejected.unwrap_err();
         assert!(matches!(error.as_user_error(), Some(UserError::UnknownQueue { .. })), "{error}");
         assert!(error.is_removed_queue() && error.to_string().contains("was removed"), "{error}");
-        // Both name the same remedy.
-        let in_sql = in_sql(&bench, "enqueue('q', 'k')").await.unwrap_err();
-        let remedy = |text: &str| text.split_once(" run `").unwrap().1.to_owned();
-        assert_eq!(remedy(&in_sql), remedy(&error.to_string()));
+        assert_eq!(in_sql(&bench, "enqueue('q', 'k')").await, Err(error.to_string()));
     }
     transaction.rollback().await.unwrap();
 
