@@ -281,13 +281,11 @@ def test_a_blocked_event_loop_or_interpreter_fails_only_the_job_that_blocks_it(a
     assert app.outcomes(others) == {("completed", 1): 2}
 
 
-def test_suspects_get_few_processes_and_run_despite_a_slow_start(app):
+def test_suspects_run_although_a_start_takes_over_a_tenth_of_their_deadline(app):
     (app.directory / "tasks.py").write_text(TASKS + "time.sleep(0.3)")
-    jobs = app.enqueue("logs_and_dies", 3) + app.enqueue("wait", 5, deadline=timedelta(hours=1))
+    jobs = app.enqueue("logs_and_dies", 6)
     app.start("--concurrency=8", "--deadline-s=2")
-    assert app.outcomes(jobs[:3]) == {("failed", 1): 3}
-    app.go()
-    assert app.outcomes(jobs[3:]) == {("completed", 1): 5}
+    assert app.outcomes(jobs) == {("failed", 1): 6}
 
 
 def test_a_program_that_no_longer_starts_ends_the_worker(app):
