@@ -239,8 +239,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         samples: vec![Sample { position: LaneSeq(7), open, xid: Xid(9) }],
         since: None,
     };
-    let late = Sample { position: LaneSeq(100_000), open, xid: Xid(11) };
-    let far = vec![window.samples[0], late];
+    let far = vec![window.samples[0], Sample { position: LaneSeq(100_000), open, xid: Xid(11) }];
     let receipt = Receipt {
         claim_slot: Slot(1),
         batch: BatchId(4096),

@@ -46,7 +46,7 @@ pub(super) fn redirect(app: &App, viewer: &Viewer, asked: &Fields) -> Option<Res
 
 fn read(app: &App, asked: &Fields) -> Result<(JobQuery, Option<JobId>), String> {
     let mut query: JobQuery = text(asked, "q").parse().map_err(|error| format!("{error}"))?;
-    query.hidden_kinds = app.settings.hidden_kinds.iter().cloned().collect();
+    query.hidden_kinds.clone_from(&app.settings.hidden_kinds);
     let before = match text(asked, "before") {
         "" => None,
         id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),

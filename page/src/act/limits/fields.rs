@@ -17,7 +17,8 @@ fn period_text(period: Duration) -> String {
         (1_000_000, "s"),
         (1_000, "ms"),
     ];
-    let (size, unit) = units.into_iter().find(|(size, _)| us % size == 0).unwrap_or((1, "us"));
+    let (size, unit) =
+        units.into_iter().find(|(size, _)| us.is_multiple_of(*size)).unwrap_or((1, "us"));
     format!("{}{unit}", us / size)
 }
 

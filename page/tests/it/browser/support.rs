@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, Failure, Job, JobState, Worker};
+use awa::{Attempt, Client, Failure, Job, JobState, RunningWorker, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
@@ -35,13 +35,8 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
-async fn an_order_is_found_in_each_state_and_its_log_is_read() {
-    let (profile, pictures) = directories("support");
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    let orders = Vec::from_iter(JobState::ALL.into_iter().zip(123..));
+/// Brings the job of each order into its state. The worker must go on for one of them to stay running.
+async fn stage(client: &Client, orders: &[(JobState, i32)]) -> RunningWorker {
     let job = |state: JobState, order| {
         Job::new(state.as_str(), &json!({ "order": order, "note": HOSTILE })).queue("mail")
     };
@@ -60,7 +55,7 @@ async fn an_order_is_found_in_each_state_and_its_log_is_read() {
         })
         .await
     };
-    for (job, (state, _)) in jobs.iter().zip(&orders) {
+    for (job, (state, _)) in jobs.iter().zip(orders) {
         let is_operated = matches!(state, JobState::Cancelled | JobState::Available);
         reach(*job, if is_operated { JobState::Retryable } else { *state }).await;
     }
@@ -68,6 +63,16 @@ async fn an_order_is_found_in_each_state_and_its_log_is_read() {
     let of = |wanted| jobs[orders.iter().position(|(state, _)| *state == wanted).unwrap()];
     client.cancel(&[of(JobState::Cancelled)], Duration::ZERO).await.unwrap();
     client.reschedule(of(JobState::Available), None).await.unwrap();
+    worker
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium: .ci/run installs it"]
+async fn an_order_is_found_in_each_state_and_its_log_is_read() {
+    let (profile, pictures) = directories("support");
+    let bench = Bench::new().await;
+    let orders = Vec::from_iter(JobState::ALL.into_iter().zip(123..));
+    let worker = stage(&bench.client, &orders).await;
 
     let site = bench.page(Settings::default()).await;
     let browser = Browser::start(&profile).await;
