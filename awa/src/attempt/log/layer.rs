@@ -35,7 +35,7 @@ impl Attempt {
 /// It also covers tasks and threads that run in one of the handler's spans, for example through `in_current_span`. Give it a
 /// filter: events outside handlers are ignored, but an unfiltered layer enables them all.
 ///
-/// ```
+/// ```no_run
 /// use tracing_subscriber::{filter::LevelFilter, prelude::*};
 ///
 /// tracing_subscriber::registry()

@@ -13,9 +13,12 @@ use super::*;
 /// The names of the steps that were sent.
 static SENT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
-/// Meets conditions that a sample of random histories can miss.
-const RARE: &str = "beat 1; fill jobs=3; work; progress 1 of all; record kind=Step suspends=false; fail all; rewind fresh=true; \
-    limit running=2; poll-limited; advance 200s; rescue silent; rescue silent";
+/// These meet conditions that a sample of random histories can miss.
+const RARE: [&str; 2] = [
+    "beat 1; fill jobs=3; work; progress 1 of all; record kind=Step suspends=false; fail all; rewind fresh=true; \
+    limit running=2; poll-limited; advance 200s; rescue silent; rescue silent",
+    "beat 1; fill jobs=3; work; request cancel any 0; advance 200s; force cancels",
+];
 
 /// A driver, or one of its own connections, that fills [`SENT`].
 struct Recording<T>(T);
@@ -58,7 +61,9 @@ fn play(behind_pooler: bool, plain: u32, mixed: u32) -> BTreeSet<String> {
         postgres.replace(Some(used));
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
     };
-    play(RARE.split("; ").map(|op| op.parse().unwrap()).collect()).unwrap();
+    for rare in RARE {
+        play(rare.split("; ").map(|op| op.parse().unwrap()).collect()).unwrap();
+    }
     random_tests::run(plain, REGRESSIONS, &history(Clock::Goes, 10..=40), play);
     random_tests::try_run(mixed, None, &mixed_history(5), play)
         .unwrap_or_else(|why| panic!("{why}"));
