@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use awa::engine::ask::LockLane;
 use awa::engine::ops::{Claim, ClaimOutcome};
 use awa::engine::{Refusal, Ring, SchemaName, Span, Window, limits};
 use awa::{MoveOutcome, PauseOutcome, RescheduleOutcome, RunningWorker, Worker};
@@ -112,10 +113,22 @@ async fn workers_leave_a_paused_queue_alone() {
     until("the queue is worked again", "q", &|q| q.completed == 25).await;
 
     // A pause that ends by itself.
-    let end = client.database_time().await.unwrap().after(Span::from_secs(1));
-    let pause = client.pause(None, "ada", "a short break", Some(awa::system_time(end))).await;
-    let PauseOutcome::Paused(pause) = pause.unwrap() else { panic!("there was no other") };
+    let (pause, end) = loop {
+        let end = client.database_time().await.unwrap().after(Span::from_secs(1));
+        match client.pause(None, "ada", "a short break", Some(awa::system_time(end))).await {
+            // A busy server can take longer than the pause lasts.
+            Err(_) if client.database_time().await.unwrap() >= end => common::pause().await,
+            pause => break (pause.unwrap(), end),
+        }
+    };
+    let PauseOutcome::Paused(pause) = pause else { panic!("there was no other") };
     assert_eq!(pause.until, Some(end));
+    // A pause of all queues doesn't wait for claims in progress, which could take the next job.
+    let lock = LockLane { lane: bench.lane().await };
+    common::wait::until("earlier claims end", async || {
+        client.run(lock.clone()).await.unwrap().is_ok()
+    })
+    .await;
     bench.enqueue(1).await;
     until("the pause is over", "q", &|q| q.completed == 26).await;
     assert!(client.database_time().await.unwrap() >= end);
