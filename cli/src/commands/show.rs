@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::limits::report::{reason_json, reason_text};
-use super::{Done, Place, not_found};
+use super::pause::{pause_json, pause_text};
+use super::{Done, Place, not_found, shown};
 use crate::draw::{self, Style, thousands};
 use crate::output::{Failed, JobView, instant, job_text, json_shown};
 use crate::suggest;
@@ -35,6 +36,9 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         /// Absent unless the job is available in a limited queue.
         #[serde(skip_serializing_if = "Option::is_none")]
         wait_reason: Option<serde_json::Value>,
+        /// The pauses of its queue. Absent unless they keep the job from starting.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        paused: Vec<serde_json::Value>,
         #[serde(flatten)]
         extras: Option<Extras>,
         timeline: Vec<timeline::EntryView<'a>>,
@@ -70,10 +74,13 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     if let Some(reason) = &reason {
         text += &format!("\n{:<13} {}", "wait_reason", reason_text(reason));
     }
+    let mut pauses = if is_available { client.pauses().await? } else { Vec::new() };
+    pauses.retain(|pause| row.as_ref().is_some_and(|row| pause.covers(row.queue.as_str())));
+    let paused = ("paused", pauses.iter().map(pause_text).collect());
     let entries = TimelineEntry::all(row.as_ref(), &workflow);
     let timeline =
         ("timeline", entries.iter().flat_map(|entry| timeline::lines(entry, style)).collect());
-    for (label, lines) in sections(&workflow, style).into_iter().chain([timeline]) {
+    for (label, lines) in [paused].into_iter().chain(sections(&workflow, style)).chain([timeline]) {
         for (index, line) in lines.iter().enumerate() {
             text += &format!("\n{:<13} {line}", if index == 0 { label } else { "" });
         }
@@ -82,6 +89,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         job: row.as_ref().map(JobView::whole).transpose()?,
         workflow: workflow.own.as_ref().map(|own| WorkflowView::of(own, &workflow)).transpose()?,
         wait_reason: reason.as_ref().map(reason_json),
+        paused: pauses.iter().map(pause_json).collect(),
         extras,
         timeline: entries.iter().map(timeline::EntryView::of).collect::<Result<_, _>>()?,
     };
@@ -134,27 +142,32 @@ fn sections(workflow: &Workflow, style: Style) -> Vec<(&'static str, Vec<String>
         workflow.batch.map(|(handle, progress)| vec![handle.to_string(), progress_text(progress)]);
     vec![
         ("handle", own.handle.iter().map(Handle::to_string).collect()),
-        ("waiting_for", workflow.awaited.iter().flat_map(|on| awaited_text(on, style)).collect()),
+        (
+            "waiting_for",
+            workflow.awaited.iter().flat_map(|on| awaited_text(on, workflow, style)).collect(),
+        ),
         ("result", result.into_iter().collect()),
         ("batch", batch.unwrap_or_default()),
         ("dependencies", picture(own, workflow)),
         ("spawned_by", workflow.spawner.iter().map(|job| format!("job {job}")).collect()),
-        ("children", children_text(own.job, &workflow.children)),
+        ("children", children_text(own.job, workflow)),
     ]
 }
 
-fn children_text(job: JobId, children: &[Descendant]) -> Vec<String> {
+fn children_text(job: JobId, workflow: &Workflow) -> Vec<String> {
+    let children = &workflow.children;
     let line = |ChildView { kind, id, state, detached }| {
-        format!("{kind} {id} ({state}{})", if detached { ", detached" } else { "" })
+        let detached = if detached { ", detached" } else { "" };
+        format!("{kind} {} ({state}{detached})", id_and_kind(JobId(id), workflow))
     };
     let more = (children.len() > DRAWN_MAX)
         .then(|| suggest::in_text(&format!("and more: see `awa tree {job}`")));
     children.iter().take(DRAWN_MAX).map(ChildView::of).map(line).chain(more).collect()
 }
 
-fn awaited_text(awaited: &Promise, style: Style) -> Vec<String> {
+fn awaited_text(awaited: &Promise, workflow: &Workflow, style: Style) -> Vec<String> {
     if awaited.kind != PromiseKind::Signal {
-        return vec![node(awaited)];
+        return vec![node(awaited, workflow)];
     }
     let token = awaited.handle.map(|token| format!("token {token}"));
     [format!("signal {}{}", name(awaited, style), until(awaited))]
@@ -192,7 +205,7 @@ fn step_state(step: &Promise) -> &'static str {
 /// The parents above the job, and its dependants below.
 fn picture(own: &Promise, workflow: &Workflow) -> Vec<String> {
     let listed = |all: &[Promise]| {
-        let mut lines: Vec<_> = all.iter().take(DRAWN_MAX).map(node).collect();
+        let mut lines: Vec<_> = all.iter().take(DRAWN_MAX).map(|it| node(it, workflow)).collect();
         if all.len() > DRAWN_MAX {
             let or_more = if all.len() == Workflow::NEIGHBOURS_MAX { "at least " } else { "" };
             lines.push(format!("and {or_more}{} more", all.len() - DRAWN_MAX));
@@ -203,7 +216,7 @@ fn picture(own: &Promise, workflow: &Workflow) -> Vec<String> {
     if parents.is_empty() && dependants.is_empty() {
         return Vec::new();
     }
-    let width = parents.iter().map(String::len).max().unwrap_or(0);
+    let width = parents.iter().map(|node| node.chars().count()).max().unwrap_or(0);
     let mut lines: Vec<_> = parents.iter().map(|node| format!("{node:<width$} -+")).collect();
     let own = format!("this {}", own.kind);
     let stem = if parents.is_empty() { String::new() } else { format!("{:width$}  +-> ", "") };
@@ -213,8 +226,21 @@ fn picture(own: &Promise, workflow: &Workflow) -> Vec<String> {
     lines
 }
 
-fn node(promise: &Promise) -> String {
-    format!("{} {} ({})", promise.kind, promise.job, state_of(promise.outcome))
+fn node(promise: &Promise, workflow: &Workflow) -> String {
+    format!(
+        "{} {} ({})",
+        promise.kind,
+        id_and_kind(promise.job, workflow),
+        state_of(promise.outcome)
+    )
+}
+
+/// Only the id is known of a batch, and of a job that is pruned or discarded.
+fn id_and_kind(id: JobId, workflow: &Workflow) -> String {
+    workflow
+        .jobs
+        .get(&id)
+        .map_or_else(|| id.to_string(), |job| format!("{id} {}", shown(&job.kind)))
 }
 
 pub(super) fn state_of(outcome: Option<PromiseOutcome>) -> &'static str {

@@ -91,12 +91,18 @@ fn a_paused_queue_says_so() {
     assert!(counts.out.contains("until 2126-11-30T07:15:00Z: repairs"), "{counts:?}");
     let pauses = bench.run(&["counts", "q", "--json"]).done().json()["q"]["paused"].clone();
     assert_eq!((&pauses[0]["queue"], &pauses[1]["queue"]), (&json!(null), &json!("q")));
+    let job =
+        bench.run(&["list", "--state", "available", "--json"]).done().json()[0]["job"].to_string();
+    let shown = bench.run(&["show", &job]).done();
+    assert!(shown.out.contains("\npaused        All queues: paused by ada"), "{shown:?}");
+    assert_eq!(bench.run(&["show", &job, "--json"]).done().json()["paused"], pauses);
     bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
 
     let resumed = bench.run(&["resume", "--all"]).done();
     assert!(resumed.out.contains("Still paused. Queue q: paused by ada"), "{resumed:?}");
     bench.run(&["resume", "q"]).done();
     assert_eq!(bench.run(&["resume", "q"]).code, Some(3));
+    assert_eq!(bench.run(&["show", &job, "--json"]).done().json().get("paused"), None);
     bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(bench.count("completed"), 1);
 }

@@ -118,7 +118,7 @@ fn a_drain_runs_dependants_and_hooks_and_leaves_suspended_jobs() {
     let cancelled = track(&bench, "true", &flags);
 
     let shown = bench.run(&["show", id(&failing)]).done().out;
-    assert!(shown.contains(&format!("waiting_for   job {} (pending)", id(&last))), "{shown}");
+    assert!(shown.contains(&format!("waiting_for   job {} true (pending)", id(&last))), "{shown}");
     assert!(shown.contains("+-> this job") && !shown.contains("run_at"), "{shown}");
     drain(&bench, &format!("M={}; {EVAL}", marks.quoted()), &[]);
     let mut hooks = marks.lines();

@@ -145,8 +145,10 @@ async fn a_tree_is_listed_and_retried_from_its_root() {
     assert_eq!(tree[2], node);
     assert_eq!(bench.run(&["tree", "999999"]).code, Some(4));
     let shown = bench.run(&["show", root]).done().out;
-    let children =
-        format!("children      job {child} (failed)\n{:14}batch {batch} (completed, detached)", "");
+    let children = format!(
+        "children      job {child} bad (failed)\n{:14}batch {batch} (completed, detached)",
+        ""
+    );
     assert!(shown.contains(&children), "{shown}");
     let shown = bench.run(&["show", &child.to_string(), "--json"]).done().json();
     assert_eq!(shown["workflow"]["spawner"], tree[0]["id"]);
@@ -210,7 +212,7 @@ fn workflows_are_listed_in_pages_and_a_batch_shows_its_failed_member() {
     let (entry, next) = (&page["workflows"][0], page["next"].as_str().unwrap());
     assert_eq!(json!([entry["state"], entry["members"]["failed"]]), json!(["failed", 1]));
     let shown = bench.run(&["show", id(&batch)]).done().out;
-    assert!(shown.contains(&format!("job {} (failed)", entry["blocker"]["id"])), "{shown}");
+    assert!(shown.contains(&format!("job {} false (failed)", entry["blocker"]["id"])), "{shown}");
     let rest = bench.run(&["workflows", "--after", next]).done().out;
     let expected = format!(
         "failed      job {} false (failed)\nfinished    job {} true (cancelled)\n",
