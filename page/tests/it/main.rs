@@ -3,6 +3,7 @@
 
 mod access;
 mod actions;
+mod audit;
 mod browser;
 mod bulk;
 mod characters;
