@@ -16,6 +16,7 @@ mod report;
 mod route;
 mod scenario;
 mod soak;
+mod tables;
 mod target;
 mod timed;
 
@@ -53,8 +54,9 @@ struct Options {
     #[arg(long, default_value_t = 3)]
     runs: usize,
     /// Measure only cases whose name contains this text, as in `workers --only "8 worker(s), 500/s"`. Names are as printed.
+    /// May be repeated.
     #[arg(long)]
-    only: Option<String>,
+    only: Vec<String>,
     /// The program built from bench/peers: adds River and Graphile Worker to `production` and `everyday`, and DBOS to `workflows`.
     #[arg(long, value_name = "PROGRAM")]
     peers: Option<PathBuf>,
@@ -70,6 +72,11 @@ struct Options {
 enum Command {
     /// Tries the queue under random faults, and audits each change to its tables.
     Soak(soak::Soak),
+    /// Rewrites the tables of the README and docs/benchmarks.md from bench/report.json.
+    Tables {
+        /// A run's report.json, which replaces bench/report.json.
+        report: Option<PathBuf>,
+    },
     /// A worker process of the soak.
     #[command(hide = true)]
     SoakWorker {
@@ -201,6 +208,7 @@ async fn main() -> Result<ExitCode> {
         Some(Command::Soak(soak)) => {
             return Ok(if soak.run().await? { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
+        Some(Command::Tables { report }) => tables::publish(report.as_deref())?,
         Some(Command::SoakWorker { url, limits }) => soak::work(&url, limits).await?,
         Some(Command::WorkerProcess(work)) => work.run().await?,
         None => measure(options).await?,
@@ -222,13 +230,17 @@ async fn measure(options: Options) -> Result<()> {
     let report = Report { conditions, samples: Vec::new() };
     let only = options.only.clone();
     let mut bench = Bench { lab, jobs, runs, only, peers, report, progress };
+    let mut failed = 0;
     for scenario in options.scenarios.into_iter().flat_map(Scenario::each) {
-        let ran = scenario.run(&mut bench).await;
-        // Samples are written even if a scenario fails.
+        // A run takes long, so a failed scenario neither ends it nor loses its samples.
+        if let Err(error) = scenario.run(&mut bench).await {
+            eprintln!("Error: {error:?}");
+            failed += 1;
+        }
         write(&bench.report, &options.out)?;
-        ran?;
     }
     bench.progress.finish_and_clear();
+    anyhow::ensure!(failed == 0, "{failed} scenario(s) failed: see the errors above");
     anyhow::ensure!(!bench.report.samples.is_empty(), "no case was measured: check --only");
     println!("{}", bench.report.text());
     Ok(())

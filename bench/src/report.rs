@@ -82,7 +82,7 @@ fewer than a thousand calls the last is the slowest.
 ";
 
 /// All results of a run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) conditions: Conditions,
     pub(crate) samples: Vec<Sample>,
@@ -203,10 +203,10 @@ impl Report {
             ("contender", group[0].contender.clone()),
             ("runs", group.len().to_string()),
         ];
-        row.extend(compared(("/s", |s| Some(s.cost.rate()))));
+        row.extend(compared(RATE));
         row.push(("spread", spread.unwrap_or_default()));
-        row.extend(compared(("server µs", |s| s.cost.each(s.cost.server_cpu_us))));
-        row.extend(compared(("WAL B", |s| s.cost.each(s.cost.wal_bytes))));
+        row.extend(compared(SERVER_TIME));
+        row.extend(compared(WAL));
         row.extend(SPENT.map(alone));
         row.push(("calls", calls.unwrap_or_default()));
         row.extend(PERCENTILES.map(alone));
@@ -218,6 +218,9 @@ impl Report {
 /// Reads a figure of a sample; `None` if it was not measured.
 pub(crate) type Figure = fn(&Sample) -> Option<f64>;
 
+const RATE: (&str, Figure) = ("/s", |s| Some(s.cost.rate()));
+const SERVER_TIME: (&str, Figure) = ("server µs", |s| s.cost.each(s.cost.server_cpu_us));
+const WAL: (&str, Figure) = ("WAL B", |s| s.cost.each(s.cost.wal_bytes));
 const SPENT: [(&str, Figure); 5] = [
     ("client µs", |s| s.cost.each(s.cost.client_cpu_us)),
     ("records", |s| s.cost.each(s.cost.wal_records)),
@@ -230,6 +233,17 @@ const PERCENTILES: [(&str, Figure); 3] = [
     ("p99", |s| Some(s.latency?.p99)),
     ("p99.9", |s| Some(s.latency?.p999)),
 ];
+
+impl Sample {
+    /// The figure that the report prints under this name: a column, or one of the scenario's own.
+    pub(crate) fn figure(&self, name: &str) -> Option<f64> {
+        let mut columns = [RATE, SERVER_TIME, WAL].into_iter().chain(SPENT).chain(PERCENTILES);
+        match columns.find(|(head, _)| *head == name) {
+            Some((_, figure)) => figure(self),
+            None => self.figures.get(name).copied(),
+        }
+    }
+}
 
 /// Median of a figure. `None`: no sample has it.
 pub(crate) fn median(samples: &[&Sample], figure: Figure) -> Option<f64> {

@@ -51,8 +51,8 @@ pub(crate) struct Bench {
     pub(crate) jobs: u64,
     /// Runs of a case that takes seconds.
     pub(crate) runs: usize,
-    /// Only cases whose name contains this are measured.
-    pub(crate) only: Option<String>,
+    /// If there are any, only cases whose name contains one of these texts are measured.
+    pub(crate) only: Vec<String>,
     /// Other libraries to compare with, if requested.
     pub(crate) peers: Vec<Peer>,
     /// Results so far.
@@ -87,7 +87,7 @@ impl Bench {
 
     /// Shows the case that comes next in the progress bar, and tells whether `--only` leaves it out.
     pub(crate) fn skips(&self, case: String) -> bool {
-        let skips = self.only.as_ref().is_some_and(|only| !case.contains(only));
+        let skips = !self.only.is_empty() && !self.only.iter().any(|only| case.contains(only));
         if !skips {
             self.say(case);
         }

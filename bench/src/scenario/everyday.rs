@@ -34,10 +34,14 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     let peers = bench.peers.clone();
     let mut systems = vec![(Ours::NAME, System::Awa), (Plain::NAME, System::Plain)];
     systems.extend(peers.iter().map(|peer| (peer.name, System::Peer(peer))));
-    for (name, system) in systems.repeat(bench.runs) {
-        if !bench.skips(format!("{SCENARIO}: {}: {name}", steady::TRICKLE.name)) {
-            let sample = single_jobs(bench, name, system).await?;
-            bench.take(sample);
+    for (load, share) in [(steady::QUIET, 400), (steady::TRICKLE, 100)] {
+        for (name, system) in systems.repeat(bench.runs) {
+            if !bench.skips(format!("{SCENARIO}: {}: {name}", load.name)) {
+                let jobs = (bench.jobs / share).max(60);
+                let pickup = Pickup { load, jobs, system, ..Pickup::default() };
+                let sample = single_jobs(bench, name, pickup).await?;
+                bench.take(sample);
+            }
         }
     }
     keyed_concurrently(bench, SCENARIO).await?;
@@ -52,12 +56,10 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     paused::run(bench).await
 }
 
-async fn single_jobs(bench: &Bench, name: &str, system: System<'_>) -> Result<Sample> {
-    let (load, jobs) = (steady::TRICKLE, (bench.jobs / 100).max(60));
-    let pickup = Pickup { load, jobs, system, ..Pickup::default() };
-    let sample = pickup.measure(&bench.lab, SCENARIO, load.name, name).await?;
+async fn single_jobs(bench: &Bench, name: &str, pickup: Pickup<'_>) -> Result<Sample> {
+    let sample = pickup.measure(&bench.lab, SCENARIO, pickup.load.name, name).await?;
     let each = sample.cost.each(sample.cost.transactions).context("transactions are counted")?;
-    let targets = match system {
+    let targets = match pickup.system {
         System::Awa => vec![
             Target::on_figure(WARM_COST).relative_to(RIVER).at_most(0.6),
             Target::on_figure(WARM_COST).relative_to(Plain::NAME),

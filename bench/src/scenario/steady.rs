@@ -62,6 +62,8 @@ pub(crate) const TRICKLE: Case = Case {
     is_random: true,
     ..SLOW
 };
+pub(crate) const QUIET: Case =
+    Case { name: "10 single jobs a second", tick: Duration::from_millis(100), ..TRICKLE };
 const FAST: Case = Case {
     name: "10,000/s, 100 a transaction",
     batch: 100,

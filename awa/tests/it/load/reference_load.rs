@@ -20,8 +20,7 @@ mod slow {
     /// R026-32: one shard, one claimer, claims of up to 512 and 1,024 no-op handlers, with jobs offered while
     /// they work: every job is completed once, the backlog drains to nothing, and a job's whole life costs at
     /// most 1.8 KiB of WAL. Whether completions keep up with 10,000/s is the machine's: `awa-bench` offers that
-    /// rate (`bench/src/scenario/steady.rs`) and measures what the same worker can do at most; both are in
-    /// `docs/benchmarks.md`.
+    /// rate (`bench/src/scenario/steady.rs`) and measures what the same worker can do at most.
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "slow tier"]
     async fn the_reference_load_drains_within_its_wal() {

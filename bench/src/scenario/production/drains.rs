@@ -57,6 +57,7 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
         let mut entries = vec![
             (POOLED, pooled, vec![rate(Ours::NAME).at_least(target)]),
             (Ours::NAME, direct, vec![]),
+            (Plain::NAME, Drain { system: System::Plain, ..direct }, vec![]),
         ];
         entries.extend(peers.iter().map(|(name, peer, route)| {
             let drain = Drain { system: System::Peer(peer), route: *route, ..direct };
