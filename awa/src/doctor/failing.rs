@@ -48,11 +48,20 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
         ),
         error => format!("{sentence} The most common error, in jobs of kind {kind:?}: {error}."),
     };
-    let state = if of.failed >= of.retried { "failed" } else { "retryable" };
-    let list = Command::new(scene.schema, "list").option("state", state).option("queue", queue);
+    let list = |words| Command::new(scene.schema, words).option("queue", queue).to_string();
+    let failed = list(if of.failed > 0 { "list --state=failed" } else { "list" });
+    let (mend, mend_without_retries) = if of.failed >= of.retried {
+        (failed, None)
+    } else {
+        (list("list --state=retryable"), Some(failed))
+    };
     let finding = Finding::new(Problem::AttemptsFail, severity, queue, sentence);
     let ends_with_retries = grade(of.failed, *attempts).is_none();
-    Some(Finding { ends_with_retries, ..finding.quoting(kind, quoted).mended_by(list) })
+    Some(Finding {
+        ends_with_retries,
+        mend_without_retries,
+        ..finding.quoting(kind, quoted).mended_by(mend)
+    })
 }
 
 /// The severity and the percentage of so many failures, if they are worth reporting.
@@ -63,13 +72,25 @@ fn grade(failures: i64, attempts: i64) -> Option<(Severity, i64)> {
     Some((severity, percent))
 }
 
-/// Turns a finding into a note if its retries are over. An idle queue sends no later report that would end the finding.
+/// What has become of a queue's retries.
+#[derive(Clone, Copy, Debug)]
+enum Retries {
+    Pending,
+    /// No job is retryable.
+    Gone,
+    /// The problem is over: no job is available or running either.
+    Over,
+}
+
+/// Changes a finding's command if no job is retryable, and turns the finding into a note if its retries are over. An idle queue
+/// sends no later report that would end the finding.
 ///
 /// # Errors
 /// The connection is lost. If the queue cannot be counted for another reason, that is logged and the finding stands.
-pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Result<(), Error> {
+pub(super) async fn check_retries(client: &Client, finding: &mut Finding) -> Result<(), Error> {
     let queue = finding.subject.as_str();
-    let checked = match tokio::time::timeout(CHECK_WITHIN, is_idle(client, queue)).await {
+    let check = retries(client, queue, finding.ends_with_retries);
+    let checked = match tokio::time::timeout(CHECK_WITHIN, check).await {
         Ok(Err(error)) if error.is_connection() => return Err(error),
         Ok(checked) => checked.map_err(|error| format!("{error:#}")),
         Err(elapsed) => Err(elapsed.to_string()),
@@ -77,18 +98,23 @@ pub(super) async fn excuse_if_idle(client: &Client, finding: &mut Finding) -> Re
     if let Err(error) = &checked {
         tracing::warn!(queue, error, "could not check whether a failing queue is idle");
     }
-    if checked != Ok(true) {
-        return Ok(());
+    match checked {
+        Ok(Retries::Pending) | Err(_) => {}
+        Ok(Retries::Gone) => {
+            finding.mend = finding.mend_without_retries.take().or(finding.mend.take());
+        }
+        Ok(Retries::Over) => {
+            let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
+            for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
+                sentence.push_str(" The queue is idle now, and no retry is pending.");
+            }
+            (finding.severity, finding.mend) = (Severity::Note, None);
+        }
     }
-    let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);
-    for sentence in unquoted.into_iter().chain([&mut finding.sentence]) {
-        sentence.push_str(" The queue is idle now, and no retry is pending.");
-    }
-    (finding.severity, finding.mend) = (Severity::Note, None);
     Ok(())
 }
 
-async fn is_idle(client: &Client, queue: &str) -> Result<bool, Error> {
+async fn retries(client: &Client, queue: &str, may_be_over: bool) -> Result<Retries, Error> {
     // During an outage, finding one retry is much cheaper than counting.
     let jobs = JobFilter::of_queue(QueueName::existing(queue)?);
     if !client
@@ -96,8 +122,12 @@ async fn is_idle(client: &Client, queue: &str) -> Result<bool, Error> {
         .await?
         .is_empty()
     {
-        return Ok(false);
+        return Ok(Retries::Pending);
+    }
+    if !may_be_over {
+        return Ok(Retries::Gone);
     }
     let counts = client.counts(queue).await?;
-    Ok([counts.available, counts.running, counts.retryable] == [0; 3])
+    let is_idle = [counts.available, counts.running, counts.retryable] == [0; 3];
+    Ok(if is_idle { Retries::Over } else { Retries::Gone })
 }

@@ -144,6 +144,8 @@ pub struct Finding {
     pub(super) quote: Option<(String, String)>,
     /// Whether the problem is over once the queue in `subject` has nothing left to retry.
     pub(super) ends_with_retries: bool,
+    /// The command that replaces `mend` if that queue has no retryable job.
+    pub(super) mend_without_retries: Option<String>,
 }
 
 impl Finding {

@@ -145,9 +145,17 @@ fn setting(of: &Setting) -> Finding {
     };
     let after = if *restart { "; changing it requires a server restart" } else { "" };
     let (advice, mend) = if role.is_some() || database.is_some() {
-        (String::new(), Remedy::ResetIfUnchanged { role, database, name, value }.to_string())
+        let reset = Remedy::ResetIfUnchanged { role, database, name, value }.to_string();
+        // The session that runs the command may have the same setting.
+        (
+            String::new(),
+            if stops_jobs { format!("begin read write; {reset} commit;") } else { reset },
+        )
     } else if let Some(value) = better {
-        (String::new(), Mend::SetForServer { name, value, restart: *restart }.to_string())
+        // The server's command line and ALTER ROLE ALL override ALTER SYSTEM.
+        let set = Mend::SetForServer { name, value, restart: *restart };
+        let advice = " If it persists, change it at the source that the command shows.";
+        (advice.to_owned(), format!("{set} {}", Remedy::ShowSetting { name }))
     } else {
         // Setting a number late could overwrite a better one.
         let advice = match needed {

@@ -58,7 +58,8 @@ pub(super) struct Obstacles {
     role: Option<String>,
 }
 
-/// Reports that no process does the maintenance. It blames privileges only if a connected role lacks them.
+/// Reports that no process does the maintenance. Workers don't record their role, so a connected role that may
+/// not lead is only a hint, and the command grants it nothing.
 pub(super) fn leaderless(scene: &Scene<'_>, lease: &Ended, obstacles: Obstacles) -> Finding {
     let workers = Command::new(scene.schema, "workers").to_string();
     let (why, mend) = match obstacles {
@@ -69,17 +70,13 @@ pub(super) fn leaderless(scene: &Scene<'_>, lease: &Ended, obstacles: Obstacles)
             ),
             Remedy::ShowSession { pid }.to_string(),
         ),
-        Obstacles { role: Some(role), .. } => {
-            let grants = Command::new(scene.schema, "grants maintainer").option("to", &role);
-            let why = format!(
-                "Role {role:?} is connected with the privileges to run jobs, but not maintenance. Start the process that should run it, or grant them as the schema's owner."
-            );
-            (why, grants.run_by_psql().to_string())
+        Obstacles { locker: None, role } => {
+            let hint = role.map(|role| format!(
+                " If they connect as role {role:?}, which lacks the privileges, start the process that should run maintenance, or apply `awa grants maintainer` to that role."
+            ));
+            let why = "Workers are running, but none leads: either they were started with maintenance disabled, or their logs give the reason.";
+            (format!("{why}{}", hint.unwrap_or_default()), workers)
         }
-        Obstacles { locker: None, role: None } => (
-            "Workers are running, but none leads: either they were started with maintenance disabled, or their logs give the reason.".to_owned(),
-            workers,
-        ),
     };
     let sentence = format!(
         "Maintenance has not run {}, so scheduled and retryable jobs do not start, and no disk space is reclaimed. {why}",

@@ -51,7 +51,7 @@ async fn finding(client: &Client, problem: Problem) -> Finding {
 async fn mend(bench: &Bench, finding: &Finding) {
     let command = finding.mend.as_deref().unwrap();
     // One by one, because some must not run in a transaction. A DO block is one statement.
-    for statement in command.split_inclusive(|c| c == ';' && !command.starts_with("do ")) {
+    for statement in command.split_inclusive(|c| c == ';' && !command.contains("do $")) {
         bench.sql.batch_execute(statement).await.unwrap_or_else(|e| panic!("{statement}: {e}"));
     }
     let gone = async {

@@ -1,4 +1,4 @@
-//! `awa doctor`: its text, its JSON and its exit codes, and the command that it suggests for each problem.
+//! `awa doctor`: its text, its JSON and its exit codes, and the command that it suggests for each finding.
 
 mod clinic;
 mod jobs;
@@ -28,6 +28,7 @@ macro_rules! cases {
 
 cases! {
     Schema: server::no_installation,
+    Schema: server::an_older_or_damaged_schema,
     Copy: server::a_copy,
     IncompleteCopy: server::an_incomplete_copy,
     SequenceBehind: server::a_sequence_that_is_behind,
@@ -35,19 +36,26 @@ cases! {
     PreparedPins: server::a_prepared_transaction,
     ReplicationSlotPins: server::an_inactive_slot,
     Setting: server::a_harmful_setting,
+    Setting: server::harmful_settings_of_the_server,
     Pooler: server::a_pooler,
     Publication: server::a_publication,
     PruningYields: server::a_hold,
+    PruningYields: server::a_dump,
     GrantMissing: server::a_missing_grant,
     GrantExcess: server::excess_grants,
     NotSeen: server::checks_that_cannot_run,
     OldestJobWaits: jobs::a_backlog,
+    OldestJobWaits: jobs::a_throttled_backlog,
     UnknownKind: jobs::an_unknown_kind,
     FailuresExpire: jobs::expiring_failures,
+    FailuresExpire: jobs::expiring_dead_letters,
     FailuresCopied: jobs::copied_failures,
     AttemptsFail: jobs::numeric_errors,
+    AttemptsFail: jobs::retries_until_none_is_left,
     RingFull: jobs::a_full_ring,
+    RingFull: jobs::a_ring_that_fills_up,
     SlotBlocked: jobs::a_blocked_slot,
+    SlotBlocked: jobs::a_waiting_job_in_a_needed_slot,
     ScheduleInvalid: jobs::an_invalid_schedule,
     ScheduleNotFired: jobs::an_unfired_schedule,
     OrderBlocked: jobs::a_head_that_awaits_its_successor,

@@ -44,7 +44,7 @@ async fn settings_that_hurt_are_reported() {
     let text = "The setting track_activities is off, so blocking sessions cannot be identified.";
     reads(&found, Severity::Warning, text, "");
     let command = "alter system set track_activities = 'on'; select pg_reload_conf();";
-    assert_eq!(found.mend.as_deref(), Some(command));
+    assert!(found.mend.as_ref().unwrap().starts_with(command), "{found:?}");
     mend(&bench, &found).await;
 }
 

@@ -149,9 +149,12 @@ impl Clinic {
 
     async fn query(&self, script: &str) -> String {
         let mut cells = Vec::new();
-        for message in self.sql.simple_query(script).await.unwrap() {
-            if let SimpleQueryMessage::Row(row) = message {
-                cells.extend((0..row.len()).filter_map(|at| row.get(at)).map(str::to_owned));
+        // psql sends each statement separately, which matters to those that cannot run in a transaction.
+        for part in script.split_inclusive(|c| c == ';' && script.starts_with("alter system")) {
+            for message in self.sql.simple_query(part).await.unwrap() {
+                if let SimpleQueryMessage::Row(row) = message {
+                    cells.extend((0..row.len()).filter_map(|at| row.get(at)).map(str::to_owned));
+                }
             }
         }
         cells.join(" ")

@@ -1,10 +1,10 @@
 //! Findings about jobs, limits, schedules and the ring.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use awa::engine::ops::ClaimLimited;
 use awa::engine::{QueueName, Ring, Window};
-use awa::{Attempt, Failure, Job, Limits, RunningWorker, Worker, testing};
+use awa::{Attempt, Failure, Job, JobFilter, Limit, Limits, Rate, RunningWorker, Worker, testing};
 use serde_json::json;
 
 use super::clinic::{Checked, Clinic};
@@ -27,12 +27,30 @@ async fn until_running(c: &Clinic) {
     until("a job runs", async || c.client.counts("q").await.unwrap().running == 1).await;
 }
 
+/// Parks the jobs of a limited queue, and starts none.
+async fn park(c: &Clinic) {
+    for _ in 0..3 {
+        let claim = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 0, None);
+        c.client.run(claim.unwrap()).await.unwrap().unwrap();
+    }
+}
+
 async fn fail(c: &Clinic, jobs: usize, error: &'static str) {
     c.client.enqueue_many(vec![job(); jobs]).await.unwrap();
+    fail_attempts(c, jobs as u64, move || Failure::permanent(error)).await;
+}
+
+/// Runs a worker until so many attempts have failed.
+pub async fn fail_attempts(
+    c: &Clinic,
+    attempts: u64,
+    failure: impl Fn() -> Failure + Send + Sync + 'static,
+) {
     let worker = Worker::new(c.client.clone()).queue("q", 512).maintenance(None);
-    let worker = worker.fallback(move |_| async move { Err::<(), _>(Failure::permanent(error)) });
+    let worker = worker.fallback(move |_| std::future::ready(Err::<(), _>(failure())));
     let worker = worker.start().await.unwrap();
-    soon("failures", worker.watch().wait_for(|stats| stats.failed == jobs as u64)).await.unwrap();
+    let mut stats = worker.watch();
+    soon("failures", stats.wait_for(|of| of.failed == attempts)).await.unwrap();
     worker.shutdown(WAIT_MAX).await.unwrap();
 }
 
@@ -44,6 +62,9 @@ pub async fn a_backlog(c: Clinic) -> Checked {
     c.shows("note", "the queue is paused", &["paused by ada", "repairs"]).await;
     assert_eq!(c.bench.run(&["doctor", "--waiting-s=0"]).code, Some(0), "a pause is no fault");
     c.client.resume(Some("q")).await.unwrap();
+    c.client.pause(None, "bob", "upgrade", Some(SystemTime::now() + HOUR)).await.unwrap();
+    c.shows("note", "all queues are paused", &["paused by bob", "upgrade", "until"]).await;
+    c.client.resume(None).await.unwrap();
 
     let worker = stuck_worker(&c).await;
     until_running(&c).await;
@@ -56,6 +77,33 @@ pub async fn a_backlog(c: Clinic) -> Checked {
     let checked = c.shows("note", "its group is paused", &["group \"acme\" is paused"]).await;
     worker.shutdown(Duration::ZERO).await.unwrap();
     checked
+}
+
+pub async fn a_throttled_backlog(c: Clinic) -> Checked {
+    let (grouped, hourly) = (|| Limits::new().group_by_arg("tenant"), Rate::per_hour(1));
+    let rates = || grouped().rate(hourly).each_group(Limit::rate(hourly));
+    c.client.set_limits("q", rates()).await.unwrap();
+    c.client.enqueue_many([job(), job()]).await.unwrap();
+    park(&c).await;
+    let worker = stuck_worker(&c).await;
+    until_running(&c).await;
+    let mut checked = None;
+    for (limits, words, fact) in [
+        (rates(), "its group is at its rate", "\"acme\" is limited to 1/h"),
+        (grouped().rate(hourly), "the queue is at its rate", "the queue is limited to 1/h"),
+        (grouped().running(1), "the queue is at its concurrency", "queue is at its limit of 1"),
+        (
+            grouped().each_group(Limit::running(1)),
+            "group is at its concurrency",
+            "\"acme\" is at its limit of 1",
+        ),
+        (grouped().order_by_arg("tenant"), "its ordering key", "has the same ordering key"),
+    ] {
+        c.client.set_limits("q", limits).await.unwrap();
+        checked = Some(c.shows("note", words, &[fact]).await);
+    }
+    worker.shutdown(Duration::ZERO).await.unwrap();
+    checked.unwrap()
 }
 
 pub async fn an_unknown_kind(c: Clinic) -> Checked {
@@ -78,6 +126,15 @@ pub async fn expiring_failures(mut c: Clinic) -> Checked {
     checked
 }
 
+pub async fn expiring_dead_letters(mut c: Clinic) -> Checked {
+    c.flags.push("--dead-letter-retention-s=1800".to_owned());
+    c.client.keep_dead_letters("q", true).await.unwrap();
+    fail(&c, 1, "broken").await;
+    let checked = c.fixes("warning", "1 failed job").await;
+    assert_eq!(c.bench.count("available"), 1);
+    checked
+}
+
 pub async fn copied_failures(c: Clinic) -> Checked {
     fail(&c, 9_999, "broken").await;
     assert!(c.look("").is_none());
@@ -90,6 +147,20 @@ pub async fn numeric_errors(c: Clinic) -> Checked {
     c.shows("warning", "kind \"k\": 40001.", &["40001"]).await;
     fail(&c, 11, "123456789").await;
     c.shows("warning", "is only a number", &["123456789"]).await
+}
+
+/// Most attempts were retried, but the jobs that show the error change their state.
+pub async fn retries_until_none_is_left(c: Clinic) -> Checked {
+    let failure = || Failure::retry_after("HTTP 503", HOUR);
+    c.client.enqueue_many(vec![job().max_attempts(3); 10]).await.unwrap();
+    for _ in 0..2 {
+        fail_attempts(&c, 10, failure).await;
+        c.shows("warning", "HTTP 503", &[" retryable q ", "HTTP 503"]).await;
+        c.client.run_retryable_now(JobFilter::default()).await.unwrap();
+        c.shows("warning", "HTTP 503", &[" available q ", "HTTP 503"]).await;
+    }
+    fail_attempts(&c, 10, failure).await;
+    c.shows("warning", "HTTP 503", &[" failed q ", "HTTP 503"]).await
 }
 
 /// Returns the id of a job that runs in the oldest slot of a full ring.
@@ -107,6 +178,31 @@ pub async fn a_full_ring(c: Clinic) -> Checked {
     let checked = c.shows("urgent", "no free slot", &["slot 0 is in use"]).await;
     worker.shutdown(Duration::ZERO).await.unwrap();
     checked
+}
+
+/// Leaves one slot free, and a waiting job in each sealed slot. Returns the oldest job's id.
+async fn fill_ring_with_backlog(c: &Clinic) -> awa::JobId {
+    let mut ids = Vec::new();
+    for _ in 0..14 {
+        ids.push(c.client.enqueue(job()).await.unwrap());
+        c.client.rotate(Ring::Queue).await.unwrap();
+    }
+    ids[0]
+}
+
+pub async fn a_ring_that_fills_up(c: Clinic) -> Checked {
+    fill_ring_with_backlog(&c).await;
+    c.shows("urgent", "will be full", &["slot 0 is in use"]).await;
+    c.execute("update S.queue_ring_slots set opened_at = opened_at - (14 - slot) * interval '2 h'")
+        .await;
+    c.shows("warning", "will be full", &["slot 0 is in use"]).await;
+    c.client.rotate(Ring::Queue).await.unwrap();
+    c.shows("urgent", "no free slot", &["prune slot 0", "1 waiting to slot 15"]).await
+}
+
+pub async fn a_waiting_job_in_a_needed_slot(c: Clinic) -> Checked {
+    let id = fill_ring_with_backlog(&c).await;
+    c.shows("warning", "has been waiting", &[&format!("job {id} state available")]).await
 }
 
 pub async fn a_blocked_slot(c: Clinic) -> Checked {
@@ -132,7 +228,17 @@ pub async fn an_unfired_schedule(c: Clinic) -> Checked {
     c.client.set_schedule("s", awa::NewSchedule::new("0 3 1 1 *", "UTC", job())).await.unwrap();
     c.shows("warning", "no live worker", &["No workers are running"]).await;
     c.execute("update S.schedules set next_at = '2020-01-01T03:00Z'").await;
-    c.shows("urgent", "has been due", &["next 2020-01-01T03:00"]).await
+    c.shows("urgent", "has been due", &["next 2020-01-01T03:00"]).await;
+    c.execute(r#"select S.set_schedule('t', '0 3 1 1 *', '{"kind":"k","queue":"q"}')"#).await;
+    c.shows("urgent", "has been pending", &["t: 0 3 1 1 * in UTC; pending until"]).await;
+
+    let locker = c.session("begin; select from S.schedules for update").await;
+    let worker = Worker::new(c.client.clone()).queue("q", 1);
+    let worker = worker.fallback(async |_| Ok::<_, Failure>(())).start().await.unwrap();
+    let checked = c.shows("urgent", "an open transaction", &["next 2020-01-01T03:00"]).await;
+    locker.batch_execute("rollback").await.unwrap();
+    worker.shutdown(WAIT_MAX).await.unwrap();
+    checked
 }
 
 pub async fn a_head_that_awaits_its_successor(c: Clinic) -> Checked {
@@ -150,11 +256,7 @@ pub async fn a_head_that_awaits_its_successor(c: Clinic) -> Checked {
 pub async fn deleted_limits(c: Clinic) -> Checked {
     c.client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
     c.client.enqueue(job()).await.unwrap();
-    // These park the job and start nothing.
-    for _ in 0..3 {
-        let claim = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 0, None);
-        c.client.run(claim.unwrap()).await.unwrap().unwrap();
-    }
+    park(&c).await;
     c.execute("delete from S.queue_limits").await;
     c.shows("urgent", "are missing", &["Queue q has no limits"]).await
 }

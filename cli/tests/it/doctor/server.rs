@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use awa::Failure;
 use awa_devpg::{Options, Server};
 
 use super::clinic::{Checked, Clinic};
@@ -28,6 +29,27 @@ pub async fn no_installation(c: Clinic) -> Checked {
     c.fixes("urgent", "has no Awa installation").await
 }
 
+pub async fn an_older_or_damaged_schema(c: Clinic) -> Checked {
+    let schema = &c.bench.schema;
+    let script = |name| awa::migration_script(&awa::SchemaName::new(name).unwrap());
+    let (own, other) = (script(schema.as_str()), script("other"));
+    let (older, _) = own.split_once("-- v045:").unwrap();
+    let dropped = format!("begin; drop schema {schema} cascade; commit;");
+    for (damage, words) in [
+        (format!("{dropped} {older} commit"), "is at v044"),
+        (format!("{dropped} {other} alter schema other rename to {schema}"), "has no functions"),
+        ("delete from S.schema_migrations".to_owned(), "has an empty list of migrations"),
+        ("truncate S.queue_ring_state, S.queue_ring_slots cascade".to_owned(), "has no open slot"),
+    ] {
+        c.execute(&damage).await;
+        c.fixes("urgent", words).await;
+        assert!(c.look("").is_none(), "{words}");
+    }
+    c.execute("update S.schema_migrations set version = 900, oldest = 900 where version = 43")
+        .await;
+    c.has_no_command("urgent", "update this program").await
+}
+
 pub async fn a_copy(c: Clinic) -> Checked {
     c.execute(MOVED).await;
     c.fixes("urgent", "its jobs are on hold").await
@@ -41,7 +63,16 @@ pub async fn an_incomplete_copy(c: Clinic) -> Checked {
 pub async fn a_sequence_that_is_behind(c: Clinic) -> Checked {
     c.bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(10));
     c.execute("select setval('S.position_seq', 2)").await;
-    c.fixes("urgent", "\"position_seq\" is at 2, but rows have values up to 10").await
+    let checked =
+        c.fixes("urgent", "\"position_seq\" is at 2, but rows have values up to 10").await;
+    super::jobs::fail_attempts(&c, 10, || Failure::permanent("broken")).await;
+    c.execute("select S.retry(1)").await;
+    for name in ["lease_claim_receipt_id_seq", "queue_lanes_lane_id_seq", "requests_request_id_seq"]
+    {
+        c.execute(&format!("alter sequence S.{name} restart")).await;
+        c.fixes("urgent", &format!("{name:?} is at 0")).await;
+    }
+    checked
 }
 
 pub async fn an_open_transaction(c: Clinic) -> Checked {
@@ -69,10 +100,31 @@ pub async fn an_inactive_slot(c: Clinic) -> Checked {
     checked
 }
 
-pub async fn a_harmful_setting(c: Clinic) -> Checked {
+pub async fn a_harmful_setting(mut c: Clinic) -> Checked {
     let (role, _) = c.role(Some("producer")).await;
-    c.execute(&format!("alter role {role} set lock_timeout = '10ms'")).await;
-    c.fixes("warning", "lock_timeout is 10ms").await
+    let database: String = c.sql.query_one("select current_database()", &[]).await.unwrap().get(0);
+    for owner in [role.clone(), format!("{role} in database {database}")] {
+        c.execute(&format!("alter role {owner} set lock_timeout = '10ms'")).await;
+        c.fixes("warning", "lock_timeout is 10ms").await;
+    }
+    c.execute(&format!("alter database {database} set default_transaction_read_only = on")).await;
+    // The operator connects afterwards, so the setting applies to that session too.
+    c.sql = awa::connect(&*c.bench.url).await.unwrap();
+    c.fixes("urgent", "default_transaction_read_only is on for database").await
+}
+
+pub async fn harmful_settings_of_the_server(c: Clinic) -> Checked {
+    let server = Server::acquire(&options(&[("autovacuum", "off")])).unwrap();
+    let c = Clinic::new(c.problem, Bench::on(&server)).await;
+    for (name, value, severity) in
+        [("track_counts", "off", "warning"), ("default_transaction_read_only", "on", "urgent")]
+    {
+        c.execute(&format!("alter system set {name} = {value}")).await;
+        c.execute("select pg_reload_conf()").await;
+        c.fixes(severity, &format!("{name} is {value}")).await;
+    }
+    // The command line overrides ALTER SYSTEM.
+    c.shows("warning", "autovacuum is off", &["autovacuum off command line"]).await
 }
 
 pub async fn a_pooler(mut c: Clinic) -> Checked {
@@ -90,7 +142,25 @@ pub async fn a_hold(c: Clinic) -> Checked {
     c.shows("note", "yields to a hold", &["awa hold-pruning"]).await
 }
 
+pub async fn a_dump(c: Clinic) -> Checked {
+    let _dump = c.session("set application_name = 'pg_dump'").await;
+    c.bench.run(&["rotate"]).done();
+    assert_eq!(c.bench.run(&["prune", "--json"]).json()["yielded_to"], "dump");
+    c.shows("note", "has yielded to pg_dump", &["pg_dump"]).await;
+    c.execute("update S.prune_yields set dump_since = now() - interval '5 h'").await;
+    c.shows("warning", "has yielded to pg_dump", &["pg_dump"]).await
+}
+
 pub async fn a_missing_grant(c: Clinic) -> Checked {
+    for (access, privilege) in [
+        ("reader", "select on S.pauses"),
+        ("producer", "usage on S.strays_seq"),
+        ("maintainer", "insert on S.lease_claims"),
+    ] {
+        let (role, _) = c.role(Some(access)).await;
+        c.execute(&format!("revoke {privilege} from {role}")).await;
+        c.fixes("warning", &format!("{role:?} is used as a {access}")).await;
+    }
     let (role, _) = c.role(Some("worker")).await;
     c.execute(&format!("revoke insert on S.time_reports from {role}")).await;
     c.fixes("warning", "lacks the privilege to insert on time_reports").await
@@ -111,6 +181,9 @@ pub async fn excess_grants(c: Clinic) -> Checked {
 pub async fn checks_that_cannot_run(mut c: Clinic) -> Checked {
     let locker = c.session("begin; lock table S.done_entries_0").await;
     c.shows("warning", "lock timeout", &["lock table"]).await;
+    locker.batch_execute("rollback").await.unwrap();
+    let locker = c.session("begin; lock table S.schema_migrations").await;
+    c.shows("urgent", "Could not check the schema", &[".schema_migrations"]).await;
     locker.batch_execute("rollback").await.unwrap();
 
     c.flags.push(format!("--database-url={}", c.role(None).await.1));

@@ -43,14 +43,18 @@ pub async fn an_older_leader(c: Clinic) -> Checked {
     c.shows("warning", "ignores the stored retention", &["604800"]).await
 }
 
-/// An unused role that may not lead exists throughout, and is never blamed.
+/// No worker uses the role that may not lead, so no command grants it privileges, even while it is connected.
 pub async fn no_leader_despite_privileges(c: Clinic) -> Checked {
-    c.role(Some("worker")).await;
+    let (_, url) = c.role(Some("worker")).await;
     c.execute(LEASE_ENDED).await;
     c.shows("urgent", "No worker is running", &["No workers are running"]).await;
 
     let worker = idle(c.client.clone()).maintenance(None).start().await.unwrap();
-    c.shows("urgent", "maintenance disabled", &[&format!("{} active", std::process::id())]).await;
+    let listed = format!("{} active", std::process::id());
+    c.shows("urgent", "maintenance disabled", &[&listed]).await;
+    assert!(c.look("privileges").is_none());
+    let _unrelated = awa::connect(&*url).await.unwrap();
+    c.shows("urgent", "maintenance disabled", &[&listed]).await;
     stop(worker).await;
 
     let locker = c.session("begin; select from S.leadership for update").await;
@@ -67,7 +71,12 @@ pub async fn no_role_may_lead(c: Clinic) -> Checked {
     let worker =
         idle(Client::connect(&*url, &c.bench.schema).await.unwrap()).start().await.unwrap();
     c.execute("update S.workers set started_at = now() - interval '1 h'").await;
-    let checked = c.fixes("urgent", &format!("Role {role:?} is connected")).await;
+    let words = format!("If they connect as role {role:?}");
+    let checked = c.shows("urgent", &words, &[&format!("{} active", std::process::id())]).await;
+    let mut found = c.finds("urgent", &words).await;
+    let quoted = found.sentence.split('`').nth(1).unwrap();
+    found.command = Some(format!("{quoted} --to={role} | psql"));
+    c.run(&found).await;
     crate::common::wait::until("the worker leads", async || c.look("").is_none()).await;
     stop(worker).await;
     checked
