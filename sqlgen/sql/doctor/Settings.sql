@@ -17,6 +17,15 @@ with given as materialized (
   select null, null, p.name, p.reset_val || coalesce(p.unit, '')
     from pg_settings p
    where p.source in ('configuration file', 'command line', 'environment variable')
+      -- Begin.sql hides the source of these two. Their reset value is the server's, unless this role or database has its own.
+      or p.name in ('statement_timeout', 'lock_timeout')
+         and not exists (select from pg_db_role_setting s
+                          cross join unnest(s.setconfig) as c (entry)
+                           left join pg_roles r on r.oid = s.setrole
+                           left join pg_database d on d.oid = s.setdatabase
+                          where (s.setdatabase = 0 or d.datname = current_database())
+                            and (s.setrole = 0 or r.rolname = session_user)
+                            and split_part(c.entry, '=', 1) = p.name)
 ),
 limits as materialized (
   select g.*, case when g.name not in ('statement_timeout', 'lock_timeout', 'transaction_timeout') then 0

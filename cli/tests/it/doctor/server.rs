@@ -124,7 +124,13 @@ pub async fn harmful_settings_of_the_server(c: Clinic) -> Checked {
         c.fixes(severity, &format!("{name} is {value}")).await;
     }
     // The command line overrides ALTER SYSTEM.
-    c.shows("warning", "autovacuum is off", &["autovacuum off command line"]).await
+    let checked = c.shows("warning", "autovacuum is off", &["autovacuum off command line"]).await;
+    for (name, value) in [("lock_timeout", "900ms"), ("statement_timeout", "4900ms")] {
+        c.execute(&format!("alter system set {name} = '{value}'")).await;
+        c.execute("select pg_reload_conf()").await;
+        c.shows("warning", &format!("{name} is {value}"), &[name, "configuration file"]).await;
+    }
+    checked
 }
 
 pub async fn a_pooler(mut c: Clinic) -> Checked {
