@@ -197,9 +197,14 @@ pub(super) struct Summary {
     pub(super) not_run: u64,
 }
 
-/// Attempts whose jobs are tried again, because they failed or could not be run.
+/// Failed attempts whose jobs have attempts left.
 const fn retried(stats: &WorkerStats) -> u64 {
-    stats.failed - stats.failed_for_good + stats.snoozed
+    stats.failed - stats.failed_for_good
+}
+
+/// The clause for jobs that were snoozed, had to wait or could not be run, if there are any.
+fn deferred(stats: &WorkerStats) -> String {
+    if stats.snoozed == 0 { String::new() } else { format!(", {} deferred", stats.snoozed) }
 }
 
 /// Attempts that have ended so far, without those handed back.
@@ -210,18 +215,19 @@ pub(super) const fn ended(stats: &WorkerStats) -> u64 {
 /// A short summary, shown during the work.
 pub(super) fn brief(stats: &WorkerStats) -> String {
     let (completed, failed) = (stats.completed, stats.failed_for_good);
-    format!("{completed} completed, {failed} failed, {} retried", retried(stats))
+    format!("{completed} completed, {failed} failed, {} retried{}", retried(stats), deferred(stats))
 }
 
 impl Summary {
     pub(super) fn sentences(self) -> String {
         let Self { stats, not_run } = self;
         let mut text = format!(
-            "Claimed {}: {} completed, {} failed, {} will be retried, {} cancelled, {} released.",
+            "Claimed {}: {} completed, {} failed, {} will be retried{}, {} cancelled, {} released.",
             counted(stats.claimed, "job"),
             stats.completed,
             stats.failed_for_good,
             retried(&stats),
+            deferred(&stats),
             stats.cancelled,
             stats.handed_back
         );
@@ -252,7 +258,7 @@ impl Summary {
             "claimed": stats.claimed,
             "completed": stats.completed,
             "failed": stats.failed_for_good,
-            "retried": retried(&stats),
+            "retried": retried(&stats) + stats.snoozed,
             "cancelled": stats.cancelled,
             "handed_back": stats.handed_back,
             "stale": stats.stale,
@@ -275,7 +281,7 @@ mod tests {
         let summary = Summary { stats, not_run: 0 };
         assert_eq!(
             summary.sentences(),
-            "Claimed 17 jobs: 5 completed, 1 failed, 4 will be retried, 2 cancelled, 4 released. \
+            "Claimed 17 jobs: 5 completed, 1 failed, 2 will be retried, 2 deferred, 2 cancelled, 4 released. \
              1 result had no effect (already stored, or the job was rescued or force-cancelled)."
         );
         assert_eq!(
@@ -284,7 +290,7 @@ mod tests {
         );
         assert_eq!(
             (ended(&stats), brief(&stats)),
-            (12, "5 completed, 1 failed, 4 retried".to_owned())
+            (12, "5 completed, 1 failed, 2 retried, 2 deferred".to_owned())
         );
     }
 
