@@ -117,7 +117,9 @@ async fn workers_leave_a_paused_queue_alone() {
         let end = client.database_time().await.unwrap().after(Span::from_secs(1));
         match client.pause(None, "ada", "a short break", Some(awa::system_time(end))).await {
             // A busy server can take longer than the pause lasts.
-            Err(_) if client.database_time().await.unwrap() >= end => common::pause().await,
+            Err(error) if error.to_string().contains("until has passed") => {
+                assert!(client.database_time().await.unwrap() >= end, "{error}");
+            }
             pause => break (pause.unwrap(), end),
         }
     };
