@@ -11,6 +11,9 @@ use crate::report::{Report, Spread, short};
 
 const LAYOUT: &str = "bench/tables.txt";
 const REPORT: &str = "bench/report.json";
+const MARKER: &str = "<!-- generated: ";
+/// A median needs this many samples, unless a † marks its line or its block's first line.
+const SAMPLES_MIN: usize = 3;
 
 /// Generated lines, and where they belong.
 struct Block<'a> {
@@ -58,13 +61,15 @@ fn pages(report: &Report) -> Result<Vec<(PathBuf, String)>> {
     let page = |blocks: &[Block<'_>]| {
         let path = in_repository(blocks[0].page);
         let text = blocks.iter().try_fold(read(&path)?, |text, block| block.insert(&text))?;
+        let (page, markers) = (blocks[0].page, text.matches(MARKER).count());
+        ensure!(markers == blocks.len(), "{page} has a marker that {LAYOUT} does not fill");
         Ok((path, text))
     };
     blocks.chunk_by(|a, b| a.page == b.page).map(page).collect()
 }
 
 fn blocks<'a>(layout: &'a str, report: &Report) -> Result<Vec<Block<'a>>> {
-    let (mut blocks, mut prefix) = (Vec::new(), "");
+    let (mut blocks, mut prefix) = (Vec::<Block<'a>>::new(), "");
     for (line, number) in layout.lines().zip(1..) {
         let place = || format!("{LAYOUT}:{number}");
         if let Some(head) = line.strip_prefix("= ") {
@@ -75,7 +80,10 @@ fn blocks<'a>(layout: &'a str, report: &Report) -> Result<Vec<Block<'a>>> {
             prefix = case;
         } else if !line.is_empty() && !line.starts_with('#') {
             let block = blocks.last_mut().context("no block has begun").with_context(place)?;
-            block.lines.push(fill(line, prefix, report).with_context(place)?);
+            let is_marked =
+                line.contains('†') || block.lines.first().is_some_and(|first| first.contains('†'));
+            let samples_min = if is_marked { 1 } else { SAMPLES_MIN };
+            block.lines.push(fill(line, prefix, report, samples_min).with_context(place)?);
         }
     }
     Ok(blocks)
@@ -84,25 +92,26 @@ fn blocks<'a>(layout: &'a str, report: &Report) -> Result<Vec<Block<'a>>> {
 impl Block<'_> {
     /// Replaces the lines between this block's marker and the next blank line.
     fn insert(&self, page: &str) -> Result<String> {
-        let marker = format!("<!-- generated: {} -->\n", self.name);
+        let marker = format!("{MARKER}{} -->\n", self.name);
         let (before, after) =
             page.split_once(&marker).with_context(|| format!("{} lacks {marker}", self.page))?;
-        let rest: String = after.split_inclusive('\n').skip_while(|line| *line != "\n").collect();
+        let rest: String =
+            after.split_inclusive('\n').skip_while(|line| !line.trim().is_empty()).collect();
         Ok(format!("{before}{marker}{}\n{rest}", self.lines.join("\n")))
     }
 }
 
 /// Replaces each `{…}` of a line with its value.
-fn fill(line: &str, prefix: &str, report: &Report) -> Result<String> {
+fn fill(line: &str, prefix: &str, report: &Report, samples_min: usize) -> Result<String> {
     let (mut filled, mut rest) = (String::new(), line);
     while let Some((before, after)) = rest.split_once('{') {
         let (field, after) = after.split_once('}').context("a `{` is not closed")?;
         filled.push_str(before);
         filled.push_str(&match field.split("; ").collect::<Vec<_>>()[..] {
             ["machine"] => machine(&report.conditions)?,
-            [contender, figure] => median(report, prefix, contender, figure)?,
+            [contender, figure] => median(report, prefix, contender, figure, samples_min)?,
             [end, contender, figure] => {
-                median(report, &format!("{prefix} {end}"), contender, figure)?
+                median(report, &format!("{prefix} {end}"), contender, figure, samples_min)?
             }
             _ => bail!("{{{field}}} names no figure"),
         });
@@ -112,13 +121,22 @@ fn fill(line: &str, prefix: &str, report: &Report) -> Result<String> {
 }
 
 /// A figure's median, with three significant digits. `case` is `SCENARIO: CASE`.
-fn median(report: &Report, case: &str, contender: &str, figure: &str) -> Result<String> {
+fn median(
+    report: &Report,
+    case: &str,
+    contender: &str,
+    figure: &str,
+    samples_min: usize,
+) -> Result<String> {
     let (name, divisor) = figure.strip_suffix(" / 1000").map_or((figure, 1.0), |name| (name, 1e3));
     let samples = report.samples.iter().filter(|sample| {
         sample.contender == contender && format!("{}: {}", sample.scenario, sample.case) == case
     });
-    let spread = Spread::of(samples.filter_map(|sample| sample.figure(name)).collect());
-    let spread = spread.with_context(|| format!("the report lacks {case}: {contender}: {name}"))?;
+    let values: Vec<_> = samples.filter_map(|sample| sample.figure(name)).collect();
+    let count = values.len();
+    let spread = Spread::of(values).filter(|_| count >= samples_min).with_context(|| {
+        format!("the report has {count} of {samples_min} samples of {case}: {contender}: {name}")
+    })?;
     Ok(short(format!("{:.2e}", spread.median / divisor).parse()?))
 }
 
@@ -171,10 +189,19 @@ mod tests {
     }
 
     #[test]
+    fn a_single_sample_must_be_marked() {
+        let is_accepted = |lines| {
+            blocks(&format!("= a.md rates\n@ drain: of 5\n{lines}"), &report_of(&[7])).is_ok()
+        };
+        let layouts = ["{awa; /s} †", "head †\n{awa; /s}", "{awa; /s}", "head\n†\n{awa; /s}"];
+        assert_eq!(layouts.map(is_accepted), [true, true, false, false]);
+    }
+
+    #[test]
     fn a_figure_that_was_not_measured_is_an_error() {
         for field in ["{awa; WAL B}", "{floor; /s}", "{more; awa; /s}", "{awa}", "{awa; /s"] {
             let layout = format!("= a.md rates\n@ drain: of 5\n{field}\n");
-            let error = blocks(&layout, &report_of(&[7])).err().unwrap();
+            let error = blocks(&layout, &report_of(&[7, 8, 9])).err().unwrap();
             assert_eq!(error.to_string(), "bench/tables.txt:3", "{field}");
         }
     }
