@@ -134,7 +134,10 @@ async fn repair_workflow(bench: &Bench, trouble: &Trouble, operator: &Operator<'
     browser.click("//textarea").await;
     browser.press("\"").await;
     operator.click("", "Send signal").await;
-    trouble.last.result::<()>(WAIT_MAX).await.unwrap();
+    // A retried job's handle has its earlier outcome until the new run finishes.
+    let outcome = async || trouble.last.status().await.unwrap().outcome();
+    until("the order is shipped", async || outcome().await == Some(PromiseOutcome::Completed))
+        .await;
     let value: String = trouble.approval.result(Duration::ZERO).await.unwrap();
     assert_eq!(value, "</textarea><script>");
     vec![
