@@ -92,7 +92,7 @@ impl Client {
             found.extend(limits::missing_args(self).await?);
         }
         for finding in &mut found {
-            if finding.ends_with_retries || finding.mend_without_retries.is_some() {
+            if finding.ends_with_retries || finding.command_without_retries.is_some() {
                 failing::check_retries(self, finding).await?;
             }
             finding.mend = finding.mend.take().map(|command| self.addressed(command));

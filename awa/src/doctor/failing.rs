@@ -50,7 +50,7 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
     };
     let list = |words| Command::new(scene.schema, words).option("queue", queue).to_string();
     let failed = list(if of.failed > 0 { "list --state=failed" } else { "list" });
-    let (mend, mend_without_retries) = if of.failed >= of.retried {
+    let (command, command_without_retries) = if of.failed >= of.retried {
         (failed, None)
     } else {
         (list("list --state=retryable"), Some(failed))
@@ -59,8 +59,8 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
     let ends_with_retries = grade(of.failed, *attempts).is_none();
     Some(Finding {
         ends_with_retries,
-        mend_without_retries,
-        ..finding.quoting(kind, quoted).mended_by(mend)
+        command_without_retries,
+        ..finding.quoting(kind, quoted).mended_by(command)
     })
 }
 
@@ -101,7 +101,7 @@ pub(super) async fn check_retries(client: &Client, finding: &mut Finding) -> Res
     match checked {
         Ok(Retries::Pending) | Err(_) => {}
         Ok(Retries::Gone) => {
-            finding.mend = finding.mend_without_retries.take().or(finding.mend.take());
+            finding.mend = finding.command_without_retries.take().or(finding.mend.take());
         }
         Ok(Retries::Over) => {
             let unquoted = finding.quote.as_mut().map(|(_, sentence)| sentence);

@@ -145,7 +145,7 @@ pub struct Finding {
     /// Whether the problem is over once the queue in `subject` has nothing left to retry.
     pub(super) ends_with_retries: bool,
     /// The command that replaces `mend` if that queue has no retryable job.
-    pub(super) mend_without_retries: Option<String>,
+    pub(super) command_without_retries: Option<String>,
 }
 
 impl Finding {

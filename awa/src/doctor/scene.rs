@@ -49,7 +49,7 @@ impl Finding {
             sentence,
             quote: None,
             ends_with_retries: false,
-            mend_without_retries: None,
+            command_without_retries: None,
         }
     }
 

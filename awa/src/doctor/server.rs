@@ -145,12 +145,7 @@ fn setting(of: &Setting) -> Finding {
     };
     let after = if *restart { "; changing it requires a server restart" } else { "" };
     let (advice, mend) = if role.is_some() || database.is_some() {
-        let reset = Remedy::ResetIfUnchanged { role, database, name, value }.to_string();
-        // The session that runs the command may have the same setting.
-        (
-            String::new(),
-            if stops_jobs { format!("begin read write; {reset} commit;") } else { reset },
-        )
+        (String::new(), Remedy::ResetIfUnchanged { role, database, name, value }.to_string())
     } else if let Some(value) = better {
         // The server's command line and ALTER ROLE ALL override ALTER SYSTEM.
         let set = Mend::SetForServer { name, value, restart: *restart };

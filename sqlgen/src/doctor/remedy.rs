@@ -66,7 +66,13 @@ impl Display for Remedy<'_> {
                 ];
                 let body = render(template!("mend/ResetIfUnchanged"), words);
                 let quote = dollar_quote("awa", &body);
-                format!("do {quote} {} {quote};", body.trim_end())
+                let reset = format!("do {quote} {} {quote};", body.trim_end());
+                // The session that runs the command may be read-only for the same reason.
+                if name == "default_transaction_read_only" {
+                    format!("begin read write; {reset} commit;")
+                } else {
+                    reset
+                }
             }
             Self::AdvanceIfBehind { schema, name, needed, target } => {
                 let sequence = literal(&format!("{}.{}", quoted(schema.as_str()), quoted(name)));
