@@ -66,10 +66,8 @@ impl Stage {
         for queue in ["other", "idle"] {
             bench.client.declare_queue(queue, 1).await.unwrap();
         }
-        let named = |name| format!("{} application_name={name}", bench.url);
-        let options = ClientOptions { connections: 1, ..ClientOptions::default() };
-        let client = Client::connect_with(named("tested"), &bench.schema, options).await.unwrap();
-        let (url, job, serial) = (named("own"), JobId(1), Cell::new(0));
+        let client = one_connection(&bench, "tested").await;
+        let (url, job, serial) = (named(&bench, "own"), JobId(1), Cell::new(0));
         Self {
             bench,
             client,
@@ -141,7 +139,8 @@ impl Stage {
             Needs::Running | Needs::Promises => {
                 bench.execute("truncate S.activations").await;
                 if self.attempts.is_none() {
-                    self.attempts = Some(Attempts::start(client).await);
+                    let client = one_connection(bench, "worker").await;
+                    self.attempts = Some(Attempts::start(&client).await);
                 }
                 self.attempt = Some(self.attempts.as_mut().unwrap().next().await);
                 if let (Needs::Promises, Some(attempt)) = (needs, &self.attempt) {
@@ -182,6 +181,10 @@ impl Stage {
         // This waits for the pool's only permit, and fails in a leaked read-only or aborted transaction.
         self.client.keep_dead_letters("idle", false).await.unwrap();
         self.client.flush_notifications().await;
+        // An attempt's calls use its worker's client.
+        if let Some(attempt) = &self.attempt {
+            attempt.client().keep_dead_letters("idle", false).await.unwrap();
+        }
         let sessions = "select array(select concat(application_name, ' ', state) from pg_stat_activity
                                       where datname = current_database() and application_name in ('own', 'tested'))";
         loop {
@@ -193,6 +196,16 @@ impl Stage {
             pause().await;
         }
     }
+}
+
+fn named(bench: &Bench, application: &str) -> String {
+    format!("{} application_name={application}", bench.url)
+}
+
+/// A client whose next call starts only after the server has finished with a dropped one.
+async fn one_connection(bench: &Bench, application: &str) -> Client {
+    let options = ClientOptions { connections: 1, ..ClientOptions::default() };
+    Client::connect_with(named(bench, application), &bench.schema, options).await.unwrap()
 }
 
 /// A worker whose queue stays empty.
