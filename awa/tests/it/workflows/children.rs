@@ -393,3 +393,45 @@ async fn a_step_beside_a_failed_wait_does_not_hide_the_child_from_a_downstream_r
     })
     .await;
 }
+
+/// Tracks `a`, which spawns `b`, which spawns a job with the key of `a`.
+async fn start_cycle(client: &Client) -> JobId {
+    client.track(job("a").key("a")).await.unwrap().id()
+}
+
+async fn spawn_other(attempt: &Attempt) -> Result<awa::Child<()>, awa::StepError> {
+    let other = if attempt.kind() == "a" { "b" } else { "a" };
+    attempt.spawn_job("other", job(other).key(other)).await
+}
+
+#[tokio::test]
+async fn a_timeout_ends_a_cycle_of_keys() {
+    let handler = async |attempt: Attempt| {
+        let other = spawn_other(&attempt).await?;
+        attempt.wait_for("done", &other, HOUR).await?;
+        Ok(())
+    };
+    on_both(async |client| {
+        start_cycle(client).await;
+        let ran = drain(client, handler).await;
+        assert_eq!(states(&ran), [("a", WaitingExternal), ("b", WaitingExternal)]);
+        testing::advance(client, HOUR).await.unwrap();
+        drain(client, handler).await;
+        assert_eq!(client.counts("q").await.unwrap().completed, 2);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_cancellation_ends_a_cycle_of_keys() {
+    let handler = async |attempt: Attempt| Ok(spawn_other(&attempt).await?.result().await?);
+    on_both(async |client| {
+        let root = start_cycle(client).await;
+        let ran = drain(client, handler).await;
+        assert_eq!(states(&ran), [("a", WaitingExternal), ("b", WaitingExternal)]);
+        client.cancel(&[root], HOUR).await.unwrap();
+        drain(client, handler).await;
+        assert_eq!(tree(client, root).await, [(1, Some(PromiseOutcome::Cancelled))]);
+    })
+    .await;
+}
