@@ -284,13 +284,19 @@ pub(crate) fn listed_line(
             if let Some(until) = kept.retryable_until(row) {
                 text += &format!("  retryable until {}", instant(until));
             }
-            if let Some(error) = &row.last_error {
-                text += &format!("\n{:14}{}", "", error_line(error, style));
+            if let Some(error) = listed_error(row, style) {
+                text += &format!("\n{:14}{error}", "");
             }
             text
         }
         Err(bad) => draw::shown(&suggest::in_text(&bad.to_string()), usize::MAX, style),
     }
+}
+
+/// A job's last error in a list. It is labelled under a completed job, which would otherwise seem to have failed.
+pub(crate) fn listed_error(row: &JobRow, style: Style) -> Option<String> {
+    let label = if row.state == JobState::Completed { "earlier error: " } else { "" };
+    row.last_error.as_deref().map(|error| format!("{label}{}", error_line(error, style)))
 }
 
 /// The line of an error that names its cause.
@@ -467,6 +473,13 @@ mod tests {
         let shown = listed_line(&Ok(row), kept, PLAIN);
         assert!(shown.contains("retryable until 1970-01-01T00:01:00"), "{shown}");
         assert_eq!(shown.lines().nth(1), Some("              no\\taddress"));
+    }
+
+    #[test]
+    fn a_completed_jobs_error_is_labelled_as_earlier() {
+        let listed = |state| listed_error(&JobRow { state, ..row() }, PLAIN).unwrap();
+        assert_eq!(listed(JobState::Completed), "earlier error: no such address");
+        assert_eq!(listed(JobState::Retryable), "no such address");
     }
 
     /// A kind or args can't drive the terminal, whatever they hold; args stay valid JSON.

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::show::state_of;
 use super::{Done, Place};
 use crate::draw::{self, Style};
-use crate::output::{JobView, error_line, instant, job_line, json_shown};
+use crate::output::{JobView, instant, job_line, json_shown, listed_error};
 use crate::progress::Unit;
 use crate::wording::counted;
 
@@ -110,10 +110,9 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
 
 fn match_text(JobMatch { row, args_start, .. }: &JobMatch, style: Style) -> String {
     let args = draw::shown(&json_shown(args_start, style), ARGS_WIDTH, style);
-    let error = row.last_error.as_deref().map(|error| error_line(error, style));
     [job_line(row, style), args]
         .into_iter()
-        .chain(error)
+        .chain(listed_error(row, style))
         .collect::<Vec<_>>()
         .join(&format!("\n{:14}", ""))
 }
