@@ -94,7 +94,7 @@ begin
                   where l.expires_at > seen_at and (l.protocol is null or l.version_holder is distinct from l.holder))
         || array(select format('process %s on %s', w.process_id, left(w.host, 255))
                    from {schema}.workers w
-                  where w.protocol is null and w.beat_at > seen_at - interval '{SILENT_AFTER_US} microseconds'
+                  where w.protocol is null and w.beat_at > seen_at - {SILENT_AFTER_US} * interval '1 microsecond'
                   order by w.host collate "C", w.process_id);
   if cardinality(older) > 0 then
     -- Programs recognise the code, and read the list after the colon.

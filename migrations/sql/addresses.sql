@@ -29,7 +29,7 @@ begin
   early := -nextval({position_seq});
   insert into {schema}.promises as p (job_id, name, kind, address, run_lease, outcome, value, settled_at, check_at)
   values (early, '', 'signal', signal_at.address, 0, 'completed', signal_at.value, statement_timestamp(),
-          statement_timestamp() + interval '{PROMISES_KEPT_US} microseconds')
+          statement_timestamp() + {PROMISES_KEPT_US} * interval '1 microsecond')
       on conflict (address) where address is not null do update set deadline = p.deadline
   returning p.job_id, p.outcome, p.ctid as place into target;
   if target.job_id = early then

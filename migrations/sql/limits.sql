@@ -152,7 +152,7 @@ begin
       into wrong
       from {schema}.workers w
      where queue = any (w.queues) and coalesce(w.schema_version, 0) < 57
-       and w.beat_at > clock_timestamp() - interval '{SILENT_AFTER_US} microseconds';
+       and w.beat_at > clock_timestamp() - {SILENT_AFTER_US} * interval '1 microsecond';
     if wrong is not null then
       -- As in activate().
       raise exception 'programs of an older release are running: %', wrong

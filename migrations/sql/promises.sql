@@ -106,7 +106,7 @@ begin
   with settled as (
     insert into {schema}.promises as p (job_id, name, kind, run_lease, outcome, value, settled_at, check_at)
     select s.job, '', 'job', s.lease, s.outcome, s.value, statement_timestamp(),
-           statement_timestamp() + interval '{PROMISES_KEPT_US} microseconds'
+           statement_timestamp() + {PROMISES_KEPT_US} * interval '1 microsecond'
       from unnest(jobs, leases, outcomes, results) as s (job, lease, outcome, value)
      order by s.job
         on conflict (job_id, name) do update
@@ -306,7 +306,7 @@ as {quote}
 #variable_conflict use_variable
 declare
   never     constant timestamptz := '{RUN_AT_MAX}';
-  check_at  constant timestamptz := statement_timestamp() + interval '{PROMISE_CHECKED_AFTER_US} microseconds';
+  check_at  constant timestamptz := statement_timestamp() + {PROMISE_CHECKED_AFTER_US} * interval '1 microsecond';
   depends   constant boolean := cardinality(parents) > 0;
   opens     constant boolean := batch in ('new', 'strict');
   needed    bigint[] := '{}';
@@ -667,7 +667,7 @@ begin
     values (job, write_promise.name, write_promise.kind, case when write_promise.kind = 'signal' then gen_random_uuid() end,
             case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
             case when write_promise.kind = 'step' then now end,
-            case when write_promise.kind = 'job' then now + interval '{PROMISE_CHECKED_AFTER_US} microseconds' end);
+            case when write_promise.kind = 'job' then now + {PROMISE_CHECKED_AFTER_US} * interval '1 microsecond' end);
   end if;
   if wait_us is not null then
     update {schema}.promises p

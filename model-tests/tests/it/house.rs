@@ -277,6 +277,16 @@ fn no_statement_reads_a_sequence_as_a_table() {
     }
 }
 
+/// PostgreSQL 14 rejects an interval literal of 2^31 microseconds or more, which is only 36 minutes.
+#[test]
+fn no_interval_literal_counts_microseconds() {
+    let rooms = ["sqlgen/sql", "migrations/sql"].map(|room| sources(&root().join(room), "sql"));
+    for file in rooms.into_iter().flatten() {
+        let text = fs::read_to_string(&file).unwrap();
+        assert!(!text.contains("microseconds'"), "{}: multiply an interval", file.display());
+    }
+}
+
 /// Operations await nothing but the replies to their steps: core makes no other futures, and polls none but to replay them.
 #[test]
 fn core_awaits_nothing_but_replies() {

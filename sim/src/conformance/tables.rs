@@ -98,7 +98,7 @@ impl Tables {
     /// Moves every stored instant back. Rewriting rows, and the ring's, advances `strays_seq`,
     /// which is then restored: passing time moves no rows.
     pub(super) fn shift(&self, by: Span) -> String {
-        let by = format!("interval '{} microseconds'", by.us());
+        let by = format!("{} * interval '1 microsecond'", by.us());
         let strays = format!("{}.strays_seq", self.schema);
         let mut script =
             format!("select set_config('awa.strays', last_value::text, false) from {strays};");

@@ -117,7 +117,7 @@ fn leases_and_copies_on_the_world() {
 fn leases_and_copies_on_postgresql() {
     let mut db = tokio_postgres(false).on_postgres();
     let advance = |db: &mut OnPostgres, by: Span| {
-        let by = format!("interval '{} microseconds'", by.us());
+        let by = format!("{} * interval '1 microsecond'", by.us());
         db.execute(&format!(
             "update conformance.leadership set expires_at = expires_at - {by};
              update conformance.schema_home set copies_until = copies_until - {by} where database is null"
