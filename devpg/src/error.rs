@@ -16,6 +16,11 @@ pub enum DevPgError {
     },
     /// `$DATABASE_URL` is set, but not to text.
     DatabaseUrl,
+    /// `$AWA_DEVPG_VERSION` is not a supported major version.
+    VersionVariable {
+        /// Its value.
+        text: String,
+    },
     /// An entry of [`Options::settings`](crate::Options::settings) can't be passed to a server.
     Setting {
         /// The setting's name as given.
@@ -115,6 +120,12 @@ impl fmt::Display for DevPgError {
             Self::DatabaseUrl => {
                 write!(f, "DATABASE_URL is not valid UTF-8: correct it, or unset it")
             }
+            Self::VersionVariable { text } => write!(
+                f,
+                "AWA_DEVPG_VERSION is {text:?}: set it to a major version from {} to {}, or unset it",
+                crate::OLDEST_MAJOR,
+                crate::NEWEST_MAJOR,
+            ),
             Self::Setting { name, reason } => {
                 write!(f, "setting {name:?} can't be passed to the server: {reason}")
             }
@@ -184,6 +195,7 @@ impl std::error::Error for DevPgError {
             Self::Spawn { source, .. } | Self::Port { source } => Some(source),
             Self::UnsupportedVersion { .. }
             | Self::DatabaseUrl
+            | Self::VersionVariable { .. }
             | Self::Setting { .. }
             | Self::File { .. }
             | Self::NothingFound { .. }

@@ -56,6 +56,8 @@ impl Server {
                 Err(env::VarError::NotUnicode(_)) => return Err(DevPgError::DatabaseUrl),
             }
         }
+        let version = options.version.map_or_else(version_from_env, |wanted| Ok(Some(wanted)))?;
+        let options = &Options { version, ..options.clone() };
         let account = Account::of_this_process()?;
         let installation = installation(options, &account)?;
         Self::start(options, &account, installation, None)
@@ -171,6 +173,17 @@ fn check(options: &Options) -> Result<(), DevPgError> {
         return Err(DevPgError::UnsupportedVersion { wanted });
     }
     launch::check(options)
+}
+
+fn version_from_env() -> Result<Option<u32>, DevPgError> {
+    let Some(text) = env::var_os("AWA_DEVPG_VERSION").filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
+    let text = text.to_string_lossy().into_owned();
+    match text.parse() {
+        Ok(major @ OLDEST_MAJOR..=NEWEST_MAJOR) => Ok(Some(major)),
+        Ok(_) | Err(_) => Err(DevPgError::VersionVariable { text }),
+    }
 }
 
 /// Finds or fetches the programs of a server.

@@ -72,6 +72,26 @@ fn a_wanted_version_is_not_taken_from_the_database_url() {
 }
 
 #[test]
+fn the_environment_supplies_a_default_version() {
+    let scratch = Scratch::new();
+    let cache = scratch.closed("cache");
+    let error = |version: &str, arguments: &[&str]| {
+        let mut command = program(&scratch);
+        command.env("AWA_DEVPG_VERSION", version).args(arguments);
+        let (result, stderr) =
+            output(command.args(["--fetched", "--offline", "--cache"]).arg(&cache));
+        assert_eq!(result.status.code(), Some(1), "{stderr}");
+        stderr
+    };
+    assert!(error("16", &[]).contains("no PostgreSQL 16 server"));
+    assert!(error("16", &["--version", "17"]).contains("no PostgreSQL 17 server"));
+    assert!(error("", &[]).contains("no PostgreSQL server (14 or newer)"));
+    for bad in ["13", "16.2", "latest"] {
+        assert!(error(bad, &[]).contains(&format!("AWA_DEVPG_VERSION is {bad:?}")));
+    }
+}
+
+#[test]
 fn the_newest_installed_server_is_taken_and_too_old_ones_are_not() {
     let scratch = Scratch::new();
     let fake = |dir: &str, version: &str| {

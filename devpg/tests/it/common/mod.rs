@@ -77,6 +77,7 @@ pub(crate) fn chmod(path: &Path, mode: u32) {
 pub(crate) fn program(scratch: &Scratch) -> Command {
     let mut command = Command::new(PROGRAM);
     command.env("TMPDIR", &scratch.0).env_remove("DATABASE_URL").stdin(Stdio::null());
+    command.env_remove("AWA_DEVPG_VERSION");
     command
 }
 
