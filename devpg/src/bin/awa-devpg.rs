@@ -19,7 +19,9 @@ Prints the connection string of a PostgreSQL server, and runs the server until s
   --offline        don't download
   --cache DIR      where downloaded servers are kept
   --durable        flush to disk as a production server does
-  --keep           leave the data directory there in the end";
+  --keep           leave the data directory there in the end
+
+Without --version, $AWA_DEVPG_VERSION selects the major version of a server that is started.";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();

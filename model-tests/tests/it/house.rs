@@ -283,7 +283,9 @@ fn no_interval_literal_counts_microseconds() {
     let rooms = ["sqlgen/sql", "migrations/sql"].map(|room| sources(&root().join(room), "sql"));
     for file in rooms.into_iter().flatten() {
         let text = fs::read_to_string(&file).unwrap();
-        assert!(!text.contains("microseconds'"), "{}: multiply an interval", file.display());
+        for unit in ["microseconds'", "} microsecond'", "} us'"] {
+            assert!(!text.contains(unit), "{}: multiply an interval instead", file.display());
+        }
     }
 }
 
