@@ -130,10 +130,11 @@ async fn idled_for(span: Duration) -> Done {
                     (ready_slot, counter_bucket, ready_generation, lane_id, delta, state)
              select ready_slot, job_id % 8, 1, lane_id, count(*), state
                from S.done_entries group by 1, 2, 4, 6;
-             select setval('S.position_seq', 100000);
-             checkpoint",
+             select setval('S.position_seq', 100000)",
         )
         .await;
+    // With data checksums, the default since PostgreSQL 18, the first reader of a page logs its hint bits.
+    bench.execute("select count(args) from S.done_entries; checkpoint").await;
     assert_eq!(bench.client.counts("q").await.unwrap().failed, 100_000);
     drop(bench);
     quiet.worked_for(span).await

@@ -322,6 +322,8 @@ async fn a_claim_during_a_move_undoes_it() {
     assert!(matches!(outcome, PruneOutcome::SkippedActive { .. }), "{outcome}");
     assert_eq!([first, drain(&bench.client, lane, window).await].concat(), jobs);
 
+    // PostgreSQL 14 doesn't report the statistics of an idle session.
+    drop(pruning);
     let wasted = async || {
         let (_, loads) = bench.client.measure_ring(Ring::Queue, Duration::ZERO).await.unwrap();
         loads[SEALED].dead_bytes > 0

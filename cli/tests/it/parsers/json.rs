@@ -29,13 +29,17 @@ fn document() -> impl Strategy<Value = String> {
     )
 }
 
+/// Newer servers accept a zero with this exponent. Awa applies the limit of the oldest that it supports.
+const DISPUTED_EXPONENT: &str = "1073741823";
+
 #[test]
 fn random_texts_are_judged_as_postgresql_judges_them() {
     let postgres = Postgres::connect();
     let texts = mutated(document(), r#"[\]\[{}",:\\ue0-9.+\- \t\r\n\x00\x01\x0c\xa0\x{feff}]"#);
+    let store = |text: &str| postgres.value::<String>("select $1::jsonb::text", &[text]);
+    let is_newer = store(&format!("0e{DISPUTED_EXPONENT}")).is_ok();
     let outcome = try_run(1_000, None, &texts, |text| {
-        let stored = postgres.value::<String>("select $1::jsonb::text", &[&text]);
-        match (json::check(&text), stored) {
+        match (json::check(&text), store(&text)) {
             // What was stored must be accepted again, as when a job is copied.
             (Ok(shape), Ok(printed)) if json::check(&printed) == Ok(shape) => Ok(()),
             (Err(UserError::Json { reason: JsonReason::NumberTooLong, .. }), Ok(printed))
@@ -49,6 +53,11 @@ fn random_texts_are_judged_as_postgresql_judges_them() {
             // A repeated key can hide a number that is too long.
             (Err(UserError::Json { reason: JsonReason::NumberTooLong, .. }), Ok(_))
                 if text.matches(':').count() > 1 =>
+            {
+                Ok(())
+            }
+            (Err(UserError::Json { reason: JsonReason::NumberRange, .. }), Ok(_))
+                if is_newer && text.contains(DISPUTED_EXPONENT) =>
             {
                 Ok(())
             }

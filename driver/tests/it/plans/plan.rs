@@ -146,6 +146,7 @@ fn how(node: &Value) -> String {
 /// `$12` and `(InitPlan 12).col1`, newer versions' form of it, become `$`, and so do values in the
 /// place of a parameter, and expressions that hide a value from the planner.
 fn tidy(condition: &str) -> String {
+    let condition = without_subplan_tests(condition);
     let condition = without_hidden(&condition.replace("'mail'::text", "$"));
     let mut parts = condition.split("(InitPlan ");
     let mut spelled = parts.next().unwrap_or_default().to_owned();
@@ -169,6 +170,21 @@ fn tidy(condition: &str) -> String {
         }
     }
     without_numbers(&tidy)
+}
+
+/// Removes what PostgreSQL 17 and later print around a subplan: `EXISTS(SubPlan 2)` becomes `(SubPlan 2)`, and
+/// `(ANY (a = (hashed SubPlan 2).col1))` becomes `(hashed SubPlan 2)`.
+fn without_subplan_tests(condition: &str) -> String {
+    let condition = condition.replace("EXISTS(SubPlan ", "(SubPlan ");
+    let mut parts = condition.split("(ANY (");
+    let mut spelled = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once(" = ").and_then(|(_, subplan)| subplan.split_once(".col1))")) {
+            Some((subplan, rest)) => spelled.extend([subplan, rest]),
+            None => spelled.extend(["(ANY (", part]),
+        }
+    }
+    spelled
 }
 
 /// `CASE WHEN (now() IS NULL) THEN 0 ELSE 12 END` becomes `$`.
