@@ -5,6 +5,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::{NEWEST_MAJOR, OLDEST_MAJOR};
+
 /// An error of finding, running or stopping a server. The text of each says what to do.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -113,19 +115,12 @@ impl fmt::Display for DevPgError {
         match self {
             Self::UnsupportedVersion { wanted } => write!(
                 f,
-                "PostgreSQL {wanted} was asked for: ask for a major version from {} to {}, or for none",
-                crate::OLDEST_MAJOR,
-                crate::NEWEST_MAJOR,
+                "PostgreSQL {wanted} was asked for: ask for a major version from {OLDEST_MAJOR} to {NEWEST_MAJOR}, or for none"
             ),
             Self::DatabaseUrl => {
                 write!(f, "DATABASE_URL is not valid UTF-8: correct it, or unset it")
             }
-            Self::VersionVariable { text } => write!(
-                f,
-                "AWA_DEVPG_VERSION is {text:?}: set it to a major version from {} to {}, or unset it",
-                crate::OLDEST_MAJOR,
-                crate::NEWEST_MAJOR,
-            ),
+            Self::VersionVariable { text } => write_bad_variable(f, text),
             Self::Setting { name, reason } => {
                 write!(f, "setting {name:?} can't be passed to the server: {reason}")
             }
@@ -221,7 +216,7 @@ fn write_nothing_found(
         None => write!(f, "no PostgreSQL server (14 or newer) was found or fetched.")?,
     }
     let debian = wanted.map_or_else(|| "postgresql".to_owned(), |v| format!("postgresql-{v}"));
-    let brew = wanted.unwrap_or(crate::NEWEST_MAJOR);
+    let brew = wanted.unwrap_or(NEWEST_MAJOR);
     write!(
         f,
         " Do one of these:\n  \
@@ -234,6 +229,14 @@ fn write_nothing_found(
     }
     write!(f, "Tried:")?;
     write_lines(f, tried)
+}
+
+fn write_bad_variable(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    write!(
+        f,
+        "AWA_DEVPG_VERSION is {text:?}: set it to a major version from {OLDEST_MAJOR} to \
+         {NEWEST_MAJOR}, or unset it"
+    )
 }
 
 fn write_lines(f: &mut fmt::Formatter<'_>, lines: &[String]) -> fmt::Result {
