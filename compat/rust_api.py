@@ -15,6 +15,8 @@ FORMAT_VERSION = 57
 # These enums, and those of the models, may gain variants at their end: see docs/internals/engine-crates.md.
 APPENDABLE = {"awa_core::Step", "awa_core::Reply", "awa_core::reply::answers::Kind"}
 MODELS = "awa_model_tests"
+# These modules are documented as outside the compatibility guarantee. `#[doc(hidden)]` alone exempts nothing.
+INTERNAL_MODULES = {"awa_core::attempt", "awa_core::internal"}
 # Stable code cannot name these traits.
 UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
 
@@ -49,6 +51,9 @@ class Crates:
             if summary["crate_id"] == 0 and id in doc["index"]
         }
         self.paths: dict[Ref, set[str]] = defaultdict(set)
+        """Each item's public paths, except those through an internal module."""
+        self.internal: set[Ref] = set()
+        """The items that have a path through an internal module."""
         for crate, doc in self.docs.items():
             self._visit(Ref(crate, doc["root"]), crate, ())
 
@@ -87,8 +92,15 @@ class Crates:
                 named.append((use["name"], self.resolve(Ref(parent.crate, use["id"]))))
         return named + [(name, ref) for name, ref in from_globs if name not in dict(named)]
 
+    def _is_internal_module(self, ref: Ref) -> bool:
+        summary = self.summary(ref)
+        return summary is not None and summary["kind"] == "module" and "::".join(summary["path"]) in INTERNAL_MODULES
+
     def _visit(self, ref: Ref, path: str, ancestors: tuple[Ref, ...]) -> None:
-        self.paths[ref].add(path)
+        if any(map(self._is_internal_module, (*ancestors, ref))):
+            self.internal.add(ref)
+        else:
+            self.paths[ref].add(path)
         if self.item(ref)[0] == "module" and ref not in ancestors:
             for name, child in self._exports(ref):
                 self._visit(child, f"{path}::{name}", (*ancestors, ref))
@@ -119,7 +131,9 @@ class Describer:
         if ref in self._names:
             return self._names[ref]
         path = (self.crates.summary(ref) or {"path": ["(private)"]})["path"]
-        return f"(private) {path[-1]}" if path[0] in self.crates.docs else "::".join(path)
+        if path[0] not in self.crates.docs:
+            return "::".join(path)
+        return f"({'internal' if ref in self.crates.internal else 'private'}) {path[-1]}"
 
     def _render(self, crate: str, node: Any) -> str:
         """Render a type, bound or signature. The text need not be Rust, but must differ whenever they differ."""
@@ -218,7 +232,7 @@ class Describer:
         if impl["blanket_impl"] or impl["is_negative"] or (trait and trait["path"].split("::")[-1] in UNSTABLE_TRAITS):
             return
         target, generics = self._render(ref.crate, impl["for"]), self._render(ref.crate, impl["generics"])
-        if "(private)" in target:
+        if "(private)" in target or "(internal)" in target + self._render(ref.crate, trait):
             return
         if trait is None:
             self._describe_members(ref, f"{target} [{generics}]" if generics else target, impl["items"])

@@ -94,6 +94,38 @@ class RustApi(unittest.TestCase):
         expected = [f"exhaustive type awa_core::{name} gained B" for name in ("JobState", "Reply")]
         self.assertEqual(list(rust_api.compare(old, new)), expected)
 
+    def test_internal_modules_may_change_under_all_their_paths(self) -> None:
+        items = """
+            #[derive(Clone)] pub struct Facts { pub a: u8 } impl Facts { pub fn m(&self) {} } pub mod nested { pub fn f() {} }
+            pub trait T {} impl T for crate::S {} impl From<Facts> for crate::S { fn from(_: Facts) -> Self { Self } }
+        """
+        engine = "pub mod engine { pub use awa_core::*; }"
+        old = crates(awa_core=f"pub struct S; pub mod attempt {{ {items} }} pub mod internal {{ {items} }}", awa=engine)
+        new = crates(awa_core="pub struct S; pub mod attempt { pub struct Facts { pub b: u8 } }", awa=engine)
+        self.assertEqual(list(rust_api.compare(old, new)), [])
+
+    def test_other_hidden_items_and_exports_of_internal_modules_stay_frozen(self) -> None:
+        core = """
+            #[doc(hidden)] pub mod attempt { pub enum Named { A } pub enum Far { A } pub mod ids { pub enum Globbed { A } } }
+            #[doc(hidden)] #[deprecated] pub use attempt::Named;
+            pub use attempt::ids::*;
+            #[doc(hidden)] pub mod attempts { pub enum Hidden { A } }
+        """
+        awa = """
+            pub use awa_core::attempt::Far;
+            pub mod attempt { pub enum Namesake { A } }
+            #[doc(hidden)] pub mod __private { pub enum Expanded { A } }
+        """
+        old, new = (crates(awa_core=core.replace("{ A }", to), awa=awa.replace("{ A }", to)) for to in ("{ A }", "{ A, B }"))
+        reported = [line.split("::")[-1] for line in rust_api.compare(old, new)]
+        names = ["Named", "Far", "Globbed", "Hidden", "Namesake", "Expanded"]
+        self.assertCountEqual(reported, [f"{name} gained B" for name in names])
+
+    def test_a_public_item_may_move_to_an_internal_module_only_behind_its_path(self) -> None:
+        old, moved = crates(awa_core="pub struct S;"), "pub mod internal { pub struct S; }"
+        self.assertEqual(list(rust_api.compare(old, crates(awa_core=f"{moved} pub use internal::S;"))), [])
+        self.assertIn("removed or changed: struct awa_core::S", rust_api.compare(old, crates(awa_core=moved)))
+
     def test_a_feature_that_is_no_longer_default_is_reported(self) -> None:
         old, new = ({"name": "awa", "targets": [], "features": {"tls": [], "default": on}} for on in (["tls"], []))
         lost = set(rust_api.cargo_facts([old])) - set(rust_api.cargo_facts([new]))
