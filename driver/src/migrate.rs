@@ -1,7 +1,7 @@
 //! Brings a schema to the version of this build and repairs it: one transaction, one connection, one migrator at a time.
 //!
-//! A session that waits for a lock blocks all later ones. So a migration waits only briefly for
-//! each lock, and retries as a whole, with pauses, until its time limit.
+//! A session that waits for a lock blocks all later ones. So a migration takes its locks before
+//! it does any work, waits only briefly for them, and retries as a whole, with pauses, until its time limit.
 
 mod found;
 
@@ -181,6 +181,10 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
             role,
         }));
     }
+    let replaces_functions = found.lacks_functions() && functions_owner.is_none();
+    if found.is_installed && (found.version < migrations::LATEST || replaces_functions) {
+        run(&migrations::lock_relations(name, found.version, replaces_functions)).await?;
+    }
     for migration in migrations::MIGRATIONS.iter().filter(|m| m.version > found.version) {
         run(&migration.sql(name)).await?;
         run(&migration.record(name)).await?;
@@ -194,7 +198,7 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
             role,
             "the functions belong to another role and were not updated: run `awa migrate` once as that role"
         );
-    } else if found.lacks_functions() {
+    } else if replaces_functions {
         run(&migrations::functions(name)).await?;
         if found.is_installed {
             done.renewed.push("functions and views".to_owned());

@@ -17,7 +17,7 @@ pub use mismatch::{Damage, Mismatch};
 pub use privileges::{Access, grants, lost_restrictions, restrict_functions};
 pub use script::checked_script;
 use sha2::{Digest, Sha256};
-use spell::spell;
+use spell::{spell, spell_with};
 
 /// One step of the schema's history. Never edited once released: a later one amends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -270,6 +270,15 @@ pub fn migrator(schema: &str) -> String {
 #[must_use]
 pub const fn short_waits() -> &'static str {
     include_str!("../sql/short_waits.sql")
+}
+
+/// Locks the relations that an upgrade from version `from` alters, and those that [`functions`] alters if it will run too.
+/// Send it after [`patience`] and [`short_waits`].
+#[must_use]
+pub fn lock_relations(schema: &str, from: u32, replaces_functions: bool) -> String {
+    let words =
+        [("from", from.to_string()), ("replaces_functions", replaces_functions.to_string())];
+    spell_with(include_str!("../sql/lock_relations.sql"), schema, "", &words)
 }
 
 /// Waits between two tries to get all locks.

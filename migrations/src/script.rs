@@ -14,10 +14,10 @@ pub fn checked_script(schema: &str, from: Option<u32>) -> String {
     let execute = |sql: &str| format!("execute {quote}\n{}\n{quote}", sql.trim_end());
     let run = |sql: &str| execute(sql) + ";";
 
-    let mut migrations = Vec::new();
-    if from.is_none() {
-        migrations.push(run(&crate::bootstrap(schema)));
-    }
+    let mut migrations = vec![match from {
+        Some(from) => run(&crate::lock_relations(schema, from, true)),
+        None => run(&crate::bootstrap(schema)),
+    }];
     for migration in MIGRATIONS.iter().filter(|m| Some(m.version) > from) {
         migrations.extend([run(&migration.sql(schema)), run(&migration.record(schema))]);
     }

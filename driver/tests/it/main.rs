@@ -7,3 +7,5 @@ mod migrations;
 mod plans;
 mod pooler;
 mod prepares;
+#[path = "../../../devpg/tests/it/common/wait.rs"]
+mod wait;

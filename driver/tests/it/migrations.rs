@@ -1,14 +1,20 @@
 //! Migrates installations of older versions, as their programs left them, damaged or not.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use awa_core::ops::{Rotate, RotateOutcome};
 use awa_core::{JobId, QueueName, Refusal, Ring, SchemaName, Step};
-use awa_devpg::Server;
+use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::Client;
 use awa_driver::{Connector, Session, Sql, Statements, check, migrate, migrate_within};
-use awa_migrations::{LATEST, MIGRATIONS, bootstrap, create_schema, functions};
+use awa_migrations::{
+    LATEST, MIGRATIONS, MigrationScript, bootstrap, create_schema, functions, lock_relations,
+    short_waits,
+};
 use awa_sqlgen::TABLES;
+
+use crate::wait;
 
 async fn connect() -> Client {
     let connector = Connector::from_text(Server::shared().unwrap().url()).unwrap();
@@ -20,11 +26,11 @@ async fn matches(client: &Client, terminate: &str) -> usize {
     client.query(&terminate.replace("pg_terminate_backend", ""), &[]).await.unwrap().len()
 }
 
-/// An installation of v034 with the queue `q`.
-async fn of_v034(client: &Client, schema: &str) {
+/// Creates the tables of `version`, with the queue `q`.
+async fn install(client: &Client, schema: &str, version: u32) {
     client.batch_execute(&create_schema(schema)).await.unwrap();
     client.batch_execute(&bootstrap(schema)).await.unwrap();
-    for migration in MIGRATIONS.iter().filter(|m| m.version <= 34) {
+    for migration in MIGRATIONS.iter().filter(|m| m.version <= version) {
         client.batch_execute(&migration.sql(schema)).await.unwrap();
         client.batch_execute(&migration.record(schema)).await.unwrap();
     }
@@ -50,7 +56,7 @@ async fn an_older_installation_is_repaired_while_it_is_migrated() {
     ];
     for (at, damage) in damages.iter().enumerate() {
         let schema = format!("older_{at}");
-        of_v034(&client, &schema).await;
+        install(&client, &schema, 34).await;
         client.batch_execute(&damage.replace('S', &schema)).await.unwrap();
         let schema = if damage.contains("S_is") { format!("{schema}_is") } else { schema };
         let name = SchemaName::new(&schema).unwrap();
@@ -72,7 +78,7 @@ async fn an_older_installation_is_repaired_while_it_is_migrated() {
 #[tokio::test]
 async fn a_migration_without_patience_names_who_is_in_its_way() {
     let (mut client, mut other) = (connect().await, connect().await);
-    of_v034(&client, "in_the_way").await;
+    install(&client, "in_the_way", 34).await;
     let open = other.transaction().await.unwrap();
     open.execute("select from in_the_way.schema_migrations", &[]).await.unwrap();
     let pid: i32 = open.query_one("select pg_backend_pid()", &[]).await.unwrap().get(0);
@@ -143,4 +149,118 @@ async fn a_first_migration_names_the_session_that_holds_its_lock() {
     stranger.batch_execute(&format!("select pg_advisory_unlock({key})")).await.unwrap();
     assert_eq!(matches(&client, terminate).await, 0);
     assert_eq!(migrate_within(&mut client, &name, Duration::ZERO).await.unwrap().from, None);
+}
+
+/// The relations of schema `$1`, apart from indexes, on which this session holds a lock that queries and writes never take.
+const LOCKED: &str = "select c.oid, c.relname::text from pg_locks l join pg_class c on c.oid = l.relation
+                       where l.pid = pg_backend_pid() and c.relnamespace = $1::text::regnamespace and c.relkind not in ('i', 'I')
+                         and l.mode not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')";
+
+/// Commits `work` after `locks`, and checks that it locks no further relation that already existed.
+async fn assert_locked_in_advance(client: &mut Client, schema: &str, locks: &str, work: &str) {
+    let upgrade = client.transaction().await.unwrap();
+    upgrade.batch_execute(&format!("{}; {locks}", short_waits())).await.unwrap();
+    let unlocked =
+        format!("select array(select oid from pg_class except select oid from ({LOCKED}) as l)");
+    let unlocked: Vec<u32> = upgrade.query_one(&unlocked, &[&schema]).await.unwrap().get(0);
+    upgrade.batch_execute(work).await.unwrap();
+    let late =
+        format!("select array(select distinct relname from ({LOCKED}) as l where oid = any ($2))");
+    let late: Vec<String> = upgrade.query_one(&late, &[&schema, &unlocked]).await.unwrap().get(0);
+    assert!(late.is_empty(), "lock_relations.sql omits {late:?} for {:?}", work.lines().next());
+    upgrade.commit().await.unwrap();
+}
+
+/// H53
+#[tokio::test]
+async fn an_upgrade_takes_all_its_locks_before_it_works() {
+    let (mut client, schema) = (connect().await, "locked_first");
+    install(&client, schema, MIGRATIONS[0].version).await;
+    for (installed, next) in MIGRATIONS.iter().zip(&MIGRATIONS[1..]) {
+        let locks = lock_relations(schema, installed.version, false);
+        assert_locked_in_advance(&mut client, schema, &locks, &next.sql(schema)).await;
+    }
+    // The first run creates the triggers, and the second must then leave their tables alone.
+    let locks = lock_relations(schema, LATEST, true);
+    for _ in 0..2 {
+        assert_locked_in_advance(&mut client, schema, &locks, &functions(schema)).await;
+    }
+    client.batch_execute(&format!("begin; {locks}")).await.unwrap();
+    let locked = format!("select array(select relname from ({LOCKED}) as l order by 1)");
+    let locked: Vec<String> = client.query_one(&locked, &[&schema]).await.unwrap().get(0);
+    assert_eq!(locked, ["live_jobs", "terminal_jobs"]);
+}
+
+async fn until_true(client: &Client, query: &str) {
+    wait::until(query, async || client.query_one(query, &[]).await.unwrap().get(0)).await;
+}
+
+/// Upgrades from v053, with the migrator or with its script.
+async fn upgrade(mut client: Client, schema: &str, by_script: bool) {
+    let name = SchemaName::new(schema).unwrap();
+    if by_script {
+        client
+            .batch_execute(&MigrationScript::upgrade(&name, 53).unwrap().to_string())
+            .await
+            .unwrap();
+    } else {
+        wait::soon("the upgrade", migrate(&mut client, &name)).await.unwrap();
+    }
+    check(&client, &name).await.unwrap();
+}
+
+/// H53: some transaction always holds the first table and is about to need the second.
+#[tokio::test]
+async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_order() {
+    for (first, second, by_script) in [
+        ("ready_entries", "promises", false),
+        ("promises", "ready_entries", false),
+        ("promises", "ready_entries", true),
+    ] {
+        let schema = format!("busy_{first}_{by_script}");
+        install(&connect().await, &schema, 53).await;
+        let transaction = format!(
+            "begin; select from {schema}.{first}; select pg_sleep(0.01 + random() / 50); select from {schema}.{second}; commit"
+        );
+        let (committed, is_upgraded) = (Cell::new(0), Cell::new(false));
+        let application = async || {
+            let client = connect().await;
+            while !is_upgraded.get() {
+                client.batch_execute(&transaction).await.unwrap();
+                committed.set(committed.get() + 1);
+            }
+        };
+        tokio::join!(application(), application(), application(), async {
+            wait::until("the application runs", async || committed.get() > 6).await;
+            upgrade(connect().await, &schema, by_script).await;
+            is_upgraded.set(true);
+        });
+    }
+}
+
+/// H53: the autovacuum is slowed down so that it outlasts the test.
+#[tokio::test]
+async fn an_upgrade_cancels_an_autovacuum() {
+    let settings = [("autovacuum", "on"), ("autovacuum_naptime", "1")];
+    let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let server =
+        Server::acquire(&Options { ignore_database_url: true, settings, ..Options::default() })
+            .unwrap();
+    for by_script in [false, true] {
+        let client =
+            Connector::from_text(server.url()).unwrap().connect().await.unwrap().into_client();
+        let schema = format!("vacuumed_{by_script}");
+        install(&client, &schema, 53).await;
+        let fill = format!(
+            "alter table {schema}.promises
+               set (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
+             insert into {schema}.promises (job_id, name, kind) select n, '', 'job' from generate_series(1, 40000) as n"
+        );
+        client.batch_execute(&fill).await.unwrap();
+        let is_vacuumed = format!(
+            "select exists (select from pg_stat_progress_vacuum where relid = '{schema}.promises'::regclass)"
+        );
+        until_true(&client, &is_vacuumed).await;
+        upgrade(client, &schema, by_script).await;
+    }
 }
