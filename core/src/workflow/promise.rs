@@ -224,10 +224,22 @@ const HANDLED: &str = "\thandled";
 /// Checks the JSON text of a result, a signal or a step.
 ///
 /// # Errors
-/// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`], as given or as `jsonb` prints it.
+/// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`].
 pub fn check_value(field: Field, text: &str) -> Result<(), UserError> {
+    check_size(field, text.len())?;
+    json::check_field(field, text).map(drop)
+}
+
+/// Checks a signal's value as the SQL function `signal_at` does, which sees it only as `jsonb`.
+///
+/// # Errors
+/// `jsonb` cannot store it, or prints it longer than [`PROMISE_BYTES_MAX`].
+pub fn check_addressed_value(text: &str) -> Result<(), UserError> {
+    check_size(Field::Value, json::printed_bytes(Field::Value, text)?)
+}
+
+const fn check_size(field: Field, bytes: usize) -> Result<(), UserError> {
     let max = PROMISE_BYTES_MAX;
-    let bytes = if text.len() > max { text.len() } else { json::printed_bytes(field, text)? };
     if bytes > max { Err(UserError::TooLong { field, bytes, max }) } else { Ok(()) }
 }
 

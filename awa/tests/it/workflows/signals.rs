@@ -146,3 +146,25 @@ async fn a_wait_for_another_job_remembers_its_winner_and_leaves_that_job_alone()
     })
     .await;
 }
+
+/// The value has 65,536 bytes as it is sent, and a fifth more as `jsonb` prints it.
+#[tokio::test]
+async fn the_largest_value_passes_through_a_signal_a_step_and_a_result() {
+    async fn relay(attempt: Attempt) -> Result<(), Failure> {
+        let ids = attempt.signal("paid").await?.wait::<Vec<u32>>(DAY).await?;
+        let ids = attempt.step("copy", async || Ok::<_, Failure>(ids)).await?;
+        Ok(attempt.set_result(&ids)?)
+    }
+    on_both(async |client| {
+        let ids = vec![1234; 13_107];
+        let order = client.track(job("order")).await.unwrap();
+        drain(client, relay).await;
+        assert_eq!(client.signal(&token(client, order.id()).await, &ids).await.unwrap(), Accepted);
+        assert_eq!(states(&drain(client, relay).await), [("order", Completed)]);
+        assert_eq!(order.result::<Vec<u32>>(HOUR).await.unwrap(), ids);
+
+        let error = client.signal_at("order/1", &ids).await.unwrap_err();
+        assert!(matches!(error.as_user_error(), Some(awa::UserError::TooLong { .. })), "{error}");
+    })
+    .await;
+}
