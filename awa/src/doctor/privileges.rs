@@ -13,16 +13,24 @@ pub(super) struct Lacking {
     access: String,
     missing: usize,
     first: String,
+    /// Whether the role can serve another purpose as it is, such as reports or backups.
+    is_optional: bool,
 }
 
 /// Reports roles that have only some of their access level's privileges.
 pub(super) fn missing(scene: &Scene<'_>, roles: Vec<Lacking>) -> Vec<Finding> {
-    let found = roles.into_iter().map(|Lacking { role, access, missing, first }| {
+    let found = roles.into_iter().map(|Lacking { role, access, missing, first, is_optional }| {
         let privileges = listed(&[first], missing);
-        let sentence =
-            format!("Role {role:?} is used as a {access} but lacks the privilege to {privileges}.");
+        let severity = if is_optional { Severity::Note } else { Severity::Warning };
+        let sentence = if is_optional {
+            format!(
+                "Role {role:?} lacks the privilege to {privileges}. This matters only if it runs Awa as a {access}."
+            )
+        } else {
+            format!("Role {role:?} is used as a {access} but lacks the privilege to {privileges}.")
+        };
         let grants = Command::new(scene.schema, &format!("grants {access}")).option("to", &role);
-        Finding::new(Problem::GrantMissing, Severity::Warning, &role, sentence)
+        Finding::new(Problem::GrantMissing, severity, &role, sentence)
             .mended_by(grants.run_by_psql())
     });
     found.collect()

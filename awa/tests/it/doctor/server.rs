@@ -85,6 +85,38 @@ async fn a_role_that_lacks_rights_is_reported() {
     bench.execute(&format!("drop owned by \"{role}\"; drop role \"{role}\"")).await;
 }
 
+/// Such roles serve reports, backups or an application's own SQL, so they must not change the doctor's exit code.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_that_was_granted_by_hand_is_only_noted() {
+    let bench = Bench::new().await;
+    let (role, schema) = (format!("{}_by_hand", bench.database()), &bench.schema);
+    common::make_role(&bench.sql, &role).await;
+    for grants in [
+        vec![format!("select on all tables in schema {schema}")],
+        vec![
+            format!("select on all tables in schema {schema}"),
+            format!("execute on all functions in schema {schema}"),
+        ],
+        vec![format!("select, insert, update, delete on all tables in schema {schema}")],
+        vec![format!("all on all tables in schema {schema}")],
+        vec!["insert on S.ready_entries".to_owned()],
+    ] {
+        for grant in &grants {
+            bench.execute(&format!("grant {grant} to \"{role}\"")).await;
+        }
+        let found = finding(&bench.client, Problem::GrantMissing).await;
+        assert_eq!(found.severity, Severity::Note, "{grants:?}: {found}");
+        bench.execute(&format!("drop owned by \"{role}\"")).await;
+    }
+    for access in [Access::Producer, Access::Worker] {
+        common::grant(&bench.sql, schema, &role, access).await;
+        bench.execute(&format!("revoke execute on function S.track from \"{role}\"")).await;
+        let found = finding(&bench.client, Problem::GrantMissing).await;
+        assert_eq!(found.severity, Severity::Warning, "{found}");
+    }
+    bench.execute(&format!("drop owned by \"{role}\"; drop role \"{role}\"")).await;
+}
+
 /// A schema that doesn't fit is a finding, and the server is looked at all the same.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schema_that_does_not_fit_is_reported() {
