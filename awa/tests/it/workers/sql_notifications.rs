@@ -278,3 +278,13 @@ async fn a_notification_makes_a_worker_claim() {
     holding.await.unwrap().unwrap().unwrap();
     working.shutdown(WAIT_MAX).await.unwrap();
 }
+
+/// The statement that the manual gives for tests' cleanup.
+#[tokio::test]
+async fn a_transaction_that_has_enqueued_can_truncate_once_it_has_fired_the_trigger() {
+    let bench = Bench::new().await;
+    let enqueue = format!("begin; {ENQUEUE}; set constraints S.announce_row immediate; {ENQUEUE}");
+    bench.execute(&format!("{enqueue}; truncate S.ready_entries, S.deferred_jobs; commit")).await;
+    assert_eq!(bench.rows("ready_entries").await, 0);
+    bench.execute(&format!("{enqueue}; drop schema {} cascade; commit", bench.schema)).await;
+}
