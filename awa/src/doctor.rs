@@ -29,7 +29,7 @@ use std::time::Duration;
 pub use awa_driver::core::ActivityRange;
 use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
 use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
-use awa_driver::{Connector, Error, Look, Survey};
+use awa_driver::{Connector, Error, Inspection, Look, Survey};
 
 use crate::client::{Client, ClientOptions};
 pub use crate::error_pattern::error_pattern;
@@ -71,8 +71,8 @@ impl Client {
     /// Checks the installation and its server for problems. Returns the most urgent finding first,
     /// or an empty list if there are none.
     ///
-    /// The checks are read-only, never wait for a lock, and time out after 3 s each. A read-only
-    /// role can run most of them; skipped checks are reported as [`Problem::NotSeen`].
+    /// The checks are read-only and time out after 3 s each. A read-only
+    /// role can run most of them. A check that fails is reported as [`Problem::NotSeen`], and the others still run.
     ///
     /// # Errors
     /// Fails if the server is unreachable.
@@ -121,8 +121,12 @@ impl Client {
         Ok(ring::outlook(self.database_time().await?, &slots, &attempts))
     }
 
-    async fn look<T: serde::de::DeserializeOwned>(&self, look: Look) -> Result<Vec<T>, Error> {
-        looks::read(look, &self.checkout().await?.inspect(look.into()).await?)
+    async fn look<T: serde::de::DeserializeOwned>(
+        &self,
+        look: impl Into<Inspection>,
+    ) -> Result<Vec<T>, Error> {
+        let look = look.into();
+        looks::read(look, &self.checkout().await?.inspect(look).await?)
     }
 
     /// Lists worker processes, ordered by host and process id. A dead worker remains listed for

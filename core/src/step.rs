@@ -785,7 +785,7 @@ steps! {
         "find up to {limit} jobs between {} and {}", between.0, between.1;
     /// Let the next ends of this transaction replace the logs in their jobs' payloads, as JSON text.
     LeaveLogs { of: Vec<(Receipt, String)> } -> Marked: "leave the logs of {} attempts", of.len();
-    /// As `StoreRetention`, for completed and cancelled jobs.
+    /// Store the retention of completed jobs as v057 does, which breaks the doctors of v053 and v057. Superseded by `RetainCompleted`.
     StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
         "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
 
@@ -798,4 +798,9 @@ steps! {
         "find up to {limit} {state} workflows among {rows} registrations before job {before}";
     /// Read the kinds and states of those of these distinct jobs that are stored.
     DescribeJobs { jobs: Vec<JobId> } -> JobsDescribed [reads]: "describe {} jobs", jobs.len();
+
+    // --- The retention of completed jobs ---
+    /// As `StoreRetention`, for completed and cancelled jobs. It also changes any value that `StoreCompletedRetention` has stored.
+    RetainCompleted { span: Option<Span>, only_raises: bool } -> Marked:
+        "{} how long completed jobs are retained{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
 }

@@ -28,7 +28,8 @@ select m.version
                (54, 'notification_settings', null),
                (55, 'completion_summaries', null),
                (56, 'needs', 'child'),
-               (57, 'flow_queues', 'heads')) as m (version, relation, part)
+               (57, 'flow_queues', 'heads'),
+               (58, 'completed_retention', null)) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

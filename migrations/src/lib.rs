@@ -196,6 +196,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v057.sql"),
     },
+    Migration {
+        version: 58,
+        name: "a table for the completed retention",
+        oldest: 35,
+        template: include_str!("../sql/v058.sql"),
+    },
 ];
 
 /// The version that this build needs.

@@ -90,12 +90,13 @@ fn leases() -> Result<[Step; 4], UserError> {
     ])
 }
 
-fn retention() -> [Step; 4] {
+fn retention() -> [Step; 5] {
     let span = Some(Span::from_secs(60));
     [
         Step::ReadRetention,
         Step::LockRetention { timeout_ms: 50 },
         Step::StoreRetention { dead_letters: false, span, only_raises: true },
+        Step::RetainCompleted { span, only_raises: true },
         Step::StoreCompletedRetention { span, only_raises: true },
     ]
 }

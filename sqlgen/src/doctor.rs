@@ -79,6 +79,9 @@ pub enum Inspection {
     ExcessGrants,
     /// What keeps running workers from taking the lease of leadership.
     LeaderObstacles,
+    /// Programs that cannot read the stored retention of completed jobs. The time after which a worker is unresponsive, in
+    /// microseconds.
+    MissedRetention(i64),
 }
 
 impl From<Look> for Inspection {
@@ -93,6 +96,7 @@ impl Display for Inspection {
             Self::Look(look) => look.fmt(f),
             Self::Retention => f.write_str("the stored retention"),
             Self::OlderLeader => f.write_str("the leader's version"),
+            Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
@@ -197,6 +201,12 @@ impl Sql {
                 let words: &Words<'_> = &[("silent_us", &silent_us), ("never", &never)];
                 return Self::wrap_look(
                     &template!("doctor/Schedules").spell_with(self.schema(), words),
+                );
+            }
+            Inspection::MissedRetention(silent_us) => {
+                let words: &Words<'_> = &[("silent_us", &silent_us)];
+                return Self::wrap_look(
+                    &template!("doctor/MissedRetention").spell_with(self.schema(), words),
                 );
             }
             Inspection::Yields => {

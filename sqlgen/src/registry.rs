@@ -64,6 +64,7 @@ pub const TABLES: &[Table] = &[
     plain("time_reports"),
     plain("activity_samples"),
     plain("retentions"),
+    plain("completed_retention"),
     plain("prune_yields"),
     plain("truncations"),
     plain("promises"),

@@ -319,9 +319,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             )
         }
         Step::StoreCompletedRetention { span, only_raises } => sql.bind(
-            sql!(ring, "StoreCompletedRetention"),
+            sql!(superseded, "StoreCompletedRetention"),
             values!["completed", span.map(|s| s.us()), *only_raises],
         ),
+        Step::RetainCompleted { span, only_raises } => {
+            sql.bind(sql!(ring, "RetainCompleted"), values![span.map(|s| s.us()), *only_raises])
+        }
         Step::RefreshActivity => sql.bind(sql!(worker, "RefreshActivity"), values![]),
         Step::FindReaders => sql.bind(sql!(ring, "FindReaders"), values![]),
         Step::ReadYields => sql.bind(sql!(ring, "ReadYields"), values![]),

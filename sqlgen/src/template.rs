@@ -94,6 +94,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("given_progress", include_str!("../sql/leaf/given_progress.sql")),
     ("left_progress", include_str!("../sql/leaf/left_progress.sql")),
     ("left_logs", include_str!("../sql/leaf/left_logs.sql")),
+    ("completed_retention", include_str!("../sql/leaf/completed_retention.sql")),
     ("store_retention", include_str!("../sql/leaf/store_retention.sql")),
     ("fits_query", include_str!("../sql/leaf/fits_query.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),

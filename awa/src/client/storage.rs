@@ -91,7 +91,8 @@ impl Client {
     }
 
     /// Like [`Client::set_failed_retention`], for completed and cancelled jobs. The ring keeps them for
-    /// less if it needs the space, and a manual prune ignores this value.
+    /// less if it needs the space, and a manual prune ignores this value. Logs a warning if a running worker is
+    /// too old to read it.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -99,7 +100,11 @@ impl Client {
         &self,
         retention: Option<Duration>,
     ) -> Result<StoredRetention, Error> {
-        self.run_settled(ChangeRetention::set_completed(retention)).await
+        let stored = self.run_settled(ChangeRetention::set_completed(retention)).await?;
+        if retention.is_some() {
+            self.warn_of_missed_retention().await;
+        }
+        Ok(stored)
     }
 
     /// Like [`Client::prune`], with the longer of the stored and the default retention.

@@ -122,6 +122,7 @@ impl Examination<'_> {
             self.maintenance().await?;
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;
             self.judge(Inspection::OlderLeader, retention::older_leader).await?;
+            self.judge(Inspection::MissedRetention(silent_us), retention::missed).await?;
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
         self.judge(Look::Kinds, jobs::unknown).await?;
@@ -198,8 +199,8 @@ impl Examination<'_> {
         look: impl Into<Inspection>,
     ) -> Result<Option<Vec<T>>, Error> {
         let look = look.into();
-        match self.session.inspect(look).await {
-            Ok(rows) => read(look, &rows).map(Some),
+        match self.session.inspect(look).await.and_then(|rows| read(look, &rows)) {
+            Ok(rows) => Ok(Some(rows)),
             Err(error) => self.not_seen(&look.to_string(), error).map(|()| None),
         }
     }

@@ -81,14 +81,53 @@ impl Maintenance {
         {
             client.run_settled(ChangeRetention::raise(own)).await?;
         }
+        for (setting, own, stored) in [
+            ("failed", own.failed, stored.failed),
+            ("dead-letter", own.dead_letter, stored.dead_letter),
+            ("completed", own.completed, stored.completed),
+        ] {
+            if let Some(message) = own.and_then(|own| overridden(client, setting, own, stored?)) {
+                tracing::warn!("{message}");
+            }
+        }
+        if own.completed.is_some() {
+            client.warn_of_missed_retention().await;
+        }
         Ok(())
     }
+}
+
+/// Explains that a longer stored retention overrides this process's setting, if it does.
+fn overridden(client: &Client, setting: &str, own: Duration, stored: Duration) -> Option<String> {
+    // Rounded as it would be stored.
+    let own = Duration::from(Floor::new(own.into()).span()).as_secs();
+    let stored = stored.as_secs();
+    (own < stored).then(|| {
+        let command = client.command_line(&format!("retention --{setting}-retention-s {own}"));
+        format!(
+            "the stored {setting} retention of {stored} s applies instead of this program's {own} s: to lower it, run `{command}`"
+        )
+    })
 }
 
 impl Shared {
     /// Schedules prunes by `stored` from now on. Each prune reads its retention floor again itself.
     pub(super) fn adopt(&self, stored: StoredRetention) {
-        *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = stored;
+        let before = std::mem::replace(
+            &mut *self.stored.lock().unwrap_or_else(PoisonError::into_inner),
+            stored,
+        );
+        // A program that has returned to the default gets no warning at its start, because a longer stored value is usually intended.
+        if let Some(completed) = stored.completed.filter(|_| stored.completed != before.completed)
+            && let Some(message) = overridden(
+                &self.client,
+                "completed",
+                self.maintenance.completed_retention,
+                completed,
+            )
+        {
+            tracing::info!("{message}");
+        }
         let mut policies = self.policies();
         for (ring, policy) in policies.iter_mut() {
             policy.reconfigure(self.maintenance.policy(*ring, stored));

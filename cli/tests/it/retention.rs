@@ -54,6 +54,35 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
     assert_eq!(json(&["retention", "--reset"]), stored(None, None));
 }
 
+#[test]
+fn a_worker_with_a_shorter_retention_names_the_command_that_lowers_it() {
+    let bench = Bench::new();
+    for jobs in ["failed", "dead-letter", "completed"] {
+        let flag = format!("--{jobs}-retention-s");
+        let work = |seconds| {
+            bench.run(&["work", "q", "--drain", "--exec=true", &flag, seconds]).done().err
+        };
+        let field = format!("{}_retention_s", jobs.replace('-', "_"));
+        let stored = || bench.run(&["retention", "--json"]).done().json()[&field].clone();
+        assert!(!work("7200").contains(&flag));
+        let log = work("3600");
+        assert_eq!(stored(), 7_200);
+
+        let command = log.split('`').find(|part| part.contains(&flag)).expect(&log);
+        let args: Vec<_> = command.split(' ').skip(1).collect();
+        assert!(
+            crate::common::awa(&args)
+                .env("DATABASE_URL", &bench.url)
+                .output()
+                .unwrap()
+                .status
+                .success()
+        );
+        assert_eq!(stored(), 3_600);
+        assert!(!work("3600").contains(&flag));
+    }
+}
+
 /// R026-17.
 #[test]
 fn failed_jobs_are_moved_to_the_dead_letters() {

@@ -13,7 +13,7 @@ use crate::ring::RingView;
 use crate::ring::read::MeasureRings;
 use crate::ring::retention::StoredRetention;
 use crate::rules::Floor;
-use crate::step::ask::{LockRetention, ReadRetention, StoreCompletedRetention, StoreRetention};
+use crate::step::ask::{LockRetention, ReadRetention, RetainCompleted, StoreRetention};
 use crate::time::Span;
 
 /// How long a change waits for a prune that is truncating.
@@ -81,7 +81,7 @@ impl Operation for ChangeRetention {
             self.change(Jobs::Failed, self.to.failed).map(store(false)),
             self.change(Jobs::DeadLetters, self.to.dead_letter).map(store(true)),
             self.change(Jobs::Completed, self.to.completed)
-                .map(|(span, only_raises)| StoreCompletedRetention { span, only_raises }),
+                .map(|(span, only_raises)| RetainCompleted { span, only_raises }),
         );
         let (_, _, stored) = tx.last((lock, changes, ReadRetention)).await?;
         Ok(stored)

@@ -8,7 +8,8 @@ grant insert, update, delete on {schema}.attempt_state to {role};
 grant insert, update, delete
   on {schema}.workers, {schema}.pauses, {schema}.cancel_requests, {schema}.attempt_progress, {schema}.job_keys,
      {schema}.dead_letter_queues, {schema}.schedules, {schema}.requests, {schema}.request_outcomes,
-     {schema}.time_reports, {schema}.retentions, {schema}.removed_queues, {schema}.activity_samples to {role};
+     {schema}.time_reports, {schema}.retentions, {schema}.completed_retention, {schema}.removed_queues,
+     {schema}.activity_samples to {role};
 grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
 grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.activation_blockers(),

@@ -145,8 +145,9 @@ impl<S: Storage> Player<S> {
             Verb::Carry { waiting } => return self.carry(waiting, acts),
             Verb::FireAlone {} => return self.fire_alone(acts),
             Verb::Unschedule { queue } => Step::RemoveSchedule { name: format!("{queue}/2") },
-            Verb::Maintain { dead_letters, retention_s, only_raises } => {
-                return self.send(maintenance(dead_letters, retention_s, only_raises), acts);
+            Verb::Maintain { dead_letters, retention_s, only_raises, as_v057 } => {
+                return self
+                    .send(maintenance(dead_letters, retention_s, only_raises, as_v057), acts);
             }
             Verb::Inspect {} => return self.inspect(acts),
             Verb::Find {} => return self.find(acts),
@@ -577,11 +578,16 @@ impl<S: Storage> Player<S> {
     }
 }
 
-fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool) -> Vec<Step> {
+fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool, as_v057: bool) -> Vec<Step> {
     let (worker, span) = (WorkerId(1), Span::from_secs(seconds));
+    let completed = dead_letters.then_some(span);
     vec![
         Step::StoreRetention { dead_letters, span: Some(span), only_raises },
-        Step::StoreCompletedRetention { span: dead_letters.then_some(span), only_raises },
+        if as_v057 {
+            Step::StoreCompletedRetention { span: completed, only_raises }
+        } else {
+            Step::RetainCompleted { span: completed, only_raises }
+        },
         Step::ReadRetention,
         Step::DeclareLease { worker, lease: span },
         Step::MarkFiring { worker },

@@ -161,6 +161,9 @@ impl World {
                 let jobs = if *dead_letters { "dead_letter" } else { "failed" };
                 Ok(self.store_retention(s, jobs, *span, *only_raises))
             }
+            Step::RetainCompleted { span, only_raises } => {
+                Ok(self.retain_completed(s, *span, *only_raises))
+            }
             Step::StoreCompletedRetention { span, only_raises } => {
                 Ok(self.store_retention(s, "completed", *span, *only_raises))
             }

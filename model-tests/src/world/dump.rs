@@ -434,8 +434,11 @@ impl World {
             counter_bucket = c.bucket.0, state = c.state, count = c.count }
         }
         for r in t.retentions.seen(&view) {
-            row! { out, "retentions"; jobs = r.jobs,
-            retention_us = r.span.us() }
+            if r.jobs == super::rows::Retention::COMPLETED {
+                row! { out, "completed_retention"; singleton = true, retention_us = r.span.us() }
+            } else {
+                row! { out, "retentions"; jobs = r.jobs, retention_us = r.span.us() }
+            }
         }
         for y in t.yields.seen(&view) {
             row! { out, "prune_yields"; singleton = true, dump_since = set(y.dump), dump_seen_at = set(y.dump),

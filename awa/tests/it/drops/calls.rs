@@ -145,7 +145,7 @@ const SETTINGS: &[Case] = cases! { |s|
         => s.client.keep_dead_letters("other", true);
     "Client::keep_completed", Sql("delete from S.dead_letter_queues"), Atomic
         => s.client.keep_completed("other", true);
-    "Client::set_failed_retention Client::set_dead_letter_retention Client::set_completed_retention", Sql("delete from S.retentions"), Atomic
+    "Client::set_failed_retention Client::set_dead_letter_retention Client::set_completed_retention", Sql("delete from S.retentions; delete from S.completed_retention"), Atomic
         => s.client.set_failed_retention(Some(HOUR));
     "Client::is_incomplete_copy", Any, Nothing => s.client.is_incomplete_copy();
     "Client::accept_copy", Any, Nothing => s.client.accept_copy();

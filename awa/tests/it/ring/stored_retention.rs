@@ -5,9 +5,13 @@ use std::time::Duration;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Slot};
-use awa::{Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Worker};
+use awa::{
+    Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Severity, Worker,
+};
+use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::soon;
+use crate::common::log::Log;
 use crate::common::stepwise::Stepwise;
 use crate::common::{self, Bench, WAIT_MAX, as_role};
 
@@ -17,6 +21,10 @@ const fn days(days: u64) -> Duration {
 
 fn keeping(failed_retention: Duration) -> Maintenance {
     Maintenance { failed_retention, ..Maintenance::default() }
+}
+
+fn completing(completed_retention: Duration) -> Maintenance {
+    Maintenance { completed_retention, ..Maintenance::default() }
 }
 
 async fn worker(client: &Client, maintenance: Maintenance) -> RunningWorker {
@@ -208,8 +216,6 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     let client = awa::testing::client(&["q"]).await.unwrap();
-    let completing =
-        |completed_retention| Maintenance { completed_retention, ..Maintenance::default() };
     worker(&client, completing(days(2))).await.shutdown(WAIT_MAX).await.unwrap();
     let leader = worker(&client, completing(Duration::from_secs(1))).await;
     assert_eq!(client.retention().await.unwrap().completed, Some(days(2)));
@@ -226,5 +232,81 @@ async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     assert_eq!(client.set_completed_retention(None).await.unwrap().completed, None);
     pass_minutes().await;
     assert_eq!(client.load(job).await.unwrap(), None);
+    leader.shutdown(WAIT_MAX).await.unwrap();
+}
+
+async fn store_as_v057(bench: &Bench, retention: Duration) {
+    let store = awa::engine::ask::StoreCompletedRetention {
+        span: Some(retention.into()),
+        only_raises: true,
+    };
+    bench.client.run(store).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn the_row_of_v057_is_read_and_updated_but_never_created() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    // In days: what this release reads, and what v057 reads.
+    let read = async || {
+        let older = "select coalesce(max(retention_us), 0) / 86400000000 from S.retentions";
+        let stored = client.retention().await.unwrap().completed.unwrap_or_default();
+        (stored.as_secs() / 86_400, bench.number(older).await)
+    };
+    worker(client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
+    assert_eq!(read().await, (7, 0));
+    store_as_v057(&bench, days(2)).await;
+    assert_eq!(read().await, (7, 2));
+    store_as_v057(&bench, days(9)).await;
+    assert_eq!(read().await, (9, 9));
+    assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
+    assert_eq!(findings(&bench, Problem::NotSeen).await, []);
+    for (own, expected) in [(8, (9, 9)), (10, (10, 10))] {
+        worker(client, completing(days(own))).await.shutdown(WAIT_MAX).await.unwrap();
+        assert_eq!(read().await, expected);
+    }
+    client.set_completed_retention(Some(days(3))).await.unwrap();
+    assert_eq!(read().await, (3, 3));
+    client.set_completed_retention(None).await.unwrap();
+    assert_eq!(read().await, (0, 0));
+}
+
+#[tokio::test]
+async fn programs_that_would_miss_the_completed_retention_are_reported() {
+    let bench = Bench::new().await;
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    // The doctor's findings, and the number of warnings so far.
+    let store = async || {
+        bench.client.set_completed_retention(Some(days(7))).await.unwrap();
+        let found = findings(&bench, Problem::OlderLeader).await;
+        (
+            Vec::from_iter(found.iter().map(|found| found.severity)),
+            log.count("cannot read the stored"),
+        )
+    };
+    assert_eq!(store().await, (vec![], 0));
+    let older = "insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol, schema_version)
+                 values (7, now() + interval '1 h', 7, 'old', '0.1.0', '{q}', '{*}', 1, 57)";
+    bench.execute(older).await;
+    assert_eq!(store().await, (vec![Severity::Note], 1));
+    let leads = "insert into S.leadership (holder, expires_at, version, version_holder) values (7, now() + interval '1 h', 45, 7)";
+    bench.execute(leads).await;
+    assert_eq!(store().await, (vec![Severity::Warning], 2));
+    store_as_v057(&bench, days(2)).await;
+    assert_eq!(store().await, (vec![], 2), "v057 reads its row");
+    bench.execute("update S.workers set schema_version = null").await;
+    assert_eq!(store().await, (vec![Severity::Warning], 3), "v053 does not");
+    worker(&bench.client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
+    assert_eq!(log.count("cannot read the stored"), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_with_the_default_logs_a_longer_completed_retention_once() {
+    let client = awa::testing::client(&["q"]).await.unwrap();
+    client.set_completed_retention(Some(days(7))).await.unwrap();
+    let (log, _guard) = Log::start(LevelFilter::INFO);
+    let leader = worker(&client, Maintenance::default()).await;
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    assert_eq!(log.count("retention --completed-retention-s 86400`"), 1);
     leader.shutdown(WAIT_MAX).await.unwrap();
 }

@@ -14,7 +14,10 @@ use super::*;
 static SENT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
 /// These meet conditions that a sample of random histories can miss.
-const RARE: [&str; 2] = [
+const RARE: [&str; 3] = [
+    "maintain dead_letters=true retention_s=150; maintain dead_letters=true as_v057=true; \
+    maintain dead_letters=true only_raises=true; maintain dead_letters=true; \
+    maintain dead_letters=true retention_s=150 as_v057=true; maintain only_raises=true; maintain",
     "beat 1; fill jobs=3; work; progress 1 of all; record kind=Step suspends=false; fail all; rewind fresh=true; \
     limit running=2; poll-limited; advance 200s; rescue silent; rescue silent",
     "beat 1; fill jobs=3; work; request cancel any 0; advance 200s; force cancels",
