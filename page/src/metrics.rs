@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::QueueStatus;
 use awa::engine::SlotState;
+use awa::{Problem, QueueStatus, Severity};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use futures_util::FutureExt as _;
 
 use crate::feed::{Findings, Slots};
 use crate::installations::read_each;
@@ -64,17 +65,30 @@ impl Gauges {
         gauges
     }
 
+    /// Only the queues are required. Another part that fails is left out, and counts as a check that could not run.
     async fn read(app: Arc<App>) -> Result<Self, Arc<awa::Error>> {
         let slots = async { app.feed.slots(&app.client, app.retention().await?.failed).await };
         let (queues, slots, findings) =
-            tokio::try_join!(app.feed.queues(&app.client), slots, app.findings())?;
+            tokio::try_join!(app.feed.queues(&app.client), slots.map(Ok), app.findings().map(Ok))?;
         let mut gauges = Self::new(&app, true);
         for status in &queues.all {
             gauges.queue(status, queues.limited.get(status.queue.as_str()));
         }
-        gauges.ring(&slots);
-        gauges.findings(&findings);
+        match slots {
+            Ok(slots) => gauges.ring(&slots),
+            Err(error) => gauges.omit("the ring", &error),
+        }
+        match findings {
+            Ok(findings) => gauges.findings(&findings),
+            Err(error) => gauges.omit("the findings", &error),
+        }
         Ok(gauges)
+    }
+
+    fn omit(&mut self, part: &str, error: &awa::Error) {
+        let installation = self.installation.as_deref();
+        tracing::warn!(installation, error = %format_args!("{error:#}"), "the metrics omit {part}");
+        self.finding(Problem::NotSeen, Severity::Warning);
     }
 
     fn add(&mut self, name: &'static str, labels: &[(&str, &str)], value: f64) {
@@ -114,10 +128,13 @@ impl Gauges {
 
     fn findings(&mut self, findings: &Findings) {
         for found in &findings.all {
-            let labels =
-                [("problem", found.problem.as_str()), ("severity", found.severity.as_str())];
-            self.add("awa_db_findings", &labels, 1.0);
+            self.finding(found.problem, found.severity);
         }
+    }
+
+    fn finding(&mut self, problem: Problem, severity: Severity) {
+        let labels = [("problem", problem.as_str()), ("severity", severity.as_str())];
+        self.add("awa_db_findings", &labels, 1.0);
     }
 }
 

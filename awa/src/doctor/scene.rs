@@ -53,10 +53,12 @@ impl Finding {
         }
     }
 
-    /// Whether jobs can be read in spite of this finding.
+    /// Whether jobs can be read in spite of this finding. A failed check is urgent only if it is that of the schema.
     pub(super) fn leaves_jobs_readable(&self) -> bool {
-        !matches!(self.problem, Problem::Schema | Problem::NotSeen)
-            || self.severity == Severity::Note
+        !matches!(
+            (self.problem, self.severity),
+            (Problem::Schema | Problem::NotSeen, Severity::Urgent)
+        )
     }
 
     /// The same finding, with a `sentence` that quotes an error of a job of this kind.

@@ -20,6 +20,7 @@ mod installations;
 mod limits;
 mod messages;
 mod metrics;
+mod monitoring;
 mod names;
 mod parsers;
 mod pgbouncer;

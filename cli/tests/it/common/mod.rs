@@ -1,6 +1,7 @@
 //! The built command against a private server, with an installation of its own for each test.
 
 pub mod commands;
+pub mod dashboard;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;
 
