@@ -1,12 +1,15 @@
 """Runs the compatibility checks, and prints what each of them found."""
 
 import argparse
+import fcntl
 import os
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import psycopg
 
@@ -15,8 +18,10 @@ from . import (
     backlog,
     build,
     catalog,
+    children,
     dump,
     flags,
+    helpers,
     limits,
     notifications,
     programs,
@@ -26,10 +31,13 @@ from . import (
     upgrades,
     workflows,
 )
-from .build import RELEASES, Failed, Tree
+from .build import RELEASES, V044, V053, V057, WORK, Failed, Tree
+from .once import once
 from .server import LOG, Database, private_server
 
 Check = Callable[[Tree, Tree, Database], Iterator[str]]
+# Checks wait much of the time, so more of them than cores finish sooner.
+THREADS = 4
 
 
 def unit_tests() -> Iterator[str]:
@@ -49,6 +57,7 @@ CHECKS: dict[str, Check] = {
     "sql": catalog.check,
     "data": upgrades.check_data,
     "workflows": workflows.check,
+    "children": children.check,
     "backlog": backlog.check,
     "limits": limits.check,
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
@@ -56,6 +65,8 @@ CHECKS: dict[str, Check] = {
     "activation": activation.check,
     "notifications": notifications.check,
 }
+# The first release to which a check applies, unless that is the oldest.
+SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057}
 
 
 def applies(check: str, release: Tree) -> bool:
@@ -63,7 +74,7 @@ def applies(check: str, release: Tree) -> bool:
         return release.name == RELEASES[0]
     if check == "rust-api":
         return release.name == RELEASES[-1]
-    return check not in ("workflows", "backlog", "limits") or release.is_since(workflows.SINCE)
+    return release.is_since(SINCE.get(check, V044))
 
 
 def passes(name: str, old: Tree, new: Tree, server: Database) -> bool:
@@ -74,15 +85,27 @@ def passes(name: str, old: Tree, new: Tree, server: Database) -> bool:
     except (Failed, psycopg.Error, subprocess.TimeoutExpired) as error:
         problems.append(f"stopped: {error}")
     outcome = f"{old.name} {name}: {'FAILED' if problems else 'ok'} ({time.monotonic() - started:.0f} s)"
-    # A single write keeps the releases' reports apart.
+    # A single write keeps the checks' reports apart.
     print("\n  ".join([outcome, *problems]) + "\n", end="", flush=True)
     return not problems
 
 
-def release_passes(old: Tree, new: Tree, checks: list[str]) -> bool:
-    # On a shared server, another release's transactions would affect prunes and the doctor.
-    with private_server(new.binary("awa-devpg")) as server:
-        results = [passes(name, old, new, server) for name in checks if applies(name, old)]
+def all_pass(checks: list[str], releases: Iterator[Tree], new: Tree) -> bool:
+    """Run the checks of each release while the next release is built."""
+    with ExitStack() as servers, ThreadPoolExecutor(THREADS) as pool:
+        # On a shared server, another check's transactions would affect prunes and the doctor.
+        @once
+        def server(thread: int) -> Database:
+            return servers.enter_context(private_server(new.binary("awa-devpg")))
+
+        def check(name: str, old: Tree) -> bool:
+            return passes(name, old, new, server(threading.get_ident()))
+
+        try:
+            running = [pool.submit(check, name, old) for old in releases for name in checks if applies(name, old)]
+            results = [each.result() for each in running]
+        finally:
+            pool.shutdown(cancel_futures=True)
     return all(results)
 
 
@@ -98,31 +121,35 @@ def main() -> int:
     parser.add_argument("checks", nargs="*", metavar="CHECK", help=f"{', '.join(CHECKS)}; default: all")
     parser.add_argument("--release", choices=RELEASES, help="check only this release")
     parser.add_argument("--dump", action="store_true", help="store the databases of --release instead")
+    parser.add_argument("--build", action="store_true", help="only build the releases, for a later run")
     options = parser.parse_args()
     if options.dump and not options.release:
         parser.error("--dump needs --release")
+    if options.build and (options.dump or options.checks):
+        parser.error("--build takes neither checks nor --dump")
     if unknown := [name for name in options.checks if name not in CHECKS]:
         parser.error(f"unknown check {unknown[0]!r}: choose from {', '.join(CHECKS)}")
     # Programs must connect only to the private server, and with their defaults.
     for name in [name for name in os.environ if name.startswith(("PG", "DATABASE_URL", "AWA_LOG", "AWA_PAGE"))]:
         del os.environ[name]
 
-    new = built(build.current())
+    # Runs share their files, so this one waits for any other, such as a `--build` in the background.
+    WORK.mkdir(parents=True, exist_ok=True)
+    fcntl.flock(os.open(WORK / "lock", os.O_CREAT | os.O_WRONLY, 0o666), fcntl.LOCK_EX)
     LOG.write_text("")
-    if options.dump:
+    new = build.current() if options.build else built(build.current())
+    # The newest release has the most checks, and starts first.
+    releases = (built(build.release(name, new)) for name in ([options.release] if options.release else reversed(RELEASES)))
+    if options.build:
+        for release in releases:
+            helpers.programs(release)
+    elif options.dump:
         with private_server(new.binary("awa-devpg")) as server:
-            dump.write(build.release(options.release, new), server)
-        return 0
-    # Checks wait much of the time, so releases are checked concurrently. The newest has the most checks, and starts first.
-    with ThreadPoolExecutor() as pool:
-        running = [
-            pool.submit(release_passes, built(build.release(name, new)), new.with_directory(name), options.checks or list(CHECKS))
-            for name in ([options.release] if options.release else reversed(RELEASES))
-        ]
-    results = [release.result() for release in running]
-    if not all(results):
+            dump.write(next(releases), server)
+    elif not all_pass(options.checks or list(CHECKS), releases, new):
         print(f"The standard error of workers and other background programs is in {LOG}.")
-    return 0 if all(results) else 1
+        return 1
+    return 0
 
 
 if __name__ == "__main__":

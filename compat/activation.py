@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psycopg
 
-from .build import Tree, attempt
+from .build import V053, Tree, attempt
 from .server import LOG, Database, background, wait_until
 
 LEADS = "select exists (select from awa.leadership where expires_at > clock_timestamp())"
@@ -39,11 +39,9 @@ def worker(binary: Path, database: Database) -> AbstractContextManager[subproces
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    owner = server.create()
-    owner.revoke_new_functions()
-    owner.awa(old.binary(), "migrate")
+    owner = server.install(old.binary(), restricted=True)
     roles = owner.create_roles(old.binary())
-    scenario = check_admission if old.is_since("8e84b8cb") else check_exclusion
+    scenario = check_admission if old.is_since(V053) else check_exclusion
     yield from scenario(old, new, owner, roles["producer"], roles["maintainer"])
 
 

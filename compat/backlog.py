@@ -3,7 +3,8 @@
 import os
 from collections.abc import Iterator
 
-from .build import HERE, Tree, run
+from . import helpers
+from .build import Tree, run
 from .server import Database
 
 # A moved backlog is in several slots, whose order differs from that of the jobs.
@@ -19,8 +20,7 @@ select s.current_slot, s.generation, l.lane_id, 'k', '{{}}', 25
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    database = server.create()
-    database.awa(new.binary(), "migrate")
+    database = server.install(new.binary())
     for slot in range(SLOTS):
         if slot > 0:
             database.awa(new.binary(), "rotate")
@@ -29,7 +29,7 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
         database.awa(new.binary(), "prune")
         database.awa(new.binary(), "rotate")
 
-    worker = old.compile("backlog", (HERE / "backlog.rs").read_text(), ["awa", "tokio"])
+    worker = helpers.programs(old)["backlog"]
     started, unordered = map(int, run(worker, env=database.env).split())
     if started != SLOTS * JOBS_PER_SLOT or unordered:
         yield f"{started} of {SLOTS * JOBS_PER_SLOT} jobs started, {unordered} of them out of order"

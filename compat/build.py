@@ -1,18 +1,21 @@
 """Builds the releases and the working tree, sharing their compiled dependencies."""
 
-import copy
 import json
 import os
 import re
 import shutil
 import subprocess
 from collections.abc import Iterable, Mapping
-from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from .once import once
+
+V044 = "618e84e"
+V053 = "8e84b8cb"
+V057 = "426c7c98"
 # The releases whose binaries and roles must work on today's schema, oldest first.
-RELEASES = ["618e84e", "8e84b8cb"]
+RELEASES = [V044, V053, V057]
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -51,37 +54,31 @@ def run(*command: str | Path, **options: Any) -> str:
 class Tree:
     """A checkout of the workspace, built on first use."""
 
-    def __init__(self, name: str, root: Path, cargo_env: Mapping[str, str]) -> None:
+    def __init__(self, name: str, root: Path, targets: list[str], cargo_env: Mapping[str, str]) -> None:
         self.name = name
         self.root = root
         self.out = WORK / name
+        self._targets = targets
         self._cargo_env = cargo_env
         self.out.mkdir(parents=True, exist_ok=True)
 
     def is_since(self, release: str) -> bool:
-        """Whether this release is the given one or a later one."""
-        return RELEASES.index(self.name) >= RELEASES.index(release)
-
-    def with_directory(self, name: str) -> "Tree":
-        """Return this tree with a separate directory for the programs that it compiles."""
-        tree = copy.copy(self)
-        tree.out = self.out / name
-        tree.out.mkdir(exist_ok=True)
-        return tree
+        """Whether this tree is the given release or a later one."""
+        return self.root == ROOT or RELEASES.index(self.name) >= RELEASES.index(release)
 
     def _cargo(self, *arguments: str) -> str:
         return run("cargo", *arguments, cwd=self.root, env=self._cargo_env, timeout_s=None)
 
-    @cached_property
+    @property
+    @once
     def _metadata(self) -> Any:
         host = run("rustc", "--print", "host-tuple").strip()
         return json.loads(self._cargo("metadata", "--format-version=1", "--all-features", f"--filter-platform={host}"))
 
-    @cached_property
+    @property
+    @once
     def _artifacts(self) -> list[Any]:
-        # `--examples` selects the features of dev-dependencies, as a build of the tests does, without building a test.
-        targets = ["--lib", "--bin=awa", "--bin=awa-devpg", "--examples"]
-        output = self._cargo("build", "--workspace", "--profile=test", *targets, "--message-format=json-render-diagnostics")
+        output = self._cargo("build", "--profile=test", *self._targets, "--message-format=json-render-diagnostics")
         messages = map(json.loads, output.splitlines())
         return [message for message in messages if message["reason"] == "compiler-artifact"]
 
@@ -110,20 +107,17 @@ class Tree:
     def features_manifest(self) -> str:
         """Return the manifest of a package that selects the same features of dependencies as this workspace."""
         members = [package for package in self._metadata["packages"] if package["id"] in self._metadata["workspace_members"]]
-        features: dict[str, set[str]] = {}
-        versions = {}
-        defaults = set()
+        uses: dict[str, list[Any]] = {}
         for package in (member for member in members if member["targets"][0]["kind"] != ["proc-macro"]):
             for dependency in (each for each in package["dependencies"] if each["source"] and each["kind"] != "build"):
-                name = dependency["name"]
-                versions[name] = dependency["req"]
-                features.setdefault(name, set()).update(dependency["features"])
-                if dependency["uses_default_features"]:
-                    defaults.add(name)
+                # Incompatible versions of a crate are separate dependencies.
+                series = re.findall(r"(?:0\.)*\d+", dependency["req"])[0].replace(".", "-")
+                uses.setdefault(f"{dependency['name']}-{series}", []).append(dependency)
         return '[package]\nname = "features"\nedition = "2024"\npublish = false\n' + "".join(
-            f'[dev-dependencies.{name}]\nversion = "{version}"\nfeatures = {json.dumps(sorted(features[name]))}\n'
-            f"default-features = {json.dumps(name in defaults)}\n"
-            for name, version in versions.items()
+            f'[dependencies.{name}]\npackage = "{of[0]["name"]}"\nversion = "{of[0]["req"]}"\n'
+            f"features = {json.dumps(sorted({feature for use in of for feature in use['features']}))}\n"
+            f"default-features = {json.dumps(any(use['uses_default_features'] for use in of))}\n"
+            for name, of in uses.items()
         )
 
     def rustdoc(self, package: Any) -> Any:
@@ -131,7 +125,7 @@ class Tree:
 
         This calls rustdoc on the libraries that are built already: `cargo doc` would check every dependency again.
         """
-        target = self._library_of(package["id"])["target"]
+        target = next(target for target in package["targets"] if target["kind"] in (["lib"], ["proc-macro"]))
         node = next(node for node in self._metadata["resolve"]["nodes"] if node["id"] == package["id"])
         used = [dep for dep in node["deps"] if any(kind["kind"] is None for kind in dep["dep_kinds"])]
         output = run(
@@ -153,34 +147,59 @@ class Tree:
         return json.loads(output)
 
     def compile(self, name: str, source: str, crates: Iterable[str], *flags: str) -> Path:
-        """Compile a program against this tree's build of `crates`."""
+        """Compile a program against this tree's build of `crates`, unless an earlier run has compiled the same."""
         libraries = {
             crate: self._library((a for a in self._artifacts if a["target"]["name"] == crate), crate) for crate in crates
         }
         program = self.out / name
         program.with_suffix(".rs").write_text(source)
         options = ["--edition=2024", "--cap-lints=allow", "-Cstrip=debuginfo", *flags, *self._linking(libraries)]
-        run("rustc", program.with_suffix(".rs"), "-o", program, *options)
+        inputs = json.dumps([source, options, [os.stat(library["filenames"][0]).st_mtime_ns for library in libraries.values()]])
+        stamp = program.with_suffix(".inputs")
+        if not (program.exists() and stamp.exists() and stamp.read_text() == inputs):
+            stamp.unlink(missing_ok=True)
+            run("rustc", program.with_suffix(".rs"), "-o", program, *options, timeout_s=None)
+            stamp.write_text(inputs)
         return program
+
+    def compile_together(self, name: str, sources: Mapping[str, str], crates: Iterable[str]) -> dict[str, Path]:
+        """Compile programs as modules of one binary, which chooses by its own name. Each alone would take almost as long."""
+        entry = "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }"
+        modules = "".join(f"mod {program} {{\n{source}\n{entry}\n}}\n" for program, source in sources.items())
+        arms = "".join(f'Some("{program}") => {program}::run_main(),\n' for program in sources)
+        chosen = "std::env::args().next().unwrap().rsplit('/').next()"
+        main = f"fn main() -> std::process::ExitCode {{ match {chosen} {{\n{arms}_ => unreachable!() }} }}\n"
+        binary = self.compile(name, modules + main, crates)
+        return {program: link(binary.with_name(program), binary) for program in sources}
+
+
+def link(path: Path, target: Path) -> Path:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.unlink(missing_ok=True)
+    path.symlink_to(target)
+    return path
 
 
 def current() -> Tree:
-    return Tree("current", ROOT, {})
+    # `--examples` selects the features of dev-dependencies, as a build of the tests does, without building a test.
+    return Tree("current", ROOT, ["--workspace", "--lib", "--bin=awa", "--bin=awa-devpg", "--examples"], {})
 
 
-def release(commit: str, today: Tree) -> Tree:
-    """Check a release out, with today's lock file, profiles and features, so that Cargo reuses today's dependencies."""
+@once
+def checkout(commit: str) -> Path:
     root = WORK / commit / "source"
     if not root.exists():
         partial = root.with_name("partial")
         partial.mkdir(parents=True, exist_ok=True)
         run("git", "archive", f"--output={partial}.tar", commit)
         run("tar", "-xf", f"{partial}.tar", "-C", partial)
-        # No check uses these targets. Their packages stay in the workspace, because they select features of dependencies.
-        for pattern in ("examples/*/src/lib.rs", "*/examples/*.rs", "devpg/src/bin/*.rs"):
-            for unused in partial.glob(pattern):
-                unused.write_text("#![allow(warnings)]\nfn main() {}\n")
         partial.rename(root)
+    return root
+
+
+def release(commit: str, today: Tree) -> Tree:
+    """Check a release out, with today's lock file, profiles and features, so that Cargo reuses today's dependencies."""
+    root = checkout(commit)
     shutil.copy(ROOT / "Cargo.lock", root)
     profile = re.compile(r"^\[profile\..*\n(?:(?!\[).*\n)*", re.MULTILINE)
     # Optimising Awa's own crates would only slow this build.
@@ -188,17 +207,30 @@ def release(commit: str, today: Tree) -> Tree:
     manifest = run("git", "show", f"{commit}:Cargo.toml").replace("\nmembers = [", '\nmembers = ["features", ')
     (root / "Cargo.toml").write_text(profile.sub("", manifest) + "".join(profiles))
     (root / "features/src").mkdir(parents=True, exist_ok=True)
-    (root / "features/src/lib.rs").touch()
-    (root / "features/Cargo.toml").write_text(today.features_manifest())
-    wrapper = root.with_name("env")
+    # The package only selects features: its binary is never built.
+    (root / "features/src/main.rs").write_text("fn main() {}\n")
+    (root / "features/src/lib.rs").unlink(missing_ok=True)
+    targets = ["--package=awa-cli", "--package=features", "--bin=awa"]
+    features = ["cron", "metrics"]
+    if commit == RELEASES[-1]:
+        # rustdoc needs the dependencies of every published crate, with all its features.
+        targets += ["--package=awa-sqlx", "--package=awa-model-tests", "--lib", "--all-features"]
+        features += ["logs", "testing"]
+    library = f'[dependencies.awa]\npath = "../awa"\nfeatures = {json.dumps(features)}\n'
+    (root / "features/Cargo.toml").write_text(today.features_manifest() + library)
+    wrapper = root.with_name("without-lints")
     if not wrapper.exists():
-        wrapper.symlink_to("/usr/bin/env")
+        wrapper.write_text('#!/bin/sh\nexec "$@" --cap-lints=allow\n')
+        wrapper.chmod(0o755)
+    # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for a release.
+    for shared in ("deps", "build", ".fingerprint"):
+        link(WORK / "build/debug" / shared, TARGET / "debug" / shared)
     cargo_env = {
         # Intermediate files go to the shared directory, and finished binaries to the release's own.
-        "CARGO_BUILD_BUILD_DIR": str(TARGET),
+        "CARGO_BUILD_BUILD_DIR": str(WORK / "build"),
         "CARGO_TARGET_DIR": str(root.parent),
         # Two checkouts would get the same file names. Cargo hashes this path into the names of workspace members.
         "RUSTC_WORKSPACE_WRAPPER": str(wrapper),
         "CARGO_INCREMENTAL": "0",
     }
-    return Tree(commit, root, cargo_env)
+    return Tree(commit, root, targets, cargo_env)

@@ -25,14 +25,12 @@ select format('column %s of %s: %s %s', ordinal_position, table_name, column_nam
 """
 
 
-def signatures(tree: Tree, database: Database) -> dict[str, list[Parameter]]:
-    database.awa(tree.binary(), "migrate")
+def signatures(database: Database) -> dict[str, list[Parameter]]:
     rows = database.sql(FUNCTIONS) + database.sql(COLUMNS)
     return {row["name"]: [Parameter(*fields) for fields in row["inputs"] or []] for row in rows}
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    upgraded = server.create()
-    before = signatures(old, upgraded)
-    for how, database in [("new", server.create()), ("upgraded", upgraded)]:
-        yield from (f"{how} schema: {change}" for change in signature_changes(before, signatures(new, database)))
+    before = signatures(server.install(old.binary()))
+    for how, database in [("new", server.install(new.binary())), ("upgraded", server.install(old.binary(), new.binary()))]:
+        yield from (f"{how} schema: {change}" for change in signature_changes(before, signatures(database)))

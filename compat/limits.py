@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-from .build import Tree, attempt
+from .build import V057, Tree, attempt
 from .server import Database, background, wait_until
 
-# Today's worker leaves the backlog of the first in its lanes, and the release's parks it.
+# Today's worker leaves the backlog of the first in its lanes, and that of v053 parks it.
 QUEUES = {"whole": "--running 3", "ordered": "--running 3 --group-by tenant --group-running 2 --order-by key"}
 JOBS = 60
 FILL = """
@@ -21,8 +21,7 @@ HANDLER = 'job="$RELEASE $(cat)"; echo "1 $job" >>"$LOG"; sleep 0.03; echo "-1 $
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    database = server.create()
-    database.awa(new.binary(), "migrate")
+    database = server.install(new.binary())
     for queue, limits in QUEUES.items():
         database.awa(new.binary(), "declare-queue", queue)
         database.awa(new.binary(), "limit", "set", queue, *limits.split())
@@ -44,7 +43,10 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             with worker(new):
                 run_jobs(JOBS, ended=2 * JOBS * len(QUEUES))
             nested = attempt(new.binary(), "limit", "set", "whole", "--order-by-path", "account.id", env=database.env)
-            if "older release" not in nested.stderr:
+            if old.is_since(V057):
+                if nested.returncode != 0:
+                    yield f"a nested argument was refused beside the release's worker: {nested.stderr}"
+            elif "older release" not in nested.stderr:
                 yield f"a nested argument was not refused beside the release's worker: {nested.stderr}"
         yield from judge(log.read_text().splitlines())
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import psycopg
 
 from .activation import count, worker
-from .build import Tree
+from .build import V053, Tree
 from .server import Database, wait_until
 
 LISTENING = """
@@ -24,10 +24,7 @@ WAITING = "select pid from pg_stat_activity where datname = current_database() a
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    owner = server.create()
-    if old.is_since("8e84b8cb"):
-        owner.revoke_new_functions()
-    owner.awa(old.binary(), "migrate")
+    owner = server.install(old.binary(), restricted=old.is_since(V053))
     roles = owner.create_roles(old.binary())
     owner.awa(new.binary(), "migrate")
 

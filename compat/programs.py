@@ -3,22 +3,30 @@
 import re
 import signal
 from collections.abc import Iterator
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 
-from .build import HERE, Failed, Tree, run
+from . import helpers
+from .build import RELEASES, V044, V053, V057, Failed, Tree, checkout, run
+from .once import Once, once
 from .server import Database, background, wait_until
 
-CRATES = ["anyhow", "awa", "awa_sqlx", "serde", "sqlx", "tokio", "tracing_subscriber"]
+CRATES = ["anyhow", "awa", "awa_sqlx", "serde", "sqlx", "tokio", "tracing", "tracing_subscriber"]
 README_URL = '"postgresql://app@localhost/app"'
 ENVIRONMENT_URL = 'std::env::var("DATABASE_URL")?'
-README_OUTPUT = {"618e84e": "to ada@example.org: Hello\n^C\n", "8e84b8cb": "sending to ada@example.org\n^C\n"}
+README_OUTPUT = {
+    V044: "to ada@example.org: Hello\n^C\n",
+    V053: "sending to ada@example.org\n^C\n",
+    V057: "sending to ada@example.org\n^C\n",
+}
 # A leader reports the gauges of limits and groups only for such a queue.
 LIMITED_QUEUE = """
 select awa.set_limits('default', running => 1, rate => 1, per => '1 s', group_by => 'tenant');
 select awa.pause_group('default', 'acme');
 select awa.enqueue('default', 'k', '{"tenant": "acme"}') from generate_series(1, 100)
 """
+_problems: Once[list[str]] = Once()
+_metrics: Once[set[str]] = Once()
 
 
 def blocks(page: Path, language: str) -> list[str]:
@@ -41,42 +49,46 @@ def prints(program: Path, expected: str, database: Database) -> Iterator[str]:
             yield f"{program.name} exited with {process.returncode}"
 
 
-def compile_together(tree: Tree, sources: list[Path]) -> Iterator[Path]:
-    """Compile programs as modules of one binary, which chooses by its own name. Each alone would take almost as long."""
-    entry = "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }"
-    modules = "".join(f"mod {path.stem} {{\n{path.read_text()}\n{entry}\n}}\n" for path in sources)
-    arms = "".join(f'Some("{path.stem}") => {path.stem}::run_main(),\n' for path in sources)
-    name = "std::env::args().next().unwrap().rsplit('/').next()"
-    main = f"fn main() -> std::process::ExitCode {{ match {name} {{\n{arms}_ => unreachable!() }} }}\n"
-    binary = tree.compile("guide", modules + main, CRATES)
-    for path in sources:
-        program = binary.with_name(path.stem)
-        program.unlink(missing_ok=True)
-        program.symlink_to(binary)
-        yield program
+def examples(release: str) -> Iterator[tuple[str, str, str]]:
+    """Yield the name, the source and the expected output of each program in a release's README and guide."""
+    root = checkout(release)
+    main = blocks(root / "README.md", "rust")[0]
+    if README_URL not in main and ENVIRONMENT_URL not in main:
+        raise Failed("the README's program has another connection string: update README_URL")
+    yield f"readme_{release}", main.replace(README_URL, f"&{ENVIRONMENT_URL}"), README_OUTPUT[release]
+    for path in sorted(root.glob("examples/guide/src/bin/*.rs")):
+        yield f"{path.stem}_{release}", path.read_text(), blocks(root / f"docs/guide/{path.stem}.md", "text")[0]
+
+
+@once
+def compiled_examples(tree: Tree) -> dict[str, Path]:
+    """Return a program for each distinct source among all releases' examples."""
+    names = {source: name for release in RELEASES for name, source, _ in examples(release)}
+    programs = tree.compile_together("guide", {name: source for source, name in names.items()}, CRATES)
+    return {source: programs[name] for source, name in names.items()}
+
+
+@once
+def guide_tests(tree: Tree) -> Path:
+    """Compile the tests of each release's guide, as the module `of_COMMIT`."""
+    sources = {release: blocks(checkout(release) / "docs/guide/test.md", "rust")[0] for release in RELEASES}
+    modules = "".join(f"mod of_{release} {{\n{source}}}\n" for release, source in sources.items())
+    return tree.compile("guide_tests", modules, [*CRATES, "awa_devpg"], "--test")
 
 
 def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    main, *snippets = blocks(old.root / "README.md", "rust")
-    if README_URL not in main and ENVIRONMENT_URL not in main:
-        raise Failed("the README's program has another connection string: update README_URL")
-    readme = new.compile("readme", main.replace(README_URL, f"&{ENVIRONMENT_URL}"), CRATES)
-    yield from prints(readme, README_OUTPUT[old.name], server.create())
-    for snippet in snippets:
+    def problems(name: str, source: str, expected: str) -> list[str]:
+        # Every program begins with the same call of `migrate`, so only the README's needs an empty database.
+        database = server.create() if name.startswith("readme") else server.install(new.binary())
+        return list(prints(compiled_examples(new)[source], expected, database))
+
+    for name, source, expected in examples(old.name):
+        yield from _problems.get((source, expected), partial(problems, name, source, expected))
+    for number, snippet in enumerate(blocks(old.root / "README.md", "rust")[1:]):
         source = re.sub(r"^# ", "", snippet, flags=re.MULTILINE)
-        new.compile("readme_snippet", source, CRATES, "--crate-type=lib", "--emit=metadata")
-
-    for program in compile_together(new, sorted(old.root.glob("examples/guide/src/bin/*.rs"))):
-        expected = blocks(old.root / f"docs/guide/{program.name}.md", "text")[0]
-        yield from prints(program, expected, server.create())
-
-    source = blocks(old.root / "docs/guide/test.md", "rust")[0]
-    run(new.compile("guide_tests", source, [*CRATES, "awa_devpg"], "--test"), env=server.create().env)
-
-
-@cache
-def probe(tree: Tree) -> Path:
-    return tree.compile("probe", (HERE / "probe.rs").read_text(), ["awa", "metrics", "serde", "tokio"])
+        new.compile(f"snippet_{old.name}_{number}", source, CRATES, "--crate-type=lib", "--emit=metadata")
+    if " 0 passed" in run(guide_tests(new), f"of_{old.name}::", env=server.create().env):
+        yield "the guide has no tests"
 
 
 def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
@@ -85,16 +97,16 @@ def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     names = set(re.findall(r'"(awa_\w+)"', sources))
 
     def reported(tree: Tree) -> set[str]:
-        database = server.create()
-        database.awa(tree.binary(), "migrate")
-        if old.is_since("8e84b8cb"):
+        database = server.install(tree.binary())
+        if old.is_since(V053):
             database.sql(LIMITED_QUEUE)
             with background(tree.binary(), "work", "default", "--exec", "true", env=database.env):
                 groups = partial(database.awa, tree.binary(), "limit", "groups", "default")
                 wait_until("the jobs are assigned to their group", lambda: [group["waiting"] for group in groups()] == [100])
-        return set(run(probe(tree), *names, env=database.env).splitlines())
+        return set(run(helpers.programs(tree)["probe"], *names, env=database.env).splitlines())
 
     before = reported(old)
     if (differing := names ^ {line.split()[1] for line in before}) or not names:
         raise Failed(f"the release's sources and the output of probe.rs differ in these metrics: {sorted(differing)}")
-    yield from (f"no longer reported: {line}" for line in sorted(before - reported(new)))
+    after = _metrics.get(frozenset(names), lambda: reported(new))
+    yield from (f"no longer reported: {line}" for line in sorted(before - after))

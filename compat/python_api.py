@@ -8,17 +8,22 @@ import os
 import re
 import shlex
 import sys
+import tempfile
 from collections.abc import Iterator
+from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 
-from .build import Tree, run
+from .build import V044, V053, V057, Tree, run
 from .compare import Parameter, signature_changes
+from .once import once
 from .programs import blocks
 from .server import Database
 
 README_OUTPUT = {
-    "618e84e": r"job \d+ is new\n3 jobs wait\n",
-    "8e84b8cb": r"job \d+ is new\n3 jobs available\npending\ndigest pending None\n",
+    V044: r"job \d+ is new\n3 jobs wait\n",
+    V053: r"job \d+ is new\n3 jobs available\npending\ndigest pending None\n",
+    V057: r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n",
 }
 
 
@@ -46,6 +51,7 @@ def importing(tree: Tree) -> dict[str, str]:
     return {"PYTHONPATH": os.pathsep.join([str(tree.root / "python/src"), *sys.path])}
 
 
+@once
 def signatures(tree: Tree) -> dict[str, list[Parameter]]:
     described = json.loads(run(sys.executable, "-m", __name__, env=importing(tree)))
     return {name: [Parameter(*fields) for fields in parameters] for name, parameters in described.items()}
@@ -59,8 +65,7 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
 
 def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Iterator[str]:
     def installation() -> tuple[Database, dict[str, str]]:
-        database = server.create()
-        database.awa(new.binary(), "migrate")
+        database = server.install(new.binary())
         database.awa(new.binary(), "declare-queue", "mail")
         return database, {**database.env, **importing(package)}
 
@@ -68,6 +73,9 @@ def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Itera
     printed = [run(sys.executable, "-c", source, env=env) for source in blocks(old.root / "python/README.md", "python")]
     if not re.fullmatch(README_OUTPUT[old.name], "".join(printed)):
         yield f"the README's programs printed {printed}"
+
+    if old.is_since(V057):
+        yield from run_tasks(blocks(old.root / "python/README.md", "python")[0], new, *installation())
 
     examples = old.root / "examples/python"
     for worker, *flags in (["one_job.py"], ["worker.py", "--reuse"]):
@@ -81,6 +89,24 @@ def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Itera
             yield f"order.py and {worker} left these jobs: {ended}"
 
 
+def run_tasks(source: str, new: Tree, database: Database, env: dict[str, str]) -> Iterator[str]:
+    """Enqueue the README's task, and run it with `python -m awa work`."""
+    env = {**env, "PATH": os.pathsep.join([str(new.binary().parent), *os.get_exec_path()])}
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "tasks.py").write_text(source)
+        run(sys.executable, "tasks.py", env=env, cwd=directory)
+        run(sys.executable, "-m", "awa", "work", "tasks", "--drain", env=env, cwd=directory)
+    ended = database.sql("select kind, args, state::text from awa.terminal_jobs")
+    if ended != [{"kind": "tasks.send_mail", "args": {"to": "ada@example.org"}, "state": "completed"}]:
+        yield f"the README's task left these jobs: {ended}"
+
+
+def public_names() -> Iterator[tuple[str, list[Parameter]]]:
+    for module in map(importlib.import_module, filter(find_spec, ["awa", "awa.testing"])):
+        # `awa.signal` is public, but not in `__all__`.
+        for name in {*module.__all__, "signal"} & vars(module).keys():
+            yield from describe(f"{module.__name__}.{name}", getattr(module, name))
+
+
 if __name__ == "__main__":
-    awa = importlib.import_module("awa")
-    print(json.dumps(dict(entry for name in awa.__all__ for entry in describe(f"awa.{name}", getattr(awa, name)))))
+    print(json.dumps(dict(public_names())))

@@ -18,6 +18,7 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import dict_row
 
 from .build import TIMEOUT_S, WORK, Failed, run
+from .once import once
 
 LOG = WORK / "background.log"
 T = TypeVar("T")
@@ -51,9 +52,21 @@ class Database:
         self.sql(f"create database {name} template {self.name}")
         return replace(self, name=name)
 
-    def revoke_new_functions(self) -> None:
-        """Keep `PUBLIC` from executing the functions that are created from now on."""
-        self.sql("alter default privileges revoke execute on functions from public")
+    def install(self, *binaries: Path, restricted: bool = False) -> "Database":
+        """Return a new database that these binaries have migrated in turn. A copy is much faster than a migration.
+
+        With `restricted`, `PUBLIC` may not execute new functions.
+        """
+        return self._template(binaries, restricted).copy()
+
+    @once
+    def _template(self, binaries: tuple[Path, ...], restricted: bool) -> "Database":
+        *earlier, last = binaries
+        database = self.install(*earlier, restricted=restricted) if earlier else self.create()
+        if restricted:
+            database.sql("alter default privileges revoke execute on functions from public")
+        database.awa(last, "migrate")
+        return database
 
     def create_roles(self, binary: Path) -> dict[str, "Database"]:
         """Create a role for each access level, with the grants that the binary prints."""
@@ -105,9 +118,11 @@ def background(*command: str | Path, env: Mapping[str, str]) -> Iterator[subproc
 
 
 def wait_until(what: str, condition: Callable[[], T]) -> T:
-    deadline = time.monotonic() + TIMEOUT_S
+    started = time.monotonic()
     while not (result := condition()):
-        if time.monotonic() > deadline:
+        waited_s = time.monotonic() - started
+        if waited_s > TIMEOUT_S:
             raise Failed(f"timed out waiting until {what}")
-        time.sleep(0.1)
+        # Most polls start a server process, so a long wait polls less often.
+        time.sleep(min(0.05 + waited_s / 5, 1))
     return result

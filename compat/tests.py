@@ -8,6 +8,7 @@ from pathlib import Path
 from . import rust_api
 from .build import RUSTDOC_JSON, run
 from .compare import Parameter, json_changes, parameter_changes, without_internal_times
+from .flags import subcommands
 from .python_api import describe
 from .transcript import series
 
@@ -158,6 +159,13 @@ class Json(unittest.TestCase):
         old = '# TYPE jobs gauge\njobs{queue="a",state="failed"} 1\n'
         for part, replacement, count in [(" 1", " 2", 0), ("}", ',new="b"}', 0), ("gauge", "counter", 1), ("state", "is", 1)]:
             self.assertEqual(len(list(json_changes(series(old), series(old.replace(part, replacement))))), count)
+
+
+class Help(unittest.TestCase):
+    def test_commands_are_found_under_any_heading(self) -> None:
+        text = "Usage: awa <COMMAND>\n\nSet up:\n  migrate  Create\n           it\n\nCommands:\n  dead-letter  Move\n  help  Print\n"
+        self.assertEqual(subcommands(text + "\nOptions:\n  -q  Hide\n\nExit codes:\n  1  error\n"), ["migrate", "dead-letter"])
+        self.assertEqual(subcommands("Usage: awa enqueue [FILE]\n\nFields:\n  kind  The kind\n"), [])
 
 
 class Signatures(unittest.TestCase):

@@ -3,21 +3,22 @@
 import json
 import re
 import socket
+import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
-from functools import cache
+from html import unescape
 from http.client import HTTPConnection
 from string import Template
 from typing import Any
-from urllib.parse import urljoin
+from urllib.parse import urlencode, urljoin
 
 import psycopg
 
-from . import workflows
+from . import helpers
 from .build import HERE, RELEASES, TIMEOUT_S, Failed, Tree, attempt
 from .compare import json_changes, without_internal_times
 from .flags import commands
-from .programs import probe
+from .once import Once
 from .server import Database, background, wait_until
 
 SHELL = 'awa() { "$AWA" --json --quiet "$@"; }; '
@@ -28,11 +29,17 @@ LISTENERS = {
     "installations": 'serve --installations "$LIST" --listen',
     "health": "work default --exec true --health",
 }
+_replays: Once[list[tuple[str, str | None, Any]]] = Once()
 
 
 def steps(transcript: str) -> list[str]:
     lines = (HERE / f"transcripts/{transcript}.txt").read_text().splitlines()
     return [line for line in lines if line and not line.startswith("#")]
+
+
+def upgrades(transcript: str) -> bool:
+    """Whether a transcript starts from the release's schema."""
+    return steps(transcript)[0] == "ok upgrade"
 
 
 def series(scrape: str) -> dict[str, bool]:
@@ -58,10 +65,9 @@ class Session:
         self.database = database
         self.cleanup = cleanup
         self.started = cleanup.enter_context(ExitStack())
-        paths = {"AWA": tree.binary(), "INSTALLER": installer.binary(), "PROBE": probe(tree), "LIST": tree.out / "installations"}
-        if release.is_since(workflows.SINCE):
-            paths["WORKFLOWS"] = workflows.program(tree)
-        self.variables = {name: str(path) for name, path in paths.items()}
+        installations = cleanup.enter_context(tempfile.TemporaryDirectory()) + "/installations"
+        paths = {"awa": tree.binary(), "installer": installer.binary(), "list": installations, **helpers.programs(tree)}
+        self.variables = {name.upper(): str(path) for name, path in paths.items()}
         self.addresses: dict[str, str] = {}
         self.roles: dict[str, Database] = {}
 
@@ -72,8 +78,6 @@ class Session:
     def run(self, action: str) -> tuple[str, Any]:
         match action.split(maxsplit=1):
             case ["upgrade"]:
-                self.database.revoke_new_functions()
-                self.database.awa(self.release.binary(), "migrate")
                 self.roles = self.database.create_roles(self.release.binary())
                 self.database.awa(self.installer.binary(), "migrate")
             case ["as", access]:
@@ -115,6 +119,8 @@ class Session:
         with connection.getresponse() as response:
             body = response.read().decode()
             self.variables["LOCATION"] = urljoin(path, response.getheader("Location"))
+            hidden = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', body)
+            self.variables["HIDDEN"] = urlencode({name: unescape(value) for name, value in hidden})
             # A worker's metrics appear over time, so the `metrics` check compares those.
             metrics = series(body) if path == "/metrics" and listener != "health" else {}
             return str(response.status), {"Content-Type": response.getheader("Content-Type"), **metrics}
@@ -133,7 +139,8 @@ class Session:
 def replay(transcript: str, release: Tree, tree: Tree, installer: Tree, server: Database) -> Iterator[tuple[str, str | None, Any]]:
     """Yield each step, its status if that is not the expected one, and its response."""
     with ExitStack() as cleanup:
-        session = Session(release, tree, installer, server.create(), cleanup)
+        database = server.install(release.binary(), restricted=True) if upgrades(transcript) else server.create()
+        session = Session(release, tree, installer, database, cleanup)
         for step in steps(transcript):
             expected, action = step.split(maxsplit=1)
             status, response = session.run(action)
@@ -146,10 +153,15 @@ def replay(transcript: str, release: Tree, tree: Tree, installer: Tree, server: 
             yield step, None if status == expected else status, response
 
 
-@cache
+def responses(transcript: str, release: Tree, tree: Tree, installer: Tree, server: Database) -> list[tuple[str, str | None, Any]]:
+    """Replay a transcript, unless another check has. The release matters only to the step `upgrade`."""
+    key = (transcript, tree, installer, release if upgrades(transcript) else None)
+    return _replays.get(key, lambda: list(replay(transcript, release, tree, installer, server)))
+
+
 def baseline(transcript: str, old: Tree, server: Database) -> list[Any]:
     """The release's responses on its own schema."""
-    replayed = list(replay(transcript, old, old, old, server))
+    replayed = responses(transcript, old, old, old, server)
     if wrong := [f"{step}: {status}" for step, status, _ in replayed if status]:
         raise Failed("\n".join([f"{old.name} itself disagrees with {transcript}.txt:", *wrong]))
     return [without_internal_times(response) for _, _, response in replayed]
@@ -163,7 +175,8 @@ def check(old: Tree, new: Tree, server: Database, *, client: Tree) -> Iterator[s
         if not NOT_REPLAYED & set(command) and " ".join([" awa", *command]) not in text:
             raise Failed(f"no transcript runs awa {' '.join(command)}")
     for name in transcripts:
-        for before, (step, status, after) in zip(baseline(name, old, server), replay(name, old, client, new, server), strict=True):
+        replayed = responses(name, old, client, new, server)
+        for before, (step, status, after) in zip(baseline(name, old, server), replayed, strict=True):
             if status:
                 yield f"{step}: the status is {status}"
             elif before is not None:

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from .build import HERE, RELEASES, Failed, Tree, attempt, run
+from . import helpers
+from .build import HERE, RELEASES, V053, Failed, Tree, attempt, run
 from .compare import json_changes
-from .programs import probe
 from .server import Database, background, wait_until
 
 FIXTURES = HERE / "databases"
@@ -105,8 +105,7 @@ def upgrade(binary: Path, database: Database, before: Any) -> Iterator[str]:
 
 def upgrade_features(old: Tree, new: Tree, database: Database) -> Iterator[str]:
     """Migrate what the first release lacks: a schedule, a dead letter, a pause, a unique key and an idempotency token."""
-    database.awa(old.binary(), "migrate")
-    run(probe(old), env=database.env)
+    run(helpers.programs(old)["probe"], env=database.env)
     database.awa(old.binary(), "keep-dead-letters", "default")
     dead = database.value("select awa.enqueue('default', 'dead')")
     database.awa(old.binary(), "work", "default", "--drain", "--exec", "exit 198")
@@ -152,24 +151,21 @@ def check_data(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             database.awa(old.binary(), "accept-copy")
         yield from upgrade_by_script(new.binary(), database)
         yield from (f"stored database {fixture}: {change}" for change in upgrade(new.binary(), database, before))
-    database = server.create()
+    database = server.install(old.binary())
     populate(old.binary(), database)
     yield from upgrade_by_script(new.binary(), database)
     yield from (f"live database: {change}" for change in upgrade(new.binary(), database, snapshot(old.binary(), database)))
-    yield from (f"live database: {change}" for change in upgrade_features(old, new, server.create()))
+    yield from (f"live database: {change}" for change in upgrade_features(old, new, server.install(old.binary())))
 
 
 def check_roles(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    owner = server.create()
     # The grants of 618e84e rely on the privileges of `PUBLIC`.
-    if old.is_since("8e84b8cb"):
-        owner.revoke_new_functions()
+    owner = server.install(old.binary(), restricted=old.is_since(V053))
     yield from check_old_roles(old.binary(), new.binary(), owner)
 
 
 def check_old_roles(old: Path, new: Path, owner: Database) -> Iterator[str]:
     """Use roles that the release granted before the migration, with both binaries and no new grants."""
-    owner.awa(old, "migrate")
     roles = owner.create_roles(old)
     owner.awa(new, "migrate")
     producer, worker, maintainer, reader = roles.values()

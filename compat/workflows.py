@@ -2,18 +2,17 @@
 
 import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import cache
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from . import upgrades
-from .build import HERE, Failed, Tree
+from . import helpers, upgrades
+from .build import Failed, Tree
 from .compare import json_changes, without_internal_times
 from .server import Database, background, wait_until
 
-SINCE = "8e84b8cb"
 SERVED = ["flows", "ordered", "grouped"]
 # No worker serves the queue of the schedules, so their jobs can be counted.
 QUEUES = [*SERVED, "ticks"]
@@ -39,7 +38,7 @@ select name, expression, zone, queue, kind, args, catch_up, skip_overlap from aw
 """
 
 
-def task(name: str, action: Any = "complete", queue: str = "flows", key: str | None = None, **fields: Any) -> Any:
+def task(name: str, action: Any = "complete", queue: str = "flows", key: Any = None, **fields: Any) -> Any:
     return {"kind": "task", "queue": queue, "args": {"name": name, "action": action, "key": key}, **fields}
 
 
@@ -61,21 +60,16 @@ def schedule_states(database: Database) -> dict[str, str]:
     return {row["name"]: row["state"] for row in database.sql("select name, state from awa.list_schedules()")}
 
 
-@cache
-def program(tree: Tree) -> Path:
-    return tree.compile("workflows", (HERE / "workflows.rs").read_text(), ["anyhow", "awa", "serde", "tokio"])
-
-
 @contextmanager
-def working(tree: Tree, database: Database) -> Iterator[list[str]]:
-    """Run workflows.rs until the block ends, and then fill the list with the lines that it printed."""
+def working(tree: Tree, database: Database, program: str, queues: list[str]) -> Iterator[list[str]]:
+    """Run a worker program until the block ends, and then fill the list with the lines that it printed."""
     printed: list[str] = []
-    with background(program(tree), *SERVED, env=database.env) as process:
+    with background(helpers.programs(tree)[program], *queues, env=database.env) as process:
         yield printed
         process.terminate()
         printed += process.communicate()[0].splitlines()
         if process.returncode != 0:
-            raise Failed(f"workflows.rs exited with {process.returncode}")
+            raise Failed(f"{program}.rs exited with {process.returncode}")
 
 
 def populate(tree: Tree, database: Database) -> None:
@@ -118,7 +112,7 @@ def populate(tree: Tree, database: Database) -> None:
         **dict.fromkeys(["head", "retryable member"], "retryable"),
         **dict.fromkeys(["second", "third", "parked 1", "parked 2"], "available"),
     }
-    with working(tree, database):
+    with working(tree, database, "workflows", SERVED):
         wait_until("every job is blocked", lambda: live(database) == expected)
         wait_until("held jobs are parked", lambda: database.value("select count(*) from awa.deferred_jobs") >= len(expected))
 
@@ -142,6 +136,13 @@ def snapshot(binary: Path, database: Database) -> Any:
     }
 
 
+def effect_changes(printed: list[str], effects: list[str], ordered: list[str]) -> Iterator[str]:
+    yield from (f"missing effect: {line}" for line in Counter(effects) - Counter(printed))
+    yield from (f"unexpected or repeated effect: {line}" for line in Counter(printed) - Counter(effects))
+    if (order := [line for line in printed if line in ordered]) != ordered:
+        yield f"the order of one key's jobs: {order} instead of {ordered}"
+
+
 def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]:
     """See that blocked jobs stay blocked beside a worker, and then unblock them."""
     binary, producer, operator, reader = tree.binary(), roles["producer"], roles["worker"], roles["reader"]
@@ -151,7 +152,7 @@ def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]
     producer.awa(binary, "enqueue", stdin=json.dumps(free))
     ticks = "select kind, args from awa.live_jobs where kind in ('due', 'paused')"
 
-    with working(tree, roles["maintainer"]) as printed:
+    with working(tree, roles["maintainer"], "workflows", SERVED) as printed:
         wait_until("the jobs that nothing blocks have finished", lambda: live(reader).keys() <= blocked.keys())
         if (left := live(reader)) != blocked:
             raise Failed(f"these jobs did not stay blocked: {sorted(blocked.items() - left.items())}")
@@ -163,11 +164,9 @@ def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]
         wait_until("the due schedule has fired", lambda: reader.sql(ticks))
         wait_until("the pending schedule is validated", lambda: "pending" not in schedule_states(reader).values())
 
-    yield from (f"missing effect: {line}" for line in Counter(EFFECTS) - Counter(printed))
-    yield from (f"unexpected or repeated effect: {line}" for line in Counter(printed) - Counter(EFFECTS))
+    yield from effect_changes(printed, EFFECTS, ORDERED)
     result = producer.value(f"select value from awa.result('{jobs['follow-up']['workflow']['handle']}')")
     for what, found, expected in [
-        ("the order of one key's jobs", [line for line in printed if line in ORDERED], ORDERED),
         ("the follow-up's result", result, "2 completed, 2 failed"),
         ("the schedules' jobs", reader.sql(ticks), [{"kind": "due", "args": {"to": "zoë"}}]),
         ("the schedules' states", schedule_states(reader), {"due": "active", "paused": "paused", "pending": "active"}),
@@ -178,13 +177,26 @@ def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    return upgrade_stored(f"{old.name}-workflows", old, new, server, snapshot, finish)
+
+
+def upgrade_stored(
+    fixture: str,
+    old: Tree,
+    new: Tree,
+    server: Database,
+    snapshot: Callable[[Path, Database], Any],
+    finish: Callable[[Tree, dict[str, Database], Any], Iterator[str]],
+) -> Iterator[str]:
+    """Migrate a stored database, and let today's programs and the release's each read a copy and finish its jobs."""
     original = server.create()
-    before = without_internal_times(upgrades.restore(f"{old.name}-workflows", original))
+    before = without_internal_times(upgrades.restore(fixture, original))
     yield from upgrades.upgrade_by_script(new.binary(), original)
+    granted = original.create_roles(old.binary())
+    original.awa(new.binary(), "migrate")
     for tree in (new, old):
         owner = original.copy()
-        roles = owner.create_roles(old.binary())
-        owner.awa(new.binary(), "migrate")
+        roles = {access: replace(role, name=owner.name) for access, role in granted.items()}
         owner.awa(new.binary(), "accept-copy")
         after = snapshot(tree.binary(), roles["reader"])
         yield from (f"read by {tree.name}: {change}" for change in json_changes(before, after, exact=True))

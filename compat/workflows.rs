@@ -70,7 +70,7 @@ async fn task(attempt: Attempt, Task { name, action }: Task) -> Result<(), Failu
 
 /// Arguments: the queues to serve.
 #[tokio::main]
-async fn main() -> anyhow::Result<()> {
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let client = Client::connect(&std::env::var("DATABASE_URL")?, "awa").await?;
     let queues = std::env::args().skip(1);
