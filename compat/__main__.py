@@ -23,10 +23,12 @@ from . import (
     flags,
     helpers,
     limits,
+    load,
     notifications,
     programs,
     python_api,
     rust_api,
+    settings,
     transcript,
     upgrades,
     workflows,
@@ -58,6 +60,9 @@ CHECKS: dict[str, Check] = {
     "data": upgrades.check_data,
     "workflows": workflows.check,
     "children": children.check,
+    "load": load.check,
+    "settings": settings.check,
+    "retention": settings.check_retention,
     "backlog": backlog.check,
     "limits": limits.check,
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
@@ -66,7 +71,7 @@ CHECKS: dict[str, Check] = {
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.
-SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057}
+SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057}
 
 
 def applies(check: str, release: Tree) -> bool:
