@@ -206,16 +206,23 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
     } else if restrict_functions(transaction, name).await.map_err(doing)? {
         done.renewed.push("the privileges of functions".to_owned());
     }
-    let missing = transaction.query_typed(&migrations::missing_rows(name), &[]).await;
-    let missing = missing.map_err(doing)?;
-    if !missing.is_empty() {
-        run(&migrations::restore_rows(name)).await?;
-        done.renewed
-            .extend(missing.iter().map(|row| format!("the rows of {}", row.get::<_, &str>(0))));
-    }
+    let restored = restore_rows(transaction, name).await.map_err(doing)?;
+    done.renewed.extend(restored.iter().map(|table| format!("the rows of {table}")));
     run(&migrations::default_queue(name)).await?;
     observe(transaction.client(), schema).await?.check(schema)?;
     Ok(done)
+}
+
+/// Refills the tables that must have rows and have none, and returns their names.
+async fn restore_rows(
+    transaction: &Transaction<'_>,
+    schema: &str,
+) -> Result<Vec<String>, tokio_postgres::Error> {
+    let missing = transaction.query_typed(&migrations::missing_rows(schema), &[]).await?;
+    if !missing.is_empty() {
+        transaction.batch_execute(&migrations::restore_rows(schema)).await?;
+    }
+    Ok(missing.iter().map(|row| row.get(0)).collect())
 }
 
 /// Restricts the functions if a restore has lost their privileges, and returns whether it had.

@@ -7,6 +7,7 @@ use awa_core::ops::{Rotate, RotateOutcome};
 use awa_core::{JobId, QueueName, Refusal, Ring, SchemaName, Step};
 use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::Client;
+use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Connector, Session, Sql, Statements, check, migrate, migrate_within};
 use awa_migrations::{
     LATEST, MIGRATIONS, MigrationScript, bootstrap, create_schema, functions, lock_relations,
@@ -212,15 +213,17 @@ async fn upgrade(mut client: Client, schema: &str, by_script: bool) {
 /// H53: some transaction always holds the first table and is about to need the second.
 #[tokio::test]
 async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_order() {
-    for (first, second, by_script) in [
-        ("ready_entries", "promises", false),
-        ("promises", "ready_entries", false),
-        ("promises", "ready_entries", true),
+    for (first, second, by_script, ms) in [
+        ("ready_entries", "promises", false, 10),
+        ("promises", "ready_entries", false, 10),
+        ("promises", "ready_entries", true, 10),
+        // Longer than a round's budget.
+        ("ready_entries", "promises", true, 600),
     ] {
         let schema = format!("busy_{first}_{by_script}");
         install(&connect().await, &schema, 53).await;
         let transaction = format!(
-            "begin; select from {schema}.{first}; select pg_sleep(0.01 + random() / 50); select from {schema}.{second}; commit"
+            "begin; select from {schema}.{first}; select pg_sleep({ms} * (1 + random()) / 1000); select from {schema}.{second}; commit"
         );
         let (committed, is_upgraded) = (Cell::new(0), Cell::new(false));
         let application = async || {
@@ -231,11 +234,62 @@ async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_orde
             }
         };
         tokio::join!(application(), application(), application(), async {
-            wait::until("the application runs", async || committed.get() > 6).await;
+            wait::until("the application runs", async || committed.get() > 3).await;
             upgrade(connect().await, &schema, by_script).await;
             is_upgraded.set(true);
         });
     }
+}
+
+/// H53: a transaction holds `promises` and is about to check for a deadlock. The one that it waits for then needs
+/// `ready_entries`, so a migration that held that table and waited for `promises` would close a cycle.
+#[tokio::test]
+async fn an_upgrade_closes_no_cycle_while_a_waiting_transaction_checks_for_one() {
+    let (migrator, holder, waiter) = (connect().await, connect().await, connect().await);
+    install(&migrator, "cycle", 53).await;
+    for session in [&migrator, &waiter] {
+        session.batch_execute("set deadlock_timeout = '3s'").await.unwrap();
+    }
+    let update = "update cycle.queues set shards = shards";
+    holder.batch_execute(&format!("set deadlock_timeout = '1h'; begin; {update}")).await.unwrap();
+    let waits = format!("begin; select from cycle.promises; {update}; commit");
+    let holds = "select pg_sleep(2); select from cycle.ready_entries; select pg_sleep(1); commit";
+    // With this budget, the migration's wait for `promises` would span the check.
+    let locks = format!(
+        "select pg_sleep(1); set local lock_timeout = '2.8s'; {}",
+        lock_relations("cycle", 53, false)
+    );
+    let (waited, held, locked) = tokio::join!(
+        waiter.batch_execute(&waits),
+        holder.batch_execute(holds),
+        migrator.batch_execute(&locks)
+    );
+    waited.unwrap();
+    held.unwrap();
+    assert!(
+        locked.as_ref().err().is_none_or(|e| e.code() == Some(&SqlState::LOCK_NOT_AVAILABLE)),
+        "{locked:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_script_fails_at_once_if_its_own_transaction_blocks_a_producer() {
+    let (tool, producer) = (connect().await, connect().await);
+    install(&tool, "shared_tx", 53).await;
+    tool.batch_execute("create table public.shared_tx_orders ()").await.unwrap();
+    tool.batch_execute("begin; lock table public.shared_tx_orders").await.unwrap();
+    let produces =
+        "begin; select from shared_tx.ready_entries; select from public.shared_tx_orders; commit";
+    let (produced, ()) = tokio::join!(producer.batch_execute(produces), async {
+        let blocks = "select exists (select from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid)))";
+        until_true(&tool, blocks).await;
+        let script = MigrationScript::upgrade(&SchemaName::new("shared_tx").unwrap(), 53).unwrap();
+        let error =
+            tool.batch_execute(&script.without_transaction().to_string()).await.unwrap_err();
+        assert_eq!(error.code(), Some(&SqlState::OBJECT_IN_USE), "{error:?}");
+        tool.batch_execute("rollback; drop table public.shared_tx_orders").await.unwrap();
+    });
+    produced.unwrap();
 }
 
 /// H53: the autovacuum is slowed down so that it outlasts the test.
