@@ -10,7 +10,7 @@ use serde::de::IgnoredAny;
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::Command;
-use crate::Client;
+use crate::{Client, Maintenance};
 
 /// Reports a leader that ignores the stored retention.
 pub(super) fn older_leader(scene: &Scene<'_>, leaders: Vec<IgnoredAny>) -> Vec<Finding> {
@@ -39,10 +39,12 @@ impl fmt::Display for Missed {
     }
 }
 
-/// Reports such programs. They do no harm while a newer program leads.
+/// Reports such programs. They do no harm while a newer program leads, or if their default keeps jobs long enough.
 pub(super) fn missed(scene: &Scene<'_>, rows: Vec<Missed>) -> Vec<Finding> {
     let found = rows.into_iter().map(|missed| {
-        let severity = if missed.is_leader_older { Severity::Warning } else { Severity::Note };
+        let is_longer = missed.retention_s > Maintenance::default().completed_retention.as_secs();
+        let severity =
+            if missed.is_leader_older && is_longer { Severity::Warning } else { Severity::Note };
         Finding::new(Problem::OlderLeader, severity, scene.schema.as_str(), missed.to_string())
             .mended_by(Command::new(scene.schema, "workers"))
     });

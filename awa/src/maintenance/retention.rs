@@ -73,11 +73,12 @@ impl Maintenance {
         if own == StoredRetention::default() {
             return Ok(());
         }
-        // Most starts find their values stored, and need no lock.
+        // Most starts find their values stored, and need no lock. The completed retention is always written, because
+        // the copy that v057 reads may be shorter than the value that is read here.
         let stored = client.retention().await?;
         if own.failed > stored.failed
             || own.dead_letter > stored.dead_letter
-            || own.completed > stored.completed
+            || own.completed.is_some()
         {
             client.run_settled(ChangeRetention::raise(own)).await?;
         }

@@ -257,6 +257,8 @@ async fn the_row_of_v057_is_read_and_updated_but_never_created() {
     assert_eq!(read().await, (7, 0));
     store_as_v057(&bench, days(2)).await;
     assert_eq!(read().await, (7, 2));
+    worker(client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
+    assert_eq!(read().await, (7, 7));
     store_as_v057(&bench, days(9)).await;
     assert_eq!(read().await, (9, 9));
     assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
