@@ -99,6 +99,30 @@ async fn a_migration_without_patience_names_who_is_in_its_way() {
     assert_eq!(done.applied, (35..=LATEST).collect::<Vec<_>>());
 }
 
+/// Such a role cannot see when other roles' transactions began.
+#[tokio::test]
+async fn an_ordinary_owner_is_told_of_the_forgotten_transaction_and_not_of_a_passing_one() {
+    let (owner, forgotten, passing) = (connect().await, connect().await, connect().await);
+    install(&owner, "forgotten", 34).await;
+    let pid = async |of: &Client| {
+        of.query_one("select pg_backend_pid()", &[]).await.unwrap().get::<_, i32>(0)
+    };
+    let (owner_pid, forgotten_pid) = (pid(&owner).await, pid(&forgotten).await);
+    forgotten.batch_execute("begin; select from forgotten.queues").await.unwrap();
+    passing.batch_execute("begin; select from forgotten.ready_entries").await.unwrap();
+    owner.batch_execute("set role pg_signal_backend").await.unwrap();
+    let holder = awa_migrations::holder("forgotten");
+    let (named, ()) = tokio::join!(owner.query_one(&holder, &[]), async {
+        let waits = format!(
+            "select wait_event is not distinct from 'PgSleep', pg_stat_clear_snapshot()::text from pg_stat_activity where pid = {owner_pid}"
+        );
+        until_true(&passing, &waits).await;
+        passing.batch_execute("commit; begin; select from forgotten.ready_entries").await.unwrap();
+    });
+    let named: String = named.unwrap().get(0);
+    assert!(named.starts_with(&format!("process {forgotten_pid} ")), "{named}");
+}
+
 /// The SQL functions `counts` and `job_state` run the library's statements, word for word.
 #[test]
 fn sql_users_ask_by_the_same_statements() {
