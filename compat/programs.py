@@ -25,6 +25,8 @@ select awa.set_limits('default', running => 1, rate => 1, per => '1 s', group_by
 select awa.pause_group('default', 'acme');
 select awa.enqueue('default', 'k', '{"tenant": "acme"}') from generate_series(1, 100)
 """
+# A leader's first report may precede its first look at some rings, so the probe waits for each.
+RINGS = [f"awa_ring_bytes ring={ring}" for ring in ("queue", "lease", "claim", "dead_letter")]
 _problems: Once[list[str]] = Once()
 _metrics: Once[set[str]] = Once()
 
@@ -103,7 +105,7 @@ def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             with background(tree.binary(), "work", "default", "--exec", "true", env=database.env):
                 groups = partial(database.awa, tree.binary(), "limit", "groups", "default")
                 wait_until("the jobs are assigned to their group", lambda: [group["waiting"] for group in groups()] == [100])
-        return set(run(helpers.programs(tree)["probe"], *names, env=database.env).splitlines())
+        return set(run(helpers.programs(tree)["probe"], *names, *RINGS, env=database.env).splitlines())
 
     before = reported(old)
     if (differing := names ^ {line.split()[1] for line in before}) or not names:

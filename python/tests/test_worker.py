@@ -276,7 +276,8 @@ def test_a_kill_costs_the_other_jobs_no_attempt(app, kind, stop):
 @pytest.mark.parametrize("kind", ["block", "freeze"])
 def test_a_blocked_event_loop_or_interpreter_fails_only_the_job_that_blocks_it(app, kind):
     blocker, others = app.enqueue(kind), app.enqueue("nap", 2)
-    app.start("--deadline-s=2")
+    # The other jobs must be able to start a new process within their deadline.
+    app.start("--deadline-s=6")
     assert app.outcomes(blocker) == {("failed", 1): 1}
     assert app.outcomes(others) == {("completed", 1): 2}
 

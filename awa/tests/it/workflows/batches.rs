@@ -10,7 +10,9 @@ async fn import(attempt: Attempt) -> Result<(), Failure> {
     match attempt.kind() {
         "split" => {
             attempt.add_members("parts", [job("part"), job("late").run_in(DAY)]).await?;
-            if attempt.number() == 1 { Err(Failure::retry("after adding")) } else { Ok(()) }
+            // The default backoff could end while a slow drain is still running.
+            let failure = Failure::retry_after("after adding", HOUR / 2);
+            if attempt.number() == 1 { Err(failure) } else { Ok(()) }
         }
         "report" => {
             let progress = attempt.batch().await?.unwrap().progress().await?;
