@@ -22,6 +22,13 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "compat"
 TIMEOUT_S = 300
 RUSTDOC_JSON = ["-Zunstable-options", "--document-hidden-items", "--output-format=json", "--output=-"]
+# Compiles a crate of a release, and lists the hash in its files' names for .ci/cache.
+WRAPPER = """#!/bin/sh
+for argument; do
+    case $argument in extra-filename=*) echo "${argument#*=}" >>"$0.units" ;; esac
+done
+exec "$@" --cap-lints=allow
+"""
 
 
 class Failed(Exception):
@@ -218,9 +225,10 @@ def release(commit: str, today: Tree) -> Tree:
         features += ["logs", "testing"]
     library = f'[dependencies.awa]\npath = "../awa"\nfeatures = {json.dumps(features)}\n'
     (root / "features/Cargo.toml").write_text(today.features_manifest() + library)
-    wrapper = root.with_name("without-lints")
+    wrapper = root.with_name("wrapper") / f"rustc-for-{commit}"
     if not wrapper.exists():
-        wrapper.write_text('#!/bin/sh\nexec "$@" --cap-lints=allow\n')
+        wrapper.parent.mkdir(exist_ok=True)
+        wrapper.write_text(WRAPPER)
         wrapper.chmod(0o755)
     # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for a release.
     for shared in ("deps", "build", ".fingerprint"):
@@ -229,8 +237,10 @@ def release(commit: str, today: Tree) -> Tree:
         # Intermediate files go to the shared directory, and finished binaries to the release's own.
         "CARGO_BUILD_BUILD_DIR": str(WORK / "build"),
         "CARGO_TARGET_DIR": str(root.parent),
-        # Two checkouts would get the same file names. Cargo hashes this path into the names of workspace members.
-        "RUSTC_WORKSPACE_WRAPPER": str(wrapper),
+        # Two checkouts would get the same file names. Cargo hashes this name into those of workspace members.
+        # It has no directory, so that the files can be cached for other clones.
+        "RUSTC_WORKSPACE_WRAPPER": wrapper.name,
+        "PATH": os.pathsep.join([str(wrapper.parent), *os.get_exec_path()]),
         "CARGO_INCREMENTAL": "0",
     }
     return Tree(commit, root, targets, cargo_env)
