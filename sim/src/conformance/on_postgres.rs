@@ -138,7 +138,7 @@ impl OnPostgres {
              group by proname having coalesce(sum(pg_stat_get_function_calls(oid)), 0) = 0
              union all
             select relname::text from pg_class
-             where relnamespace = $1::text::regnamespace and relkind in ('r', 'p') and not relispartition";
+             where relnamespace = $1::text::regnamespace and relkind in ('r', 'p') and relname !~ '_[0-9]+$'";
         let schema = self.sql.schema().as_str();
         let rows = self.runtime.block_on(self.plain.query(all, &[&schema])).expect(all);
         let all: BTreeSet<String> = rows.iter().map(|row| row.get(0)).collect();

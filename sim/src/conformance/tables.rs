@@ -61,7 +61,7 @@ impl Tables {
         Self { schema, dump: dump.join(" union all "), all }
     }
 
-    /// Resets the tables to their state after the migration, with rings of these sizes: children beyond are unused.
+    /// Resets the tables to their state after the migration, with rings of these sizes.
     pub(super) fn reset(&self, rings: Rings) -> String {
         let s = &self.schema;
         let mut script = String::from("begin;");
@@ -92,7 +92,7 @@ impl Tables {
                  from generate_series({first}, {first} + {slots} - 1) as n;"
             );
         }
-        script + "commit"
+        script + include_str!("partitions.sql") + "commit"
     }
 
     /// Moves every stored instant back. Rewriting rows, and the ring's, advances `strays_seq`,
