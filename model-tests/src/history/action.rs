@@ -130,8 +130,8 @@ actions! {
     Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
     /// Sends a signal to an address.
     Post "post" { address: u8 = [0, 0, 1], value: u32 = SMALL }
-    /// Fails the job of a recent attempt as if it counted attempts per step and had stored one.
-    Recount "recount" { attempt: u16 = RECENT }
+    /// Fails the job of a recent attempt as if it counted attempts per step and had `used` so many since the last one.
+    Recount "recount" { attempt: u16 = RECENT, used: i16 = [0, 1] }
     /// Registers a new job, as the successor of a tracked job is.
     Succeed "succeed" {}
     /// Serves wake-ups once.
@@ -168,12 +168,25 @@ actions! {
     /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` jobs.
     Carry "carry" { waiting: bool = EITHER }
 
+    /// Extends a recent attempt, which materializes its lease.
+    Lease "lease" { attempt: u16 = RECENT, waits: bool = EITHER }
+    /// Sets or `clears` the start marker of a recent attempt.
+    Mark "mark" { attempt: u16 = RECENT, clears: bool = RARELY }
+    /// Deletes the progress of the last attempt, with either step.
+    ForgetProgress "forget-progress" { claimed: bool = EITHER }
+    /// Requests that a recent attempt is cancelled after a grace period.
+    CancelLater "cancel-later" { attempt: u16 = RECENT }
+
+    /// Gives the second queue a third shard.
+    AddShard "add-shard" {}
+    /// Stores a paused copy of the first schedule for the second queue, with or without `options`. The former is also invalid.
+    CopySchedule "copy-schedule" { options: bool = EITHER }
     /// Fires the first schedule unless its last job is live.
     FireAlone "fire-alone" {}
     /// Removes the schedule of a queue's default lane.
     Unschedule "unschedule" { queue: char = QUEUES }
-    /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests.
-    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150], only_raises: bool = EITHER, as_v057: bool = EITHER }
+    /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests. A retention of 0 stands for none.
+    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150, 0], only_raises: bool = EITHER, as_v057: bool = EITHER }
     /// Reads what users can see of queues, keys, groups and recent jobs.
     Inspect "inspect" {}
     /// Finds jobs by their arguments, tags and queues.

@@ -1,24 +1,26 @@
 //! Plays the actions on unique keys, promises and limits. Their answers are the complete replies, which two
 //! storages with the same clock must share.
 
+mod attempts;
 mod limits;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use awa_core::ask::{FindJobs, LoadJob, ReadHandles, ReadScheduleStatuses, SearchJobs, TrackJobs};
+use awa_core::ask::{FindJobs, LoadJob, ReadHandles, SearchJobs, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::ops::{
-    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, FireAlone, Prune, Record,
-    RetryTogether, Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
+    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Prune, Record, RetryTogether,
+    Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::rules::Floor;
 use awa_core::{
     Attempt, AttemptId, ClaimedJob, ContentFilter, JobId, JobKey, JobQuery, JobState, JobsDigest,
     KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Ring, Span, Step, UniqueEnqueue,
-    Until, Window, WorkerId,
+    Until, Window,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -34,6 +36,7 @@ const DELAY_S: u64 = 150;
 const DELAY: Span = Span::from_secs(DELAY_S);
 /// The JSON values of the argument that names a group. Some jobs get a long name instead.
 const GROUPS: [&str; 3] = [r#""x""#, "7", "null"];
+const TAGGED: &str = r#"{"tags": ["t"]}"#;
 const NESTED: &str = r#"{"o": 1}"#;
 const QUERIES: [&str; 6] = ["g=x o=1", "g.o=1.0 queue:a", "o=null", "7", "tag:t", "queue:b kind:k"];
 
@@ -113,7 +116,7 @@ impl<S: Storage> Player<S> {
             Verb::Repair { handle, downstream } => return self.repair(handle, downstream, acts),
             Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
             Verb::Post { address, value } => post(address, value),
-            Verb::Recount { attempt } => return self.recount(attempt, acts),
+            Verb::Recount { attempt, used } => return self.recount(attempt, used, acts),
             Verb::Steps { name, lost } => return self.write_steps(name, lost, acts),
             Verb::Succeed {} => return self.succeed(acts),
             Verb::Join { batch } => return self.join_batch(batch, acts),
@@ -143,12 +146,15 @@ impl<S: Storage> Player<S> {
             | Verb::PollLimited { .. }
             | Verb::MoveOrdered { .. } => return self.perform_on_limits(verb, acts),
             Verb::Carry { waiting } => return self.carry(waiting, acts),
-            Verb::FireAlone {} => return self.fire_alone(acts),
-            Verb::Unschedule { queue } => Step::RemoveSchedule { name: format!("{queue}/2") },
-            Verb::Maintain { dead_letters, retention_s, only_raises, as_v057 } => {
-                return self
-                    .send(maintenance(dead_letters, retention_s, only_raises, as_v057), acts);
-            }
+            Verb::Lease { attempt, waits } => return self.lease(attempt, waits, acts),
+            Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
+            Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
+            Verb::CancelLater { attempt } => return self.cancel_later(attempt, acts),
+            Verb::FireAlone {}
+            | Verb::CopySchedule { .. }
+            | Verb::Unschedule { .. }
+            | Verb::AddShard {}
+            | Verb::Maintain { .. } => return self.perform_on_settings(verb, acts),
             Verb::Inspect {} => return self.inspect(acts),
             Verb::Find {} => return self.find(acts),
         };
@@ -296,7 +302,8 @@ impl<S: Storage> Player<S> {
 
     fn tracked_job(&mut self, queue: char, may_be_later: bool) -> Result<TrackedJob, Wrong> {
         let run_at = (may_be_later && self.vary(6) == 0).then(|| self.storage.now().after(DELAY));
-        let hook = (self.new_job(queue)?, self.vary(2) == 0);
+        let mut hook = (self.new_job(queue)?, self.vary(2) == 0);
+        hook.0.payload = hook.1.then(|| TAGGED.to_owned());
         Ok(TrackedJob::new(self.new_job(queue)?, run_at, (self.vary(2) == 0).then_some(hook)))
     }
 
@@ -424,10 +431,10 @@ impl<S: Storage> Player<S> {
         Ok(Ok(said.join("\n")))
     }
 
-    fn recount(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+    fn recount(&mut self, attempt: u16, used: i16, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
         let end = Finished::failed(&job, b"busy", Some(DELAY));
-        let effects = Effects { attempts: Some(Attempt(0)), ..Effects::default() };
+        let effects = Effects { attempts: Some(Attempt(used)), ..Effects::default() };
         let claimed_at = self.identity(&job).claimed_at;
         let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
         self.open.retain(|open| open.receipt != job.receipt);
@@ -532,12 +539,6 @@ impl<S: Storage> Player<S> {
         Ok(self.ask(prune, acts).map(|outcome| outcome.to_string()))
     }
 
-    fn fire_alone(&mut self, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
-        let Some(seen) = stored.into_iter().next() else { return nothing() };
-        self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
-    }
-
     fn inspect(&mut self, acts: &mut Acts) -> Said {
         let mut handles = [&self.memory.handles[..], &self.memory.signals].concat();
         handles.sort();
@@ -576,21 +577,4 @@ impl<S: Storage> Player<S> {
         }
         self.send(steps, acts)
     }
-}
-
-fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool, as_v057: bool) -> Vec<Step> {
-    let (worker, span) = (WorkerId(1), Span::from_secs(seconds));
-    let completed = dead_letters.then_some(span);
-    vec![
-        Step::StoreRetention { dead_letters, span: Some(span), only_raises },
-        if as_v057 {
-            Step::StoreCompletedRetention { span: completed, only_raises }
-        } else {
-            Step::RetainCompleted { span: completed, only_raises }
-        },
-        Step::ReadRetention,
-        Step::DeclareLease { worker, lease: span },
-        Step::MarkFiring { worker },
-        Step::ForgetRequests { after: span, limit: 1_000 },
-    ]
 }

@@ -5,7 +5,7 @@ mod mixed;
 use std::collections::BTreeSet;
 
 use awa_core::{Ring, Slot, Span};
-pub use mixed::mixed_history;
+pub use mixed::{directed_histories, mixed_history};
 use proptest::prelude::*;
 
 use super::op::{Batch, How, LaneName, Op, Scope, Which, Whose};

@@ -126,7 +126,7 @@ impl Table {
         format!(
             "select '{0}: ' || (select string_agg(key || '=' || case \
              when value is null then 'null' when {timed} or key in ('revision', 'secret', 'body') then 'set' \
-             when key = 'value' and '{0}' = 'promises' then (to_jsonb(t) -> key)::text \
+             when key = 'value' and '{0}' in ('promises', 'attempt_progress') then (to_jsonb(t) -> key)::text \
              when key = 'payload' then regexp_replace(\
                  regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \
                  '\"(ms|due_us)\": (\"[^\"]*\"|[0-9.]+)', '\"\\1\": \"set\"', 'g') \

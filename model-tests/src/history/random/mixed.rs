@@ -14,27 +14,39 @@ fn pick<'a>(items: impl Iterator<Item = &'a str>, choose: Choose<'_>) -> &'a str
     items[choose(items.len())]
 }
 
-/// Appends the operations of one of the rules with this name.
+fn lines(rule: &str) -> impl Iterator<Item = &'static str> {
+    EPISODES.lines().filter_map(move |line| line.strip_prefix(rule)?.strip_prefix(": "))
+}
+
+/// True once in so many times. The first choice is always false.
+fn one_in(times: usize, choose: Choose<'_>) -> bool {
+    choose(times) == times - 1
+}
+
+/// Appends the operations of one of the lines of a rule.
 fn expand(rule: &str, key: &str, choose: Choose<'_>, ops: &mut Vec<Op>) {
-    let rules = EPISODES.lines().filter_map(|line| line.strip_prefix(rule)?.strip_prefix(": "));
-    for line in pick(rules, choose).replace("$key", key).split("; ") {
-        if rule == "episode" && choose(8) == 0 {
+    for operation in pick(lines(rule), choose).split("; ") {
+        if rule == "episode" && one_in(8, choose) {
             expand("interruption", key, choose, ops);
         }
-        let words: Vec<_> = line.split(' ').map(|word| pick(word.split('|'), choose)).collect();
-        if let Some(rule) = words[0].strip_prefix('@') {
-            expand(rule, key, choose, ops);
-            continue;
-        }
-        let op = match Action::parse(words[0], words[1..].to_vec(), choose) {
-            Some(action) if choose(100) == 0 => {
-                action.map(|action| Op::Crash(choose(8) as u32, Box::new(Op::Action(action))))
-            }
-            Some(action) => action.map(Op::Action),
-            None => words.join(" ").parse(),
-        };
-        ops.push(op.unwrap_or_else(|why| panic!("episodes.txt: {why}")));
+        append(operation, key, choose, ops);
     }
+}
+
+fn append(operation: &str, key: &str, choose: Choose<'_>, ops: &mut Vec<Op>) {
+    let operation = operation.replace("$key", key);
+    let words: Vec<_> = operation.split(' ').map(|word| pick(word.split('|'), choose)).collect();
+    if let Some(rule) = words[0].strip_prefix('@') {
+        return expand(rule, key, choose, ops);
+    }
+    let op = match Action::parse(words[0], words[1..].to_vec(), choose) {
+        Some(action) if one_in(100, choose) => {
+            action.map(|action| Op::Crash(choose(8) as u32, Box::new(Op::Action(action))))
+        }
+        Some(action) => action.map(Op::Action),
+        None => words.join(" ").parse(),
+    };
+    ops.push(op.unwrap_or_else(|why| panic!("episodes.txt: {why}")));
 }
 
 fn rule(name: &'static str) -> impl Strategy<Value = Vec<Op>> {
@@ -55,4 +67,18 @@ pub fn mixed_history(episodes: usize) -> impl Strategy<Value = Vec<Op>> {
         ops.extend(episodes.into_iter().filter(|(_, is_on)| *is_on).flat_map(|(ops, _)| ops));
         ops
     })
+}
+
+/// One history for each directed episode, with the first of every choice, for Awa's own tests.
+#[doc(hidden)]
+#[must_use]
+pub fn directed_histories() -> Vec<Vec<Op>> {
+    let history = |line: &str| {
+        let mut ops = Vec::new();
+        for operation in ["@prologue"].into_iter().chain(line.split("; ")) {
+            append(operation, "key=Done", &mut |_| 0, &mut ops);
+        }
+        ops
+    };
+    lines("directed").map(history).collect()
 }

@@ -1,27 +1,24 @@
-//! Plays many random histories, and checks that they reach every writing step, stored function and table.
+//! Plays many histories, and checks that they reach every writing step, stored function and table, and every outcome of those.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
+use awa::tokio_postgres::Client;
 use awa_model_tests::history::Op;
-use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
+use awa_model_tests::history::random::{
+    Clock, as_text, directed_histories, history, mixed_history,
+};
 use awa_model_tests::{random_tests, samples};
+use awa_sim::OnPostgres;
 
 use super::*;
 
-/// The names of the steps that were sent.
-static SENT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+/// The names and texts of the steps that were sent.
+static SENT: Mutex<BTreeSet<(&str, Arc<str>)>> = Mutex::new(BTreeSet::new());
 
-/// These meet conditions that a sample of random histories can miss.
-const RARE: [&str; 3] = [
-    "maintain dead_letters=true retention_s=150; maintain dead_letters=true as_v057=true; \
-    maintain dead_letters=true only_raises=true; maintain dead_letters=true; \
-    maintain dead_letters=true retention_s=150 as_v057=true; maintain only_raises=true; maintain",
-    "beat 1; fill jobs=3; work; progress 1 of all; record kind=Step suspends=false; fail all; rewind fresh=true; \
-    limit running=2; poll-limited; advance 200s; rescue silent; rescue silent",
-    "beat 1; fill jobs=3; work; request cancel any 0; advance 200s; force cancels",
-];
+/// The URL of the database that reports what it does.
+static PROBED: Mutex<String> = Mutex::new(String::new());
 
 /// A driver, or one of its own connections, that fills [`SENT`].
 struct Recording<T>(T);
@@ -40,7 +37,8 @@ impl Driver for Recording<Sessions> {
 
 impl Connection for Recording<Box<dyn Connection>> {
     fn flush<'a>(&'a mut self, flush: Flush<'a>) -> BoxFuture<'a, Result<Flushed, Error>> {
-        SENT.lock().unwrap().extend(flush.steps().iter().map(|step| step.name()));
+        let sent = flush.steps().iter().map(|step| (step.name(), flush.sql().render(step).sql));
+        SENT.lock().unwrap().extend(sent);
         self.0.flush(flush)
     }
 
@@ -53,10 +51,33 @@ impl Connection for Recording<Box<dyn Connection>> {
     }
 }
 
-/// Plays so many histories of each kind, and returns the functions and tables that they missed.
-fn play(behind_pooler: bool, plain: u32, mixed: u32) -> BTreeSet<String> {
-    let suite =
-        Conformance::new(move |url| async move { Recording(sessions(&url, behind_pooler)) });
+async fn connect(url: &str) -> Client {
+    Connector::from_text(url).unwrap().connect().await.unwrap().into_client()
+}
+
+async fn probed_driver(url: String) -> Recording<Sessions> {
+    connect(&url).await.batch_execute(include_str!("probes.sql")).await.unwrap();
+    PROBED.lock().unwrap().clone_from(&url);
+    Recording(sessions(&url, false))
+}
+
+/// The writes, columns and outcomes that the probes have not reported.
+#[tokio::main(flavor = "current_thread")]
+async fn missed_by_probes() -> BTreeSet<String> {
+    let (url, sent) = (PROBED.lock().unwrap().clone(), SENT.lock().unwrap().clone());
+    let (names, texts): (Vec<_>, Vec<_>) = sent.iter().map(|(name, text)| (*name, &**text)).unzip();
+    let rows = connect(&url).await.query(include_str!("missed.sql"), &[&names, &texts]).await;
+    rows.unwrap().iter().map(|row| row.get(0)).collect()
+}
+
+/// A search for new seeds neither repeats the directed histories nor checks what it has reached.
+fn is_default_sample() -> bool {
+    let variables = ["AWA_TEST_SEED", "AWA_TEST_CASES", "AWA_TEST_SECONDS"];
+    variables.iter().all(|name| std::env::var_os(name).is_none())
+}
+
+/// Plays the directed histories, and so many random ones of each kind.
+fn play(suite: &Conformance, plain: u32, mixed: u32) -> OnPostgres {
     let postgres = RefCell::new(None);
     let play = |ops: Vec<Op>| {
         let open = postgres.take().unwrap_or_else(|| suite.on_postgres());
@@ -64,37 +85,51 @@ fn play(behind_pooler: bool, plain: u32, mixed: u32) -> BTreeSet<String> {
         postgres.replace(Some(used));
         played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
     };
-    for rare in RARE {
-        play(rare.split("; ").map(|op| op.parse().unwrap()).collect()).unwrap();
+    for ops in directed_histories().into_iter().filter(|_| is_default_sample()) {
+        play(ops).unwrap_or_else(|why| panic!("{why}"));
     }
     random_tests::run(plain, REGRESSIONS, &history(Clock::Goes, 10..=40), play);
     random_tests::try_run(mixed, None, &mixed_history(5), play)
         .unwrap_or_else(|why| panic!("{why}"));
-    postgres.take().unwrap().unreached()
+    postgres.take().unwrap()
+}
+
+/// A `*` in the pattern stands for any text.
+fn matches(pattern: &str, name: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
+    let Some(name) = name.strip_prefix(start) else { return false };
+    (0..=name.len()).any(|skipped| matches(rest, &name[skipped..]))
 }
 
 pub(super) fn check() {
-    let mut unreached = &play(false, 40, 50) & &play(true, 6, 4);
-    // The list describes the default sample.
-    if ["AWA_TEST_SEED", "AWA_TEST_CASES", "AWA_TEST_SECONDS"]
-        .iter()
-        .any(|name| std::env::var_os(name).is_some())
-    {
+    let mut direct = play(&Conformance::new(probed_driver), 40, 50);
+    let mut pooled = play(&tokio_postgres(true), 6, 4);
+    if !is_default_sample() {
         return;
     }
-    let (steps, sent) = (samples::one_of_each().unwrap(), SENT.lock().unwrap());
+    let unused = direct.unreached();
+    let mut unreached = &unused & &pooled.unreached();
+    // A function that was never called is listed once. The cached functions repeat the statements of steps.
+    let is_called =
+        |name: &String| name.split_once(':').is_some_and(|(of, _)| !unused.contains(of));
+    unreached.extend(missed_by_probes().into_iter().filter(is_called));
+    let sent = BTreeSet::from_iter(SENT.lock().unwrap().iter().map(|(name, _)| *name));
+    let steps = samples::one_of_each().unwrap();
     let unsent = steps.iter().filter(|step| !step.is_read() && !sent.contains(step.name()));
     unreached.extend(unsent.map(|step| step.name().to_owned()));
-    let mut listed = BTreeSet::new();
+
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/conformance/unreached.txt");
-    for paragraph in std::fs::read_to_string(path).unwrap().split_terminator("\n\n") {
+    let (text, mut listed) = (std::fs::read_to_string(path).unwrap(), Vec::new());
+    for paragraph in text.split_terminator("\n\n") {
         assert!(paragraph.starts_with("# "), "no reason is given for {paragraph}");
         let names = paragraph.lines().filter(|line| !line.starts_with('#'));
-        listed.extend(names.flat_map(str::split_whitespace).map(str::to_owned));
+        listed.extend(names.flat_map(str::split_whitespace));
     }
-    let (missing, stale) = (&unreached - &listed, &listed - &unreached);
+    let missing = unreached.iter().filter(|name| !listed.iter().any(|it| matches(it, name)));
+    let stale = listed.iter().filter(|it| !unreached.iter().any(|name| matches(it, name)));
+    let (missing, stale) = (Vec::from_iter(missing), Vec::from_iter(stale));
     assert!(
         missing.is_empty() && stale.is_empty(),
-        "no history reaches {missing:?}: extend the histories, or give a reason in {path}\nstale entries: {stale:?}"
+        "no history reaches {missing:?}: add a directed episode, or give a reason in {path}\nstale entries: {stale:?}"
     );
 }

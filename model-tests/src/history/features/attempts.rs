@@ -1,0 +1,36 @@
+//! Plays the actions on a recent attempt's lease, start marker, progress and cancellation.
+
+use awa_core::{Asked, LeaseState, Step};
+
+use super::{DELAY, DELAY_S, nothing, recent};
+use crate::history::op::Which;
+use crate::history::play::{Player, Said};
+use crate::history::{Acts, Storage};
+
+impl<S: Storage> Player<S> {
+    pub(super) fn lease(&mut self, attempt: u16, waits: bool, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        self.extend(job.receipt.job.0, DELAY_S, waits.then_some(LeaseState::WaitingExternal), acts)
+    }
+
+    pub(super) fn mark(&mut self, attempt: u16, clears: bool, acts: &mut Acts) -> Said {
+        let Some(job) = self.worker.and(recent(&self.ever, attempt)) else { return nothing() };
+        let job = job.receipt.job.0;
+        if clears { self.clear(job, acts) } else { self.start(job, acts) }
+    }
+
+    pub(super) fn forget_progress(&mut self, claimed: bool, acts: &mut Acts) -> Said {
+        let Some((worker, job)) = self.worker.zip(self.ever.last()) else { return nothing() };
+        let step = if claimed {
+            Step::SaveClaimedProgress { worker, of: vec![(self.identity(job), None)] }
+        } else {
+            Step::SaveProgress { worker, of: vec![(job.receipt, None)] }
+        };
+        self.send(vec![step], acts)
+    }
+
+    pub(super) fn cancel_later(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        self.ask_for(Asked::Cancel { grace: DELAY }, Which::Job(job.receipt.job.0), acts)
+    }
+}
