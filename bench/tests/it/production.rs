@@ -21,6 +21,7 @@ fn is_judged(targets: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_delayed_enqueue_is_compared_with_the_plain_table() {
     let targets = run("plain enqueue");
     assert!(targets.contains("plain table") && is_judged(&targets), "{targets}");

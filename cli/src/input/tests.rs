@@ -319,6 +319,7 @@ fn a_line_is_bounded_and_read_no_further() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn args_are_bounded() {
     let of_bytes = |bytes: usize| format!(r#"{{"kind":"k","args":"{}"}}"#, "a".repeat(bytes - 2));
     assert_eq!(jobs(&of_bytes(limits::ARGS_BYTES_MAX))[0].args.len(), limits::ARGS_BYTES_MAX);

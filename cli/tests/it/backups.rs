@@ -115,6 +115,7 @@ fn is_reported_incomplete(copy: &Bench) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_dump_under_a_hold_restores_every_job() {
     let server = Server::exclusive().unwrap();
     let Some(shop) = Shop::on(server) else { return };
@@ -133,6 +134,7 @@ async fn a_dump_under_a_hold_restores_every_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_prune_yields_to_a_plain_dump() {
     let Some(shop) = Shop::on(Server::exclusive().unwrap()) else { return };
     let (prune, dump) = shop.prune_during(r#"pg_dump --data-only "$DATABASE_URL""#).await;
@@ -141,6 +143,7 @@ async fn a_prune_yields_to_a_plain_dump() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_hold_passes_on_output_exit_codes_and_signals() {
     let bench = Bench::new();
     let held = |words: &[&str]| {
@@ -161,6 +164,7 @@ fn the_hold_passes_on_output_exit_codes_and_signals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_command_fails_if_its_hold_was_lost() {
     let bench = Bench::new();
     let mut command = awa(&["--schema", &bench.schema, "hold-pruning", "--", "cat"]);
@@ -307,6 +311,7 @@ mod slow {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_reader_changes_nothing_after_a_restore_without_privileges() {
     let server = Server::exclusive().unwrap();
     let Some(shop) = Shop::on(server) else { return };

@@ -22,6 +22,7 @@ fn jobs(listed: &Value) -> Vec<String> {
 
 /// A list shows the last error of each job, and takes filters, both orders and pages.
 #[test]
+#[ignore = "slow tier"]
 fn a_list_shows_errors_and_takes_filters() {
     let bench = Bench::new();
     let ids = failed(&bench);
@@ -45,6 +46,7 @@ fn a_list_shows_errors_and_takes_filters() {
 
 /// A dry run says how many jobs match, and when it looked: with that time, the command takes no later ones.
 #[test]
+#[ignore = "slow tier"]
 fn a_dry_run_changes_nothing() {
     let bench = Bench::new();
     let ids = failed(&bench);
@@ -72,6 +74,7 @@ fn a_dry_run_changes_nothing() {
 
 /// Without a job or a condition nothing is selected, and never everything. Times and states only narrow a choice.
 #[test]
+#[ignore = "slow tier"]
 fn everything_must_be_asked_for() {
     for command in ["cancel", "retry", "discard"] {
         for args in [&[][..], &["--since", "1h"], &["--limit", "5"], &["--dry-run"]] {
@@ -86,6 +89,7 @@ fn everything_must_be_asked_for() {
 
 /// Several jobs are changed by their ids: each has its sentence, and the numbers add up.
 #[test]
+#[ignore = "slow tier"]
 fn several_jobs_are_named() {
     let bench = Bench::new();
     let ids = failed(&bench);
@@ -113,6 +117,7 @@ fn several_jobs_are_named() {
 
 /// Failures say until when they can be retried: dead letters by their own retention.
 #[test]
+#[ignore = "slow tier"]
 fn a_list_says_until_when_failures_can_be_retried() {
     let bench = Bench::new();
     failed(&bench);
@@ -131,6 +136,7 @@ fn a_list_says_until_when_failures_can_be_retried() {
 
 /// `counts` without names lists all queues, with the kinds that workers met and could not run.
 #[test]
+#[ignore = "slow tier"]
 fn queues_name_kinds_that_no_worker_could_run() {
     let bench = Bench::new();
     bench.enqueue(r#"{"kind": "a", "args": 1}"#);

@@ -270,6 +270,7 @@ async fn assert_cases_hold(ways: &[Way]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_enqueue_cases_hold_in_rust() {
     use Way::{Batch, Keyed, KeyedInTransaction, Many, ManyInTransaction, Track};
     assert_cases_hold(&[
@@ -290,6 +291,7 @@ async fn the_enqueue_cases_hold_in_sql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_enqueue_cases_hold_in_the_command() {
     assert_cases_hold(&[
         Way::Command(&["enqueue"]),
@@ -313,6 +315,7 @@ async fn handle(attempt: Attempt, case: Value) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_handler_cases_hold_in_rust() {
     let bench = Bench::new();
     let (client, connection) = connect(&bench).await;

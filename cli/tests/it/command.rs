@@ -7,6 +7,7 @@ use crate::common::{Bench, Ended, awa, run};
 /// A number that no float can hold comes out as it went in, in args and in metadata, for a person and
 /// for a program.
 #[test]
+#[ignore = "slow tier"]
 fn numbers_are_not_rounded() {
     let bench = Bench::new();
     let large = "123456789012345678901234567890";
@@ -50,6 +51,7 @@ fn a_job_is_what_its_line_says() {
 /// Args are `jsonb`: if a key occurs twice in one object, the last value is kept. The job's own
 /// keys are checked like any typo: a repeated one is refused.
 #[test]
+#[ignore = "slow tier"]
 fn of_a_key_given_twice_in_args_the_last_value_is_kept() {
     let bench = Bench::new();
     let line = r#"{"kind":"k","args":{"a":1,"b":{"c":1,"c":2},"a":3},"metadata":{"m":1,"m":2}}"#;
@@ -63,6 +65,7 @@ fn of_a_key_given_twice_in_args_the_last_value_is_kept() {
 
 /// A list says nothing of what it does not load; `show` says that a job has no payload.
 #[test]
+#[ignore = "slow tier"]
 fn a_list_leaves_out_what_it_does_not_load() {
     let bench = Bench::new();
     let id = bench.enqueue(r#"{"kind":"k","args":[1]}"#)[0];
@@ -79,6 +82,7 @@ fn a_list_leaves_out_what_it_does_not_load() {
 
 /// A paused queue's counts say who paused it and why. A drain doesn't wait for its jobs.
 #[test]
+#[ignore = "slow tier"]
 fn a_paused_queue_says_so() {
     let bench = Bench::new();
     bench.enqueue(r#"{"kind":"k","args":1}"#);
@@ -109,6 +113,7 @@ fn a_paused_queue_says_so() {
 
 /// Dead letters are listed, retried, also with other args, and discarded as any failed jobs.
 #[test]
+#[ignore = "slow tier"]
 fn dead_letters_are_failed_jobs() {
     let bench = Bench::new();
     let kept = bench.run(&["keep-dead-letters", "q"]).done();
@@ -144,6 +149,7 @@ fn dead_letters_are_failed_jobs() {
 
 /// A scheduled job can run now or at another time; any other job stays as it is.
 #[test]
+#[ignore = "slow tier"]
 fn a_scheduled_job_gets_another_time() {
     let bench = Bench::new();
     let id = bench.enqueue(r#"{"kind":"k","run_at":"2126-11-30T08:15:00Z"}"#)[0].to_string();
@@ -158,6 +164,7 @@ fn a_scheduled_job_gets_another_time() {
 
 /// Waiting jobs move to another queue or priority, one by one or all that a queue has.
 #[test]
+#[ignore = "slow tier"]
 fn waiting_jobs_are_moved() {
     let bench = Bench::new();
     bench.run(&["declare-queue", "wide", "--shards", "2"]).done();
@@ -182,6 +189,7 @@ fn waiting_jobs_are_moved() {
 
 /// Every command refuses a queue that is not declared alike.
 #[test]
+#[ignore = "slow tier"]
 fn an_unknown_queue_is_refused() {
     let bench = Bench::new();
     for args in [
@@ -202,6 +210,7 @@ fn an_unknown_queue_is_refused() {
 
 /// The error for a job that can't be placed names its line and the remedy; nothing is enqueued.
 #[test]
+#[ignore = "slow tier"]
 fn a_job_that_cannot_be_placed_has_its_line() {
     let bench = Bench::new();
     let good = "{\"kind\":\"k\"}\n";
@@ -238,6 +247,7 @@ fn a_job_that_cannot_be_placed_has_its_line() {
 /// More jobs than one statement takes are one transaction all the same, and their ids keep the order of
 /// the file. Nobody watches a pipe: no progress is written to it.
 #[test]
+#[ignore = "slow tier"]
 fn a_large_file_is_enqueued_whole_and_in_order() {
     let bench = Bench::new();
     let lines: String = (0..12_001).map(|n| format!("{{\"kind\":\"k\",\"args\":{n}}}\n")).collect();
@@ -322,6 +332,7 @@ fn the_environment_names_the_server() {
 
 /// A single thing is reported in the singular.
 #[test]
+#[ignore = "slow tier"]
 fn one_is_not_many() {
     let bench = Bench::new();
     let said = |args: &[&str]| bench.run(args).done().out;
@@ -371,6 +382,7 @@ fn one_job_is_operated_on_by_its_id() {
 
 /// A log that goes to a file or a pipe is plain text, like all else there.
 #[test]
+#[ignore = "slow tier"]
 fn a_log_has_colours_on_a_terminal_only() {
     let bench = Bench::new();
     let logged = bench.command(&["counts", "q"]).env("AWA_LOG", "trace").output().unwrap();
@@ -394,6 +406,7 @@ fn grants_are_printed() {
 
 /// A job is cancelled by its unique key, and a key that is held for ever can be freed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_is_cancelled_by_its_key() {
     let bench = Bench::new();
     let sql = awa::connect(bench.url.as_str()).await.unwrap();
@@ -416,6 +429,7 @@ async fn a_job_is_cancelled_by_its_key() {
 /// Jobs of a file have unique keys and deadlines. The answer tells how many are new, also if the file takes several statements, and
 /// which job has each key.
 #[test]
+#[ignore = "slow tier"]
 fn a_file_gives_jobs_their_keys() {
     let bench = Bench::new();
     let lines = "{\"kind\":\"k\",\"key\":\"a\",\"until\":\"in_turn\",\"deadline_s\":30}\n{\"kind\":\"k\"}\n";
@@ -463,6 +477,7 @@ fn queues_are_listed() {
 
 /// Of several jobs one had ended before: the others are cancelled, and the exit code says that none is left.
 #[test]
+#[ignore = "slow tier"]
 fn a_cancel_of_several_jobs_has_one_exit_code() {
     let bench = Bench::new();
     let ids = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
@@ -479,6 +494,7 @@ fn a_cancel_of_several_jobs_has_one_exit_code() {
 
 /// A schedule is listed, paused, run and removed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn schedules_are_listed_and_changed() {
     let bench = Bench::new();
     assert_eq!(bench.run(&["schedules"]).done().out, "No schedules.\n");

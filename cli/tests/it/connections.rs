@@ -3,6 +3,7 @@
 use crate::common::{Bench, Ended};
 
 #[test]
+#[ignore = "slow tier"]
 fn a_worker_takes_a_pool_size_and_a_direct_url() {
     let (bench, twin) = (Bench::new(), Bench::new());
     bench.enqueue("{\"kind\":\"k\"}");

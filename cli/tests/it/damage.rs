@@ -7,6 +7,7 @@ use crate::common::Bench;
 /// H75, H76: a count below zero is no number, for a person or a program, and names the command that corrects it; that
 /// says by how much. A job without a body stands in its list with what to do, beside the others.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_was_changed_by_hand_is_named_with_its_remedy() {
     let bench = Bench::new();
     let jobs = bench.enqueue("{\"kind\":\"k\",\"args\":1}\n{\"kind\":\"k\",\"args\":2}");
@@ -57,6 +58,7 @@ async fn what_was_changed_by_hand_is_named_with_its_remedy() {
 /// H73: a copy of the rows alone, as logical replication makes it, leaves sequences behind them. Each command that
 /// connects says so, and so does `migrate`; nothing is said of a sound installation.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn sequences_behind_their_rows_are_reported_on_connecting() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}\n{\"kind\":\"k\"}");
@@ -74,6 +76,7 @@ async fn sequences_behind_their_rows_are_reported_on_connecting() {
 
 /// H72: whatever shows pauses shows that a database counts as a copy, here after what `docs/operations/upgrades.md` runs on a copied disk, with the command that ends it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_copy_is_accepted_by_the_command_that_is_named() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
@@ -94,6 +97,7 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn deactivate_lists_the_features_that_are_in_use() {
     let bench = Bench::new();
     let sql = awa::connect(bench.url.as_str()).await.unwrap();

@@ -3,6 +3,7 @@
 use crate::common::run;
 
 #[test]
+#[ignore = "slow tier"]
 fn the_demo_succeeds_without_warnings() {
     let demo = run(&["demo"]).done();
     assert_eq!(demo.err, "");

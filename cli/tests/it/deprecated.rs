@@ -6,6 +6,7 @@ use crate::common::{Bench, run};
 
 /// `--job` names one job, with the exit codes and JSON fields of that release.
 #[test]
+#[ignore = "slow tier"]
 fn the_job_flag_names_one_job() {
     let bench = Bench::new();
     let ids = bench.enqueue("{\"kind\":\"k\"}\n{\"kind\":\"k\"}\n{\"kind\":\"k\"}");
@@ -31,6 +32,7 @@ fn the_job_flag_names_one_job() {
 
 /// `--job` never combines with another selection, which it would silently override.
 #[test]
+#[ignore = "slow tier"]
 fn the_job_flag_excludes_other_selections() {
     for command in ["retry-failed", "discard-failed"] {
         for other in ["2", "--queue=q", "--kind=k", "--all", "--dry-run", "--state=cancelled"] {

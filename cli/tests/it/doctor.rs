@@ -13,11 +13,11 @@ use clinic::{Checked, Clinic};
 
 /// Makes a test of each case, and lists the problems that they stage. A case can only end by checking a finding of its problem.
 macro_rules! cases {
-    ($($(#[$tier:meta])? $problem:ident: $module:ident::$case:ident,)+) => {
+    ($($problem:ident: $module:ident::$case:ident,)+) => {
         pub const STAGED: &[Problem] = &[$(Problem::$problem),+];
         $(
             #[tokio::test(flavor = "multi_thread")]
-            $(#[$tier])?
+            #[ignore = "slow tier"]
             async fn $case() {
                 let clinic = Clinic::new(Problem::$problem, Bench::on(Server::exclusive().unwrap()));
                 let _: Checked = $module::$case(clinic.await).await;
@@ -66,23 +66,13 @@ cases! {
     OlderLeader: workers::an_older_leader,
     NoMaintenance: workers::no_leader_despite_privileges,
     NoMaintenance: workers::no_role_may_lead,
-}
-
-mod slow {
-    use super::*;
-
-    cases! {
-        #[ignore = "slow tier"]
-        StandbyPins: server::a_query_on_a_standby,
-        #[ignore = "slow tier"]
-        CatalogBloat: server::a_bloated_catalog,
-    }
+    StandbyPins: server::a_query_on_a_standby,
+    CatalogBloat: server::a_bloated_catalog,
 }
 
 #[test]
 fn every_problem_has_a_case() {
-    let is_staged = |problem: &&Problem| STAGED.contains(problem) || slow::STAGED.contains(problem);
-    let missing: Vec<_> = Problem::ALL.iter().filter(|problem| !is_staged(problem)).collect();
+    let missing: Vec<_> = Problem::ALL.iter().filter(|problem| !STAGED.contains(problem)).collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
 

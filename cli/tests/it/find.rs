@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::common::Bench;
 
 #[test]
+#[ignore = "slow tier"]
 fn an_order_is_found_and_its_story_is_told() {
     let bench = Bench::new();
     let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();

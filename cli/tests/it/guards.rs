@@ -11,6 +11,7 @@ async fn execute(bench: &Bench, script: &str) {
 
 /// H74: each failed prune leaves its copies of the failed jobs behind.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_prune_that_keeps_failing_stops_until_its_slot_is_named() {
     let bench = Bench::new();
     let mut noise = String::new();
@@ -38,6 +39,7 @@ async fn a_prune_that_keeps_failing_stops_until_its_slot_is_named() {
 /// H22, H65: the trigger runs at COMMIT. It fails as a pooler does that has lost its server, if the
 /// transaction has an idle timeout.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_enqueue_has_an_idle_timeout_and_reports_an_unknown_outcome() {
     let bench = Bench::new();
     let trigger = "create function S.lose() returns trigger language plpgsql as $$ begin

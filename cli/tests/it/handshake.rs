@@ -29,6 +29,7 @@ fn shown(bench: &Bench, job: i64) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_that_never_becomes_ready_costs_no_attempt() {
     let bench = Bench::new();
     let job = enqueue(&bench, [0])[0];
@@ -44,6 +45,7 @@ fn a_command_that_never_becomes_ready_costs_no_attempt() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_replacement_that_fails_to_start_stops_the_worker() {
     let (bench, marks) = (Bench::new(), Marks::new());
     enqueue(&bench, [0; 5]);
@@ -55,6 +57,7 @@ fn a_replacement_that_fails_to_start_stops_the_worker() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn one_process_has_several_jobs_and_responds_in_any_order() {
     let bench = Bench::new();
     let jobs = enqueue(&bench, 0..4);
@@ -75,6 +78,7 @@ fn one_process_has_several_jobs_and_responds_in_any_order() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_job_is_stopped_by_a_line_and_its_process_goes_on() {
     let (bench, marks) = (Bench::new(), Marks::new());
     let jobs = enqueue(&bench, [1, 0]);
@@ -87,6 +91,7 @@ fn a_job_is_stopped_by_a_line_and_its_process_goes_on() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn credentials_are_inherited_only_on_request() {
     let bench = Bench::new();
     for (flags, outcome) in [(&[][..], "failed"), (&["--keep-env"], "completed")] {
@@ -97,6 +102,7 @@ fn credentials_are_inherited_only_on_request() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn output_is_traced_to_its_job_in_every_mode() {
     let bench = Bench::new();
     let print = r#"echo "out $args."; printf "err $args." >&2"#;

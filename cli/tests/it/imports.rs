@@ -29,6 +29,7 @@ fn ids(outcomes: &[EnqueueOutcome]) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_array_is_stored_whole_or_not_at_all() {
     let bench = Bench::new();
     let job = |n| format!(r#"{{"kind":"k","key":"{}","args":{n}}}"#, n % (JOBS - 10));
@@ -71,6 +72,7 @@ fn a_table_is_stored_whole_or_not_at_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_token_covers_the_whole_input_and_is_shared_with_the_library() {
     let bench = Bench::new();
     let client = Client::connect(&bench.url, &bench.schema).await.unwrap();
@@ -115,6 +117,7 @@ async fn between_passes<T>(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_file_that_changes_stores_nothing() {
     let bench = Bench::new();
     let text = numbers(JOBS);
@@ -130,6 +133,7 @@ async fn a_file_that_changes_stores_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn keys_in_opposite_orders_do_not_deadlock() {
     let bench = Bench::new();
     let keyed = |key: &str| format!("{{\"kind\":\"k\",\"key\":\"{key}\"}}\n");
@@ -143,6 +147,7 @@ async fn keys_in_opposite_orders_do_not_deadlock() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn tracked_keys_in_opposite_orders_do_not_deadlock() {
     let bench = Bench::new();
     let keyed = |key: u32| format!("{{\"kind\":\"k\",\"key\":\"{key}\"}}\n");
@@ -156,6 +161,7 @@ fn tracked_keys_in_opposite_orders_do_not_deadlock() {
 
 /// The input is one array on one line, which ends too early.
 #[test]
+#[ignore = "slow tier"]
 #[cfg(target_os = "linux")]
 fn memory_does_not_grow_with_piped_input() {
     let mut command = crate::common::awa(&["enqueue"]).stdin(Stdio::piped()).spawn().unwrap();

@@ -27,6 +27,7 @@ fn retryable(bench: &Bench, jobs: usize) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn show_keeps_the_lines_of_an_error_and_names_key_and_worker() {
     let bench = Bench::new();
     let ids = bench.enqueue("{\"kind\":\"k\",\"key\":\"a\"}\n{\"kind\":\"k\"}");
@@ -51,6 +52,7 @@ fn show_keeps_the_lines_of_an_error_and_names_key_and_worker() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn all_retryable_jobs_are_run_now() {
     let bench = Bench::new();
     retryable(&bench, 3);
@@ -64,6 +66,7 @@ fn all_retryable_jobs_are_run_now() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn each_change_on_the_dashboard_is_logged_once() {
     let bench = Bench::new();
     let ids = retryable(&bench, 250);

@@ -39,6 +39,7 @@ impl Drop for Shards {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn commands_reach_every_installation_and_report_the_unreachable() {
     let shards = Shards::new("down = host=/nonexistent dbname=shop\n");
     for command in [
@@ -88,6 +89,7 @@ fn commands_reach_every_installation_and_report_the_unreachable() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_job_is_addressed_with_its_installation() {
     let shards = Shards::new("");
     let ids = [&shards.eu, &shards.us].map(|bench| bench.enqueue(r#"{"kind":"k"}"#));
@@ -108,6 +110,7 @@ fn a_job_is_addressed_with_its_installation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn one_worker_drains_all_installations() {
     let (shards, marks) = (Shards::new(""), Marks::new());
     shards.eu.enqueue(r#"{"kind":"k"}"#);
@@ -133,6 +136,7 @@ const WHOLE_JOB: &str = r#"{"kind":"k","queue":"q","args":{"n":12345678901234567
     "max_attempts":3,"deadline_s":0.25,"tags":["a"],"metadata":{"b":1}}"#;
 
 #[test]
+#[ignore = "slow tier"]
 fn a_schedule_is_recreated_from_its_listing() {
     let shards = Shards::new("");
     let copy = |name, job: &str| {
@@ -153,6 +157,7 @@ fn a_schedule_is_recreated_from_its_listing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn failed_jobs_and_dead_letters_are_exported_as_documented() {
     let Shards { eu, us, .. } = &Shards::new("");
     let plain = r#"{"kind":"plain","max_attempts":1}"#;

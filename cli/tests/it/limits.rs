@@ -14,6 +14,7 @@ fn answer(bench: &Bench, line: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn limits_are_set_changed_and_removed() {
     let bench = Bench::new();
     assert_eq!(run(&bench, "limit show").done().out, "No queue has limits.\n");
@@ -59,6 +60,7 @@ fn limits_are_set_changed_and_removed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_reused_command_pauses_its_group_and_the_waits_are_explained() {
     let bench = Bench::new();
     let tenant = "a\u{1b}[2J\u{202e}";
@@ -92,6 +94,7 @@ fn a_reused_command_pauses_its_group_and_the_waits_are_explained() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_reused_command_pauses_its_queue_and_a_drain_waits_for_the_end() {
     let bench = Bench::new();
     let jobs = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
@@ -112,6 +115,7 @@ fn a_reused_command_pauses_its_queue_and_a_drain_waits_for_the_end() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn only_the_command_that_activates_says_so() {
     let bench = Bench::new();
     let activates = |ended: Ended| ended.done().err.contains("activates the installation");
@@ -123,6 +127,7 @@ fn only_the_command_that_activates_says_so() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn commands_on_jobs_select_one_group() {
     let bench = Bench::new();
     let line = |tenant| format!("{}\n", json!({ "kind": "k", "args": { "tenant": tenant } }));
@@ -155,6 +160,7 @@ fn commands_on_jobs_select_one_group() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_dotted_name_gets_advice_and_a_move_says_what_became_of_the_order() {
     let bench = Bench::new();
     let out = |line: &str| run(&bench, line).done().out;

@@ -12,6 +12,7 @@ fn says(bench: &Bench, line: &str, code: i32, parts: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_resume_names_the_pauses_that_remain() {
     let bench = Bench::new();
     says(&bench, "resume q", 3, &["Queue q is not paused."]);
@@ -40,6 +41,7 @@ fn a_resume_names_the_pauses_that_remain() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_removed_queue_is_not_called_undeclared() {
     let bench = Bench::new();
     let job = bench.feed(&["enqueue", "--kind=k", "--json"], "1").done().json()["jobs"][0].take();
@@ -55,6 +57,7 @@ fn a_removed_queue_is_not_called_undeclared() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_change_of_no_jobs_says_where_they_are() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
@@ -66,6 +69,7 @@ fn a_change_of_no_jobs_says_where_they_are() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_refused_prune_names_the_job_and_its_queue() {
     let bench = Bench::new();
     let job = bench.enqueue("{\"kind\":\"k\"}")[0];

@@ -113,6 +113,7 @@ fn queries() -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"ok\"}\n{\"kind\":\"no\"}\n{\"kind\":\"no\",\"max_attempts\":1}");
@@ -177,6 +178,7 @@ fn the_dashboard_and_the_alerts_use_only_served_metrics() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_worker_reports_the_installations_that_it_cannot_reach() {
     let bench = Bench::new();
     let proxy = Proxy::to(awa_devpg::Server::exclusive().unwrap()).unwrap();

@@ -96,6 +96,7 @@ fn the_lists_cover_every_command_and_view() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn everything_can_be_read_with_every_setting_changed() {
     let bench = Bench::new();
     for setting in SETTINGS {
@@ -135,6 +136,7 @@ async fn everything_can_be_read_with_every_setting_changed() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_check_that_fails_hides_nothing_else() {
     let bench = Bench::new();
     // This finding comes from the last check.

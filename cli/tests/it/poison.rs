@@ -41,6 +41,7 @@ async fn maintain(client: &Client, jobs: &[JobId], live: Option<u32>) {
 
 /// H06, H18, H80: only the culprit fails, also among jobs with unique keys and turns.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_the_job_that_kills_its_worker_fails() {
     let bench = Bench::new();
     let lines = [

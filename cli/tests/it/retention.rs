@@ -9,6 +9,7 @@ fn stored(failed: Option<u64>, dead_letter: Option<u64>) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_workers_retention_is_stored_shown_lowered_and_reset() {
     let bench = Bench::new();
     let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();
@@ -55,6 +56,7 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_worker_with_a_shorter_retention_names_the_command_that_lowers_it() {
     let bench = Bench::new();
     for jobs in ["failed", "dead-letter", "completed"] {
@@ -85,6 +87,7 @@ fn a_worker_with_a_shorter_retention_names_the_command_that_lowers_it() {
 
 /// R026-17.
 #[test]
+#[ignore = "slow tier"]
 fn failed_jobs_are_moved_to_the_dead_letters() {
     let bench = Bench::new();
     let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();

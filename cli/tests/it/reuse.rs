@@ -34,6 +34,7 @@ fn line(args: usize) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_takes_many_jobs() {
     let bench = Bench::new();
     let marks = Marks::new();
@@ -67,6 +68,7 @@ fn each_job_has_an_end_of_its_own() {
 
 /// At its deadline a job is stopped with its command and what that has started. The next job gets a new one.
 #[test]
+#[ignore = "slow tier"]
 fn a_command_is_killed_at_the_deadline() {
     let bench = Bench::new();
     let marks = Marks::new();
@@ -80,6 +82,7 @@ fn a_command_is_killed_at_the_deadline() {
 
 /// A command whose job is cancelled gets SIGTERM. One that answers all the same gets no other job.
 #[test]
+#[ignore = "slow tier"]
 fn a_cancelled_job_ends_its_command() {
     let bench = Bench::new();
     let marks = Marks::new();

@@ -34,6 +34,7 @@ fn error_of(bench: &Bench, job: i64) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn output_is_never_a_response_once_the_descriptor_is_selected() {
     let bench = Bench::new();
     let jobs = enqueue(&bench, [198, 0, 198, 0]);
@@ -55,6 +56,7 @@ fn output_is_never_a_response_once_the_descriptor_is_selected() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_response_on_the_descriptor_must_name_its_job() {
     let bench = Bench::new();
     let jobs = enqueue(&bench, [0, 1, 2]);
@@ -70,6 +72,7 @@ fn a_response_on_the_descriptor_must_name_its_job() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn both_modes_accept_the_same_error_texts() {
     let bench = Bench::new();
     let text = r"printf 'a\377b\tc\000d'";
@@ -95,6 +98,7 @@ fn both_modes_accept_the_same_error_texts() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_process_is_replaced_after_its_limit_and_gets_to_exit() {
     let bench = Bench::new();
     enqueue(&bench, [0; 7]);
@@ -111,6 +115,7 @@ fn a_process_is_replaced_after_its_limit_and_gets_to_exit() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_process_that_exits_between_jobs_fails_no_job() {
     let bench = Bench::new();
     enqueue(&bench, [0; 3]);
@@ -119,6 +124,7 @@ fn a_process_that_exits_between_jobs_fails_no_job() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_job_larger_than_a_pipe_reaches_a_process_that_prints_first() {
     let bench = Bench::new();
     bench.enqueue(&format!("{{\"kind\":\"k\",\"args\":\"{}\"}}\n", "x".repeat(300_000)));
@@ -129,6 +135,7 @@ fn a_job_larger_than_a_pipe_reaches_a_process_that_prints_first() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_idle_process_that_does_not_exit_is_killed() {
     let bench = Bench::new();
     let marks = Marks::new();

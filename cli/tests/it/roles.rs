@@ -9,6 +9,7 @@ use crate::common::{Bench, signal};
 
 /// H56: a worker's role may not do maintenance, and works. Its log says so once, with what gives it the right.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_without_rights_to_maintenance_says_so_once() {
     let url = Server::shared().unwrap().url().to_owned();
     let bench = Bench::at(url, &[]);

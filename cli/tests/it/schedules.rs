@@ -7,6 +7,7 @@ use crate::common::{Bench, signal, until};
 const SET: [&str; 7] = ["schedule", "set", "nightly", "--queue", "q", "--job", r#"{"kind":"k"}"#];
 
 #[test]
+#[ignore = "slow tier"]
 fn a_schedule_is_set_and_skips_overlapping_runs() {
     let bench = Bench::new();
     let set = |more: &[&str]| bench.run(&[&SET, more].concat());
@@ -29,6 +30,7 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn awa_work_validates_and_fires_schedules_from_sql() {
     let bench = Bench::new();
     let script = r#"select S.set_schedule('good', '0 3 1 1 *', '{"queue": "q", "kind": "k"}'),
@@ -46,6 +48,7 @@ async fn awa_work_validates_and_fires_schedules_from_sql() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unused_queue_is_removed() {
     let bench = Bench::new();
     let is_listed = || bench.run(&["queues", "--json"]).done().json().get("q").is_some();

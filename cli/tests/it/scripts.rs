@@ -5,6 +5,7 @@ use awa::{MigrationScript, SchemaName};
 use crate::common::run;
 
 #[test]
+#[ignore = "slow tier"]
 fn it_prints_the_scripts_of_the_library() {
     let schema = SchemaName::new("awa").unwrap();
     let upgrade = MigrationScript::upgrade(&schema, 44).unwrap();

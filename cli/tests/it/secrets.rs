@@ -26,6 +26,7 @@ fn commands_do_not_get_the_workers_password() {
 
 /// Args may be anything, and logs go to many places.
 #[test]
+#[ignore = "slow tier"]
 fn no_level_of_the_log_has_args() {
     let bench = Bench::new();
     let file = format!("{}/{}.ndjson", env!("CARGO_TARGET_TMPDIR"), crate::common::unique_name());
@@ -43,6 +44,7 @@ fn no_level_of_the_log_has_args() {
 /// A command's last output, a kind and an error are texts of others: none of them drives the
 /// terminal, nor turns the direction of the text after it.
 #[test]
+#[ignore = "slow tier"]
 fn a_terminal_is_told_nothing_by_others() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"a\u{202e}b\"}\n{\"kind\":\"k\"}");

@@ -47,6 +47,7 @@ impl Logged {
 /// H66: the worker that leads is frozen. Another one takes over, and promotes what is due. The
 /// first finds out when it is thawed.
 #[test]
+#[ignore = "slow tier"]
 fn another_worker_leads_when_the_leader_is_frozen() {
     let bench = Bench::new();
     let first = Logged::start(&bench);
@@ -64,6 +65,7 @@ fn another_worker_leads_when_the_leader_is_frozen() {
 
 /// H63: nothing comes from the server any more, on any connection. The log says so, and work goes on when it is back.
 #[test]
+#[ignore = "slow tier"]
 fn the_log_says_that_the_server_does_not_answer() {
     let options = Options { ignore_database_url: true, ..Options::default() };
     let server = Server::acquire(&options).unwrap();

@@ -37,6 +37,7 @@ fn frozen(worker: &Child) {
 /// The jobs are back in their lane, their last attempt uncounted, also where a shell waited for the
 /// command and says 143.
 #[test]
+#[ignore = "slow tier"]
 fn a_signal_to_all_processes_costs_no_attempt() {
     let bench = Bench::new();
     bench.enqueue(
@@ -67,6 +68,7 @@ fn a_signal_to_all_processes_costs_no_attempt() {
 
 /// H70: a command that ignores its end is killed before the grace is over, and its job is back in its lane, uncounted.
 #[test]
+#[ignore = "slow tier"]
 fn a_command_that_ignores_its_end_is_killed_and_its_job_handed_back() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\",\"max_attempts\":1}");
@@ -131,6 +133,7 @@ fn a_worker_that_has_not_begun_ends_at_once() {
 /// job is completed, and neither the attempt's own limit nor the rescue of overdue attempts fails
 /// it.
 #[test]
+#[ignore = "slow tier"]
 fn a_command_that_ended_in_time_has_not_failed_for_its_deadline() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\",\"max_attempts\":1}");
@@ -156,6 +159,7 @@ fn a_command_that_ended_in_time_has_not_failed_for_its_deadline() {
 
 /// `--pass-output` passes on what commands write, and no line is cut by another's.
 #[test]
+#[ignore = "slow tier"]
 fn output_is_passed_on_by_lines() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(8));
@@ -176,6 +180,7 @@ fn output_is_passed_on_by_lines() {
 
 /// A drain goes on when one look at the counts takes too long, and says why it does not end.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_drain_looks_again_when_the_counts_take_too_long() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
@@ -200,6 +205,7 @@ async fn a_drain_looks_again_when_the_counts_take_too_long() {
 /// them, and still learns how its own commands ended.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow tier"]
 fn what_commands_leave_behind_is_reaped() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(20));
@@ -232,7 +238,7 @@ fn what_commands_leave_behind_is_reaped() {
 #[test]
 #[ignore = "what_commands_leave_behind_is_reaped runs it"]
 fn becomes_a_worker_that_inherits() {
-    let args = std::env::var("AWA_TEST_ARGS").unwrap();
+    let Ok(args) = std::env::var("AWA_TEST_ARGS") else { return };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();
     let error = Command::new(env!("CARGO_BIN_EXE_awa")).args(args.split('\u{1f}')).exec();
     panic!("{error}");

@@ -3,6 +3,7 @@
 use crate::common::{Bench, Ended};
 
 #[test]
+#[ignore = "slow tier"]
 fn flags_accept_times_as_people_type_them() {
     let bench = Bench::new();
     let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();
@@ -27,6 +28,7 @@ fn flags_accept_times_as_people_type_them() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_filter_needs_a_zone_unless_local_time_is_utc() {
     let bench = Bench::new();
     let list = |zone| -> Ended {
@@ -40,6 +42,7 @@ fn a_filter_needs_a_zone_unless_local_time_is_utc() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_period_that_ends_before_it_begins_is_empty() {
     let bench = Bench::new();
     bench.enqueue(r#"{"kind":"k"}"#);

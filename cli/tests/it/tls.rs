@@ -58,6 +58,7 @@ async fn a_server_that_requires_tls_gets_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn certificates_are_checked_as_far_as_was_asked_for() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let scratch = Scratch::new();
@@ -89,6 +90,7 @@ async fn certificates_are_checked_as_far_as_was_asked_for() {
 
 /// PostgreSQL's manual shows how to make these, and OpenSSL accepts them.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn certificates_made_by_the_manual_will_do() {
     let scratch = Scratch::new();
     let own = self_signed("localhost");
@@ -117,6 +119,7 @@ async fn certificates_made_by_the_manual_will_do() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_server_without_tls_is_reached_where_that_is_allowed() {
     let without = server(None, TRUST_ALL, &[]);
     let pair = self_signed("localhost");
@@ -134,6 +137,7 @@ fn set_mode(path: &str, mode: u32) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_client_certificate_logs_in() {
     let authority = Authority::new("authority");
     let scratch = Scratch::new();
@@ -157,6 +161,7 @@ async fn a_client_certificate_logs_in() {
 
 /// H63: a silent first server keeps nobody from the second.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_silent_server_is_passed_over() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let server = server(Some(&self_signed("localhost")), TRUST_TLS, &[]);
@@ -171,6 +176,7 @@ async fn a_silent_server_is_passed_over() {
 
 /// A connector stands wherever a connection string does, and its callback is asked each time.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn passwords_come_from_a_callback() {
     let rules = "hostssl all all 127.0.0.1/32 scram-sha-256";
     let server = server(Some(&self_signed("localhost")), rules, &[]);

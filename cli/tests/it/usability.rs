@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::common::{Bench, Ended, awa, run, signal, until};
 
 #[test]
+#[ignore = "slow tier"]
 fn help_is_grouped_and_wrapped_and_every_command_completes() {
     let help = |args: &[&str]| Ended::from(awa(args).env("COLUMNS", "80").output().unwrap()).done();
     let root = help(&["--help"]).out;
@@ -26,6 +27,7 @@ fn help_is_grouped_and_wrapped_and_every_command_completes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_schema_comes_from_the_flag_or_the_environment() {
     let bench = Bench::new();
     let with = |variable: &str, args: &[&str]| -> Ended {
@@ -45,6 +47,7 @@ fn the_schema_comes_from_the_flag_or_the_environment() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_list_without_a_state_has_all_states_and_pages_by_id() {
     let bench = Bench::new();
     assert_eq!(bench.run(&["list"]).done().out, "No jobs match.\n");
@@ -61,6 +64,7 @@ fn a_list_without_a_state_has_all_states_and_pages_by_id() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn workers_are_listed() {
     let bench = Bench::new();
     let listed = || -> Value { bench.run(&["workers", "--json"]).done().json() };
@@ -84,6 +88,7 @@ fn workers_are_listed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_pause_needs_no_user_variable_and_similar_names_look_different() {
     let bench = Bench::new();
     let mut pause = bench.command(&["pause", "q", "--reason=r", "--json"]);

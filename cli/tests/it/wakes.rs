@@ -7,6 +7,7 @@ use crate::common::{Bench, WAIT_MAX};
 
 /// Listeners are notified by each command that put jobs into a lane.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn workers_are_told_of_what_a_command_enqueued_or_retried() {
     let bench = Bench::new();
     let failed = bench.enqueue("{\"kind\":\"k\"}\n{\"kind\":\"k\"}")[0].to_string();

@@ -46,6 +46,7 @@ fn ends_are_told_apart() {
 /// A command that can't be run fails no job for good: the jobs are tried again, and that is
 /// reported once.
 #[test]
+#[ignore = "slow tier"]
 fn a_command_that_cannot_be_run_is_said_and_fails_no_job() {
     let bench = Bench::new();
     let ids = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
@@ -62,6 +63,7 @@ fn a_command_that_cannot_be_run_is_said_and_fails_no_job() {
 /// A shortage on the worker's host costs the jobs no attempt: they wait. The commands that run go
 /// on until the shortage was reported.
 #[test]
+#[ignore = "slow tier"]
 fn a_host_that_can_start_no_more_commands_costs_no_attempt() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":1}\n".repeat(40));
@@ -97,6 +99,7 @@ fn a_host_that_can_start_no_more_commands_costs_no_attempt() {
 
 /// Processes that a command leaves running neither keep its attempt open nor outlive it.
 #[test]
+#[ignore = "slow tier"]
 fn what_a_command_leaves_behind_ends_with_it() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"k\"}");
@@ -114,6 +117,7 @@ fn what_a_command_leaves_behind_ends_with_it() {
 /// A second signal kills the commands and hands their jobs back: they are in their lane at once, no
 /// attempt the poorer, the last attempt too, and the worker ends well.
 #[test]
+#[ignore = "slow tier"]
 fn a_second_signal_hands_jobs_back_at_once() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":1}\n".repeat(2));
@@ -145,6 +149,7 @@ fn a_second_signal_hands_jobs_back_at_once() {
 
 /// One signal lets commands that run finish, and claims nothing more.
 #[test]
+#[ignore = "slow tier"]
 fn one_signal_lets_commands_finish() {
     let bench = Bench::new();
     bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(3));
@@ -167,6 +172,7 @@ fn one_signal_lets_commands_finish() {
 
 /// `awa cancel` has the worker end a command that runs, and says so for each job.
 #[test]
+#[ignore = "slow tier"]
 fn a_running_command_is_cancelled() {
     let bench = Bench::new();
     let job = bench.enqueue("{\"kind\":\"k\"}")[0];
@@ -192,6 +198,7 @@ fn a_running_command_is_cancelled() {
 
 /// A command whose job is cancelled gets SIGTERM at once, and decides how the job ends. One that the signal ends has not failed.
 #[test]
+#[ignore = "slow tier"]
 fn a_cancelled_command_gets_a_signal_and_time_to_end() {
     let bench = Bench::new();
     let marks = Marks::new();

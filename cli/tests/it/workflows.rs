@@ -45,6 +45,7 @@ fn result(bench: &Bench, handle: &str) -> (Option<i32>, Value) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_returns_its_result_in_a_private_file() {
     let (bench, marks) = (Bench::new(), Marks::new());
     let kinds = [
@@ -82,6 +83,7 @@ fn a_command_returns_its_result_in_a_private_file() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_worker_without_a_temporary_directory_still_runs_jobs() {
     let (bench, missing) = (Bench::new(), Marks::new());
     bench.enqueue(&line("test -z \"$AWA_RESULT_FILE\""));
@@ -91,6 +93,7 @@ fn a_worker_without_a_temporary_directory_still_runs_jobs() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn jobs_still_run_after_the_temporary_directory_is_removed() {
     let (bench, directory) = (Bench::new(), Marks::new());
     std::fs::create_dir(&directory.path).unwrap();
@@ -103,6 +106,7 @@ fn jobs_still_run_after_the_temporary_directory_is_removed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_drain_runs_dependants_and_hooks_and_leaves_suspended_jobs() {
     let (bench, marks) = (Bench::new(), Marks::new());
     bench.run(&["declare-queue", "idle"]).done();
@@ -142,6 +146,7 @@ fn a_drain_runs_dependants_and_hooks_and_leaves_suspended_jobs() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn tracking_stores_all_jobs_or_none() {
     let bench = Bench::new();
     let input = "{\"kind\":\"k\"}\n{\"kind\":\"k\",\"queue\":\"nowhere\"}";
@@ -196,6 +201,7 @@ async fn pay(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn each_outcome_of_a_signal_has_its_exit_code() {
     let bench = Bench::new();
     let jobs = handles(&bench, &["track"], &["order", "late"]);
@@ -222,6 +228,7 @@ async fn each_outcome_of_a_signal_has_its_exit_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         let shipped =

@@ -32,6 +32,7 @@ fn members(server: &Server) -> Vec<u32> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_frozen_server_accepts_connections_and_answers_when_it_is_thawed() {
     let server = private(Options { tcp: true, ..Options::default() });
     server.freeze().unwrap();
@@ -55,6 +56,7 @@ fn a_frozen_server_accepts_connections_and_answers_when_it_is_thawed() {
 
 /// A frozen server reacts to the first signal of a stop, so it neither has to be killed nor leaves children behind.
 #[test]
+#[ignore = "slow tier"]
 fn a_frozen_server_is_stopped_as_any_other() {
     let server = private(Options::default());
     server.freeze().unwrap();
@@ -71,6 +73,7 @@ fn a_frozen_server_is_stopped_as_any_other() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_frozen_server_is_gone_when_its_owner_is_killed() {
     let scratch = Scratch::new();
     let mut holder = Holder::start(&mut program(&scratch));
@@ -87,6 +90,7 @@ fn a_frozen_server_is_gone_when_its_owner_is_killed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_killed_server_is_gone_at_once_and_its_directory_in_the_end() {
     let server = private(Options { tcp: true, ..Options::default() });
     let directory = directory_of(server.url());
@@ -108,6 +112,7 @@ fn a_killed_server_is_gone_at_once_and_its_directory_in_the_end() {
 
 /// SIGKILL ends a server that ignores other signals, and goes to its children, too.
 #[test]
+#[ignore = "slow tier"]
 fn a_server_that_ignores_signals_is_killed_with_its_children() {
     let scratch = Scratch::new();
     // A signal that is ignored stays so in the program that follows.
@@ -130,6 +135,7 @@ fn a_server_that_ignores_signals_is_killed_with_its_children() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_standby_follows_and_a_promoted_one_has_every_commit() {
     let settings = vec![("synchronous_standby_names".to_owned(), "*".to_owned())];
     let primary = private(Options { settings, ..Options::default() });
@@ -161,6 +167,7 @@ fn a_standby_follows_and_a_promoted_one_has_every_commit() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_standby_outlives_a_killed_primary() {
     let primary = private(Options::default());
     ask(primary.url(), "create table t as select 7 as a");

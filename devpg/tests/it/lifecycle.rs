@@ -52,6 +52,7 @@ fn a_started_server_answers_and_a_stopped_one_is_gone() {
 /// The fast shutdown ends busy sessions without waiting for them or killing them, and the server's
 /// data is consistent.
 #[test]
+#[ignore = "slow tier"]
 fn dropping_ends_a_server_with_busy_sessions() {
     let server = private(Options::default());
     let directory = directory_of(server.url());
@@ -72,6 +73,7 @@ fn dropping_ends_a_server_with_busy_sessions() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_defaults_suit_tests() {
     let server = private(Options::default());
     let show = |name: &str| ask(server.url(), &format!("show {name}"));
@@ -96,6 +98,7 @@ fn the_defaults_suit_tests() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_durable_server_flushes_and_settings_override_the_defaults() {
     let settings = settings(&[("shared_buffers", "16MB"), ("my.own", "it's, \"so\"")]);
     let server = private(Options { durable: true, settings, ..Options::default() });
@@ -105,6 +108,7 @@ fn a_durable_server_flushes_and_settings_override_the_defaults() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_setting_that_the_server_refuses_shows_in_the_error_and_leaves_nothing() {
     let scratch = Scratch::new();
     let (result, stderr) = output(program(&scratch).args(["--set", "shared_buffers=plenty"]));
@@ -119,6 +123,7 @@ fn a_setting_that_the_server_refuses_shows_in_the_error_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn two_servers_at_once_are_two() {
     let threads: Vec<_> = (0..2)
         .map(|number| {
@@ -142,6 +147,7 @@ fn two_servers_at_once_are_two() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_owner_that_is_killed_or_interrupted_leaves_nothing() {
     let signals = [("KILL", false), ("KILL", true), ("INT", true), ("TERM", false), ("HUP", true)];
     for (name, to_group) in signals.into_iter().filter(|(name, _)| !is_ignored(name)) {
@@ -176,6 +182,7 @@ fn is_ignored(signal: &str) -> bool {
 /// Kills the owner at different moments: when `initdb` begins, in its middle, and when the server
 /// has just started.
 #[test]
+#[ignore = "slow tier"]
 fn an_owner_that_is_killed_while_it_starts_leaves_nothing() {
     for moment in ["", "data", "data/global/pg_control", ".s.PGSQL.5432"] {
         let scratch = Scratch::new();
@@ -196,6 +203,7 @@ fn an_owner_that_is_killed_while_it_starts_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn what_is_to_be_kept_is_kept() {
     let scratch = Scratch::new();
     let (result, stderr) = output(program(&scratch).arg("--keep"));
@@ -209,6 +217,7 @@ fn what_is_to_be_kept_is_kept() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn what_is_left_running_runs_until_it_is_told_to_stop() {
     let server = private(Options::default());
     let (url, pid) = (server.url().to_owned(), server.pid().unwrap());
@@ -233,6 +242,7 @@ fn one_server_is_shared_by_a_process() {
 
 /// Runs the test above in its own process, whose end must end the shared server.
 #[test]
+#[ignore = "slow tier"]
 fn the_shared_server_is_gone_after_the_process() {
     let scratch = Scratch::new();
     let mut command = Command::new(std::env::current_exe().unwrap());
@@ -247,6 +257,7 @@ fn the_shared_server_is_gone_after_the_process() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn only_the_owner_reaches_the_socket() {
     let server = private(Options::default());
     let metadata = fs::metadata(directory_of(server.url())).unwrap();
@@ -258,6 +269,7 @@ fn only_the_owner_reaches_the_socket() {
 
 /// Also if `nobody` has no access to the working directory, the home and the temporary directory.
 #[test]
+#[ignore = "slow tier"]
 fn root_runs_it_as_nobody() {
     if !is_root() {
         eprintln!("skipped: only root can test it");
@@ -278,6 +290,7 @@ fn root_runs_it_as_nobody() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_ordinary_user_runs_it_as_itself() {
     if !is_root() {
         eprintln!("skipped: all the other tests show it");
@@ -304,6 +317,7 @@ fn an_ordinary_user_runs_it_as_itself() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_callers_environment_does_not_reach_the_server() {
     let scratch = Scratch::new();
     let mut command = program(&scratch);
@@ -323,6 +337,7 @@ fn the_callers_environment_does_not_reach_the_server() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_temporary_directory_with_odd_characters_is_quoted() {
     let scratch = Scratch::new();
     let odd = scratch.closed(r#"it's "o\dd" "#);
@@ -336,6 +351,7 @@ fn a_temporary_directory_with_odd_characters_is_quoted() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_temporary_directory_that_will_not_do_is_passed_over() {
     let scratch = Scratch::new();
     let long = scratch.closed(&"x".repeat(100));

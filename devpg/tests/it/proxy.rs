@@ -88,6 +88,7 @@ async fn everything_passes_at_first() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_commit_succeeds_and_its_answer_never_arrives() {
     ask_directly("create table unheard ()").await;
     let proxy = Proxy::to(server()).unwrap();
@@ -195,6 +196,7 @@ fn a_stalled_sender_is_blocked_and_a_swallowed_one_is_not() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_connection_is_closed_or_reset() {
     for (flow, expected) in [(Flow::Cut, Ok(0)), (Flow::Reset, Err(ErrorKind::ConnectionReset))] {
         let proxy = Proxy::to(server()).unwrap();
@@ -244,6 +246,7 @@ fn a_server_does_not_learn_that_a_swallowed_client_has_gone() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn new_connections_go_to_another_server() {
     let (first, second) = (private(), private());
     let proxy = Proxy::to(&first).unwrap();

@@ -49,6 +49,7 @@ fn the_database_url_is_used_as_it_is() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_database_url_can_be_ignored_and_an_empty_one_is_none() {
     let scratch = Scratch::new();
     for (url, argument) in [("postgres://db.example/x", &["--private"][..]), ("", &[])] {
@@ -171,6 +172,7 @@ fn a_failed_download_shows_what_pip_said_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_download_is_announced_and_used_again() {
     let scratch = Scratch::new();
     let python = pretending_python(&scratch);
@@ -195,6 +197,7 @@ fn a_download_is_announced_and_used_again() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_cache_lies_where_xdg_says() {
     let scratch = Scratch::new();
     let python = pretending_python(&scratch);
@@ -218,6 +221,7 @@ fn the_cache_lies_where_xdg_says() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn two_downloads_at_once_do_no_harm() {
     let scratch = Scratch::new();
     let python = pretending_python(&scratch);

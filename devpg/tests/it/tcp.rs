@@ -14,6 +14,7 @@ fn pair(name: &str, value: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn servers_that_start_at_once_listen_on_ports_of_their_own() {
     let threads: Vec<_> = (0..3)
         .map(|_| {
@@ -39,6 +40,7 @@ fn servers_that_start_at_once_listen_on_ports_of_their_own() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_server_listens_on_no_port_unless_asked_to() {
     let options = Options { ignore_database_url: true, ..Options::default() };
     let server = Server::acquire(&options).unwrap();
@@ -47,6 +49,7 @@ fn a_server_listens_on_no_port_unless_asked_to() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn files_are_there_before_the_server_starts() {
     let text = "it's \"odd\" \\n $HOME `id` %s\n\n";
     let rules = "local all all trust\nhost all all 127.0.0.1/32 reject\n";
@@ -66,6 +69,7 @@ fn files_are_there_before_the_server_starts() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn files_that_cannot_be_written_are_refused() {
     let refusal = |name: &str, content: &str| {
         let files = vec![pair(name, content)];

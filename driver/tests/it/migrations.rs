@@ -45,6 +45,7 @@ async fn install(client: &Client, schema: &str, version: u32) {
 /// H73: a migration repairs damage in an installation that no program of this version has seen. One
 /// list of damages, each as a script with `S` for the schema.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_older_installation_is_repaired_while_it_is_migrated() {
     let mut client = connect().await;
     let rings = "truncate S.queue_ring_state, S.queue_ring_slots, S.lease_ring_state, S.lease_ring_slots, \
@@ -77,6 +78,7 @@ async fn an_older_installation_is_repaired_while_it_is_migrated() {
 
 /// A migration that can't get its locks gives up and names the session that has them, and says how to end it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_migration_without_patience_names_who_is_in_its_way() {
     let (mut client, mut other) = (connect().await, connect().await);
     install(&client, "in_the_way", 34).await;
@@ -101,6 +103,7 @@ async fn a_migration_without_patience_names_who_is_in_its_way() {
 
 /// Such a role cannot see when other roles' transactions began.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_ordinary_owner_is_told_of_the_forgotten_transaction_and_not_of_a_passing_one() {
     let (owner, forgotten, passing) = (connect().await, connect().await, connect().await);
     install(&owner, "forgotten", 34).await;
@@ -157,6 +160,7 @@ async fn the_registry_lists_every_table_of_the_schema() {
 /// H88: before the first installation, every role of the database can hold the lock of migrations.
 /// A migration waits for a stated time, and names the session that has it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_first_migration_names_the_session_that_holds_its_lock() {
     let (mut client, stranger) = (connect().await, connect().await);
     let key = "hashtextextended('awa migrate not_there_yet', 0)";
@@ -198,6 +202,7 @@ async fn assert_locked_in_advance(client: &mut Client, schema: &str, locks: &str
 
 /// H53
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_takes_all_its_locks_before_it_works() {
     let (mut client, schema) = (connect().await, "locked_first");
     install(&client, schema, MIGRATIONS[0].version).await;
@@ -236,6 +241,7 @@ async fn upgrade(mut client: Client, schema: &str, by_script: bool) {
 
 /// H53: some transaction always holds the first table and is about to need the second.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_order() {
     for (first, second, by_script, ms) in [
         ("ready_entries", "promises", false, 10),
@@ -268,6 +274,7 @@ async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_orde
 /// H53: a transaction holds `promises` and is about to check for a deadlock. The one that it waits for then needs
 /// `ready_entries`, so a migration that held that table and waited for `promises` would close a cycle.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_closes_no_cycle_while_a_waiting_transaction_checks_for_one() {
     let (migrator, holder, waiter) = (connect().await, connect().await, connect().await);
     install(&migrator, "cycle", 53).await;
@@ -297,6 +304,7 @@ async fn an_upgrade_closes_no_cycle_while_a_waiting_transaction_checks_for_one()
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_script_fails_at_once_if_its_own_transaction_blocks_a_producer() {
     let (tool, producer) = (connect().await, connect().await);
     install(&tool, "shared_tx", 53).await;
@@ -318,6 +326,7 @@ async fn a_script_fails_at_once_if_its_own_transaction_blocks_a_producer() {
 
 /// H53: the autovacuum is slowed down so that it outlasts the test.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_cancels_an_autovacuum() {
     let settings = [("autovacuum", "on"), ("autovacuum_naptime", "1")];
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();

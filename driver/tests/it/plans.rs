@@ -4,7 +4,7 @@
 //! empty children and kept while they filled. Two more runs follow an `ANALYZE` of empty tables and of full ones.
 //!
 //! The server itself reports the plans of the very statements that the driver sends
-//! (`plans/watched.rs`). `cargo test -p awa-driver --test it plans:: -- --nocapture` prints the figures.
+//! (`plans/watched.rs`). `cargo test -p awa-driver --test it plans:: -- --ignored --nocapture` prints the figures.
 
 mod approved;
 mod cached;
@@ -85,7 +85,7 @@ const BLOCKS: &[(&str, &str, i64)] = &[
     ("promote 512", "ReadNextDue", BATCH + 64),
 ];
 
-/// The snapshots show the plans for a million jobs, so only the slow tier compares them.
+/// The snapshots show the plans for a million jobs, so only the module `slow` compares them.
 fn compare_with_snapshots() {
     let unanalysed = Record::get().runs().filter(|run| !run.under.planned.is_analysed());
     for (step, text) in approved::accesses(unanalysed) {
@@ -94,6 +94,7 @@ fn compare_with_snapshots() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn nothing_that_may_grow_is_read_whole() {
     assert!(!excused_scans().is_empty(), "no scan was recorded");
 }
@@ -121,6 +122,7 @@ fn excused_scans() -> BTreeSet<(&'static str, &'static str, &'static str)> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn filters_throw_next_to_nothing_away() {
     for run in Record::get().runs() {
         let accesses = run.statement.accesses();
@@ -130,6 +132,7 @@ fn filters_throw_next_to_nothing_away() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn sorts_are_of_a_batch_and_nothing_is_compiled_or_done_in_parallel() {
     for run in Record::get().runs() {
         assert!(!run.statement.compiled, "{run} is compiled");
@@ -147,6 +150,7 @@ fn sorts_are_of_a_batch_and_nothing_is_compiled_or_done_in_parallel() {
 
 /// Blocks read don't grow with the tables, except a little for index levels and evidence.
 #[test]
+#[ignore = "slow tier"]
 fn what_a_statement_reads_does_not_grow_with_what_is_there() {
     let mut most: BTreeMap<(&str, &str), BTreeMap<Rows, i64>> = BTreeMap::new();
     for run in Record::get().runs() {
@@ -205,6 +209,7 @@ fn print_figures() {
 
 /// H46. Planning a claim takes as long as running it.
 #[test]
+#[ignore = "slow tier"]
 fn the_server_stops_planning() {
     let record = Record::get();
     let mut planned = BTreeSet::new();
@@ -229,6 +234,7 @@ fn the_server_stops_planning() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn locks_are_those_that_were_approved() {
     let at = |rows| Conditions { rows, planned: Planned::Empty, mode: Mode::Forced };
     let of = |under| -> BTreeMap<_, _> {

@@ -41,6 +41,7 @@ async fn an_order_has_its_jobs_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_order_without_a_price_is_not_tried_again() {
     let (_database, shop) = open().await;
     shop.order(&order(1, 0)).await.unwrap();
@@ -51,6 +52,7 @@ async fn an_order_without_a_price_is_not_tried_again() {
 
 /// While an export runs, the customer sees its rows, and cancels it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_export_can_be_watched_and_cancelled() {
     let (_database, shop) = open().await;
     let endless = Export { customer: "ada".to_owned(), rows: u64::MAX };
@@ -68,6 +70,7 @@ async fn an_export_can_be_watched_and_cancelled() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_export_goes_on_where_it_stopped() {
     let (_database, shop) = open().await;
     let export = || Export { customer: "ada".to_owned(), rows: 100 };
@@ -84,6 +87,7 @@ async fn an_export_goes_on_where_it_stopped() {
 
 /// Awa borrows the shop's connections, so a producer needs none of its own.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_opens_no_connection_outside_the_pool() {
     let (database, _) = open().await;
     // Only this pool has the name; a connection that copied its options would have it too.
@@ -108,6 +112,7 @@ async fn a_producer_opens_no_connection_outside_the_pool() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_transfer_is_awaited_for_three_days() {
     let (_database, shop) = open().await;
     let invoice = || CollectTransfer { email: "ada@example.org".to_owned(), cents: 1000 };

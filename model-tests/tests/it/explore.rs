@@ -1,5 +1,5 @@
 //! The shipped machines in the World, over every interleaving of their statements at small scope.
-//! Each test exhausts its space; for the tests that `large!` lists, the slow tier does.
+//! Each test exhausts its space; for the tests that `large!` lists, their twins in `slow` do.
 
 mod cancels;
 mod carry;
@@ -52,6 +52,7 @@ fn exhausts(name: &str, scene: &Scene) {
 
 /// H01, H02: positions become visible out of order, some never, and a claim stops at its limit.
 #[test]
+#[ignore = "slow tier"]
 fn three_producers_and_a_claimer() {
     let claims = [("one at a time", [CLAIM_ONE, CLAIM_ONE]), ("all after one", [CLAIM_ONE, CLAIM])];
     for (name, claims) in claims {
@@ -71,6 +72,7 @@ fn three_producers_and_a_claimer() {
 
 /// Two claimers wait for one lane's lock, and their windows differ.
 #[test]
+#[ignore = "slow tier"]
 fn two_claimers_of_one_lane() {
     let scene = Scene {
         actors: vec![vec![TRY], vec![TRY], vec![CLAIM_ONE; 2], vec![CLAIM_ONE; 2]],
@@ -82,6 +84,7 @@ fn two_claimers_of_one_lane() {
 
 /// Claimers that leave a busy lane alone take nothing from it, and find its jobs later.
 #[test]
+#[ignore = "slow tier"]
 fn claimers_that_don_t_wait_for_the_lane() {
     let (one, all) = (Task::claim_unless_busy(1, 1), Task::claim_unless_busy(1, 10));
     let scene = Scene {
@@ -94,6 +97,7 @@ fn claimers_that_don_t_wait_for_the_lane() {
 
 /// A window over three claims.
 #[test]
+#[ignore = "slow tier"]
 fn a_producer_that_comes_back() {
     let scene = Scene {
         actors: vec![vec![TRY, TRY], vec![TRY], vec![CLAIM; 3]],
@@ -121,6 +125,7 @@ fn two_lanes_in_one_transaction() {
 
 /// A limit falls between two jobs of one transaction.
 #[test]
+#[ignore = "slow tier"]
 fn several_jobs_in_one_transaction() {
     let jobs = Task::Enqueue(Enqueue::of(&[1, 1]).or_abort());
     let scene = Scene {
@@ -162,6 +167,7 @@ fn polls_between_claims() {
 
 /// H05, H22: a claim dies anywhere, or its confirmation is lost.
 #[test]
+#[ignore = "slow tier"]
 fn a_claimer_crashes() {
     let scene = Scene {
         actors: vec![vec![TRY], vec![TRY], vec![CLAIM; 2], vec![CLAIM_ONE]],
@@ -174,6 +180,7 @@ fn a_claimer_crashes() {
 
 /// B12b: an asynchronous standby takes over; windows die with their connections.
 #[test]
+#[ignore = "slow tier"]
 fn a_failover_forgets_the_last_commits() {
     let scene = Scene {
         actors: vec![vec![TRY], vec![TRY], vec![CLAIM; 2], vec![Task::Replicate, Task::FailOver]],
@@ -185,6 +192,7 @@ fn a_failover_forgets_the_last_commits() {
 
 /// H03, H04: a producer whose snapshot is older than two rotations and a prune.
 #[test]
+#[ignore = "slow tier"]
 fn a_stale_producer_and_the_ring() {
     let scene = Scene {
         actors: vec![
@@ -215,6 +223,7 @@ fn a_claimer_follows_the_ring() {
 /// H03, H08: a rotation dies, jobs that came meanwhile lie in the slot that it would have opened,
 /// and the next rotation opens it again. Or a claim dies, and its claimer looks everywhere.
 #[test]
+#[ignore = "slow tier"]
 fn a_claimer_follows_a_ring_whose_rotation_dies() {
     let scene = Scene {
         actors: vec![vec![ENQUEUE, ENQUEUE], vec![CLAIM; 3], vec![ROTATE, ROTATE]],
@@ -228,6 +237,7 @@ fn a_claimer_follows_a_ring_whose_rotation_dies() {
 
 /// H23, H24: bounded locks that wait for claims and completions, and are waited for; a crash.
 #[test]
+#[ignore = "slow tier"]
 fn prune_waits_and_the_hot_path_is_unharmed() {
     let scene = Scene {
         actors: vec![
@@ -254,6 +264,7 @@ fn prune_waits_and_the_hot_path_is_unharmed() {
 /// H25, H26, H28: a failure is carried, retried and claimed again while the ring turns and backends
 /// die.
 #[test]
+#[ignore = "slow tier"]
 fn a_failure_is_carried_and_retried() {
     let scene = Scene {
         actors: vec![
@@ -280,6 +291,7 @@ fn a_failure_is_carried_and_retried() {
 
 /// H11, H12, H14, H15: two ends, a rescue and a cancel of the same attempts; a crash.
 #[test]
+#[ignore = "slow tier"]
 fn ways_out_of_an_attempt_exclude_one_another() {
     let due =
         Task::Claim { lane: 1, limit: 9, deadline: Some(Span::from_secs(1)), lock: LaneLock::Wait };
@@ -329,6 +341,7 @@ fn a_worker_comes_back_beside_its_rescue() {
 
 /// A job is tried again: its promotion, a producer and claims.
 #[test]
+#[ignore = "slow tier"]
 fn a_retried_attempt_is_promoted() {
     let scene = Scene {
         actors: vec![
@@ -350,6 +363,7 @@ fn a_retried_attempt_is_promoted() {
 /// H69: a job is put off beside a worker that reports success of the same attempt, promoted, and claimed
 /// again as if the attempt had never been. The end may crash, or its confirmation may be lost.
 #[test]
+#[ignore = "slow tier"]
 fn an_attempt_is_put_off() {
     let scene = Scene {
         actors: vec![
@@ -372,6 +386,7 @@ fn an_attempt_is_put_off() {
 /// beside a producer and a worker that reports success of the same attempt. The hand-back may
 /// crash, or its confirmation may be lost.
 #[test]
+#[ignore = "slow tier"]
 fn an_attempt_is_handed_back() {
     const HAND_BACK: Task = Task::Close(How::HandedBack);
     let pruned = vec![vec![ENQUEUE], vec![CLAIM, CLAIM], vec![HAND_BACK], vec![ROTATE, PRUNE]];
@@ -399,6 +414,7 @@ fn an_attempt_is_handed_back() {
 /// R026-24, R026-25: deltas are folded while failures come in, but not while a session pins the
 /// horizon; the slot is pruned.
 #[test]
+#[ignore = "slow tier"]
 fn a_rollup_beside_failures_and_prune() {
     let scene = Scene {
         actors: vec![
@@ -425,6 +441,7 @@ fn a_rollup_beside_failures_and_prune() {
 
 /// Claims move to another slot of their ring while attempts end.
 #[test]
+#[ignore = "slow tier"]
 fn the_claim_ring_turns() {
     let scene = Scene {
         actors: vec![

@@ -128,6 +128,7 @@ fn catches(cases: Vec<Case>) {
 
 /// H02, H13, H58: the wrong ways of claiming.
 #[test]
+#[ignore = "slow tier"]
 fn wrong_claims_are_caught() {
     for case in claims() {
         is_caught(&case);
@@ -136,6 +137,7 @@ fn wrong_claims_are_caught() {
 
 /// H03, H23: the wrong ways of pruning.
 #[test]
+#[ignore = "slow tier"]
 fn wrong_prunes_are_caught() {
     for case in ring() {
         is_caught(&case);
@@ -188,12 +190,14 @@ fn wrong_ways_with_dead_letters_are_caught() {
 
 /// H48, H78: the wrong ways to find out whether a key is free.
 #[test]
+#[ignore = "slow tier"]
 fn wrong_ways_with_keys_are_caught() {
     catches(keys());
 }
 
 /// H80: the wrong ways to let jobs of one key run in turn.
 #[test]
+#[ignore = "slow tier"]
 fn wrong_turns_are_caught() {
     catches(turns());
 }

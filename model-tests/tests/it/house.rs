@@ -370,7 +370,7 @@ const HAZARDS: &[u32] = &[
     75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92,
 ];
 
-/// Citations in the doc comments of tests and in the headers of scenario files, with their places.
+/// Citations in the doc comments of tests and in the headers of scenario files, with their places. A test's place includes its attributes.
 fn citations() -> BTreeMap<String, Vec<String>> {
     let mut cited: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut note = |text: &str, place: &str| {
@@ -383,18 +383,19 @@ fn citations() -> BTreeMap<String, Vec<String>> {
     for file in sources(&root(), "rs") {
         let text = fs::read_to_string(&file).unwrap();
         let mut comment = String::new();
-        let mut is_test = false;
+        let mut attributes = String::new();
         for line in text.lines().map(str::trim_start) {
             if line.starts_with("///") || line.starts_with("//") {
                 comment.push_str(line);
             } else if line.starts_with("#[") {
-                is_test |= line.contains("test]") || line.contains("::test(");
+                attributes.push_str(line);
             } else {
+                let is_test = attributes.contains("test]") || attributes.contains("::test(");
                 if is_test && line.contains("fn ") {
-                    note(&comment, &format!("{}: {line}", file.display()));
+                    note(&comment, &format!("{}: {attributes} {line}", file.display()));
                 }
                 comment.clear();
-                is_test = false;
+                attributes.clear();
             }
         }
     }
@@ -422,6 +423,15 @@ fn every_requirement_and_hazard_has_a_test_that_cites_it() {
     let missing: Vec<_> =
         requirements.into_iter().chain(hazards).filter(|id| !cited.contains_key(id)).collect();
     assert!(missing.is_empty(), "no test cites {missing:?}");
+}
+
+#[test]
+fn the_quick_tier_tests_every_requirement_through_the_library() {
+    let (cited, library) = (citations(), root().join("awa/tests").display().to_string());
+    let is_quick = |place: &String| place.starts_with(&library) && !place.contains("#[ignore");
+    let mut missing = requirements();
+    missing.retain(|id| !cited.get(id).is_some_and(|places| places.iter().any(is_quick)));
+    assert!(missing.is_empty(), "no test of the quick tier in awa/tests cites {missing:?}");
 }
 
 #[test]

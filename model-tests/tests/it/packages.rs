@@ -74,6 +74,7 @@ fn a_published_package_says_what_it_is() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_package_holds_its_sources_and_licenses_alone() {
     let metadata = metadata(&["--no-deps"]);
     let packages = packages(&metadata, "name");
@@ -145,6 +146,7 @@ fn assert_includes_are_packaged(directory: &Path, files: &BTreeSet<&str>) {
 /// No dependency in the lock file needs a newer Rust than the one that Awa promises to build with. `.ci/portability` compiles
 /// Awa's own code with it.
 #[test]
+#[ignore = "slow tier"]
 fn dependencies_build_with_the_oldest_rust_that_is_promised() {
     let version = |package: &Value| -> Option<Vec<u32>> {
         let text = package["rust_version"].as_str()?;

@@ -71,6 +71,7 @@ fn some(n: usize) -> Vec<Vec<Op>> {
 
 /// H36, H52: histories of queues that keep dead letters. Their ring turns when the ring of leases, which is empty, would.
 #[test]
+#[ignore = "slow tier"]
 fn histories_with_dead_letters_are_right() {
     with_dead_letters(15);
 }

@@ -14,6 +14,7 @@ fn hangs_if_told_to() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_test_that_hangs_fails_by_name() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let ran = Command::new(root.join(".cargo/run-with-limit"))

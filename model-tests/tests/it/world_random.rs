@@ -226,6 +226,7 @@ fn patience() -> impl Strategy<Value = Patience> {
 /// Mutations that random histories find within some hundred runs. The others need an order of acts
 /// that is rare, and have histories of their own.
 #[test]
+#[ignore = "slow tier"]
 fn chance_finds_wrong_protocols_and_does_something() {
     let mut seeded = TestRunner::deterministic();
     let mut cases = Vec::new();

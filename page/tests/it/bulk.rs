@@ -13,6 +13,7 @@ fn jobs(count: usize) -> Vec<Job> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn each_state_offers_its_actions_on_all_matches() {
     let bench = Bench::new().await;
     bench.fail_once(jobs(4), "no").await;
@@ -69,6 +70,7 @@ async fn only_ticked_rows_are_changed() {
 
 /// No request is open while the change runs.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_change_shows_progress_and_outlives_its_request() {
     let bench = Bench::new().await;
     let ids = bench
@@ -168,6 +170,7 @@ async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_invalid_filter_keeps_the_form() {
     let site = Bench::new().await.page(Settings::default()).await;
     let page = site.get("/jobs?state=retryable&kind=send&from=lately").await;

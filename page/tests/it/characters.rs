@@ -21,6 +21,7 @@ fn unsafe_in(html: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_view_treats_odd_characters_alike() {
     let bench = Bench::new().await;
     let (client, text) = (&bench.client, format!("{NAME}{CONTROLS}"));
@@ -87,6 +88,7 @@ async fn every_view_treats_odd_characters_alike() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_traceback_keeps_its_lines_and_lists_show_its_cause() {
     let bench = Bench::new().await;
     let trace = "Traceback (most recent call last):\r\n  File \"h.py\", line 8, in charge\r\n\t\u{1b}[1m\r\nKeyError: currency";

@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::common::{Bench, HOSTILE};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_search_covers_all_states_and_reveals_nothing_of_hidden_kinds() {
     let bench = Bench::new().await;
     let job = |kind, order: i64| {

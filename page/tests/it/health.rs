@@ -36,6 +36,7 @@ fn word(n: usize) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_overview_leads_to_the_cause_unless_it_is_hidden() {
     let bench = Bench::new().await;
     fail(&bench, "mail", "retried", (0..12).map(|n| format!("HTTP 503 for card {n} {HOSTILE}")))
@@ -67,6 +68,7 @@ async fn the_overview_leads_to_the_cause_unless_it_is_hidden() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_largest_groups_come_first() {
     let bench = Bench::new().await;
     let rare = (0..110).map(|n| format!("no template {}", word(n)));
@@ -89,6 +91,7 @@ async fn the_largest_groups_come_first() {
 
 /// The largest group is neither among the oldest 10,000 jobs nor among the newest.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_sample_finds_the_largest_group_among_many_jobs() {
     let bench = Bench::new().await;
     let fill = "create temp view jobs as
@@ -113,6 +116,7 @@ async fn a_sample_finds_the_largest_group_among_many_jobs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn charts_show_what_was_sampled() {
     let bench = Bench::new().await;
     bench.page(Settings::default()).await.get("/").await.has(&["No activity was recorded"]);
@@ -134,6 +138,7 @@ async fn charts_show_what_was_sampled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn metrics_need_the_token() {
     let bench = Bench::new().await;
     bench.client.enqueue(Job::new("k", &1).queue("mail")).await.unwrap();

@@ -20,6 +20,7 @@ pub async fn shards() -> (Bench, Bench, Installations) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn totals_and_metrics_cover_the_installations_that_respond() {
     let (eu, _us, all) = shards().await;
     // It accepts connections and never answers.
@@ -52,6 +53,7 @@ async fn totals_and_metrics_cover_the_installations_that_respond() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_change_reaches_only_the_installation_in_its_path() {
     let (eu, us, all) = shards().await;
     let site = Site::of(awa_page::router_for(&all, &writable())).await;
@@ -73,6 +75,7 @@ async fn a_change_reaches_only_the_installation_in_its_path() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn one_sign_in_covers_all_installations() {
     let (_eu, _us, all) = shards().await;
     let settings = Settings { login: Login::Token("secret".to_owned()), ..Settings::default() };

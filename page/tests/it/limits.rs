@@ -11,6 +11,7 @@ use crate::common::wait::until;
 use crate::common::{Bench, HOSTILE, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_throttled_queue_shows_its_groups_and_needs_no_attention() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -50,6 +51,7 @@ async fn stored(bench: &Bench) -> Option<Limits> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn limits_are_set_edited_and_removed() {
     let bench = Bench::new().await;
     let (site, path) = (bench.page(writable()).await, "/queues/limits?queue=mail");
@@ -96,6 +98,7 @@ async fn limits_are_set_edited_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_group_is_paused_limited_and_cancelled_on_its_own() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -137,6 +140,7 @@ async fn a_group_is_paused_limited_and_cancelled_on_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_paused_group_is_listed_but_only_named_and_changed_where_allowed() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -164,6 +168,7 @@ async fn every_paused_group_is_listed_but_only_named_and_changed_where_allowed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_group_is_not_cancelled_once_its_name_means_other_jobs() {
     let bench = Bench::new().await;
     let (client, site) = (&bench.client, bench.page(writable()).await);

@@ -6,6 +6,7 @@ use awa_page::Settings;
 use crate::common::Bench;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn pages_list_each_queue_once_with_urgent_queues_first() {
     let bench = Bench::new().await;
     let declare =

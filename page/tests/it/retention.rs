@@ -7,6 +7,7 @@ use awa_page::Settings;
 use crate::common::Bench;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn views_show_the_stored_retention() {
     let bench = Bench::new().await;
     let job = bench.fail("send", "no address").await;

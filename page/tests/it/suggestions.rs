@@ -6,6 +6,7 @@ use awa_page::Settings;
 use crate::common::Bench;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_suggested_command_names_the_schema() {
     let bench = Bench::new().await;
     let job =

@@ -10,6 +10,7 @@ use crate::common::{Bench, HOSTILE, Site, WAIT_MAX};
 
 /// A reader's rights suffice for all pages, and no name or error gets into them as HTML.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn each_page_tells_what_is_stored() {
     let bench = Bench::new().await;
     let failed = bench.fail(HOSTILE, HOSTILE).await;
@@ -84,6 +85,7 @@ async fn wrong_addresses_are_explained() {
 
 /// An open page gets what has changed, and no more than the page itself shows.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_open_page_is_kept_up_to_date() {
     let bench = Bench::new().await;
     let site = bench.page(Settings::default()).await;
@@ -111,6 +113,7 @@ async fn an_open_page_is_kept_up_to_date() {
 
 /// A stream ends by itself. That of a search ends with its result, which isn't kept up to date.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn streams_end() {
     let site = Bench::new().await.page(Settings::default()).await;
     let stream = ["accept: text/event-stream"];
@@ -241,6 +244,7 @@ async fn links_lead_on_where_the_page_is_mounted() {
 
 /// Jobs can be changed only where that is allowed, and the page tells what came of it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_are_changed_only_where_that_is_allowed() {
     let bench = Bench::new().await;
     let failed = bench.fail("k", "no").await;
@@ -294,6 +298,7 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
 
 /// An error of several lines matches, though forms write line ends in two characters, and no more jobs are changed than were counted.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn as_many_failures_are_discarded_as_were_counted() {
     let bench = Bench::new().await;
     let ids = [bench.fail("k", "first\nsecond").await, bench.fail("k", "first\nsecond").await];
@@ -317,6 +322,7 @@ async fn as_many_failures_are_discarded_as_were_counted() {
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn failures_are_retried_as_they_were_counted() {
     let bench = Bench::new().await;
     let ids = [

@@ -27,6 +27,7 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_shows_its_workflow_without_secrets() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -93,6 +94,7 @@ async fn spawn(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -144,6 +146,7 @@ async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_failed_batch_is_retried_from_its_page() {
     let bench = Bench::new().await;
     let batch = bench.client.batch([job("good"), job("bad")]).on_success(job("good"));
@@ -183,6 +186,7 @@ async fn own(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_signal_is_sent_once_and_a_tree_is_cancelled() {
     let bench = Bench::new().await;
     let client = &bench.client;

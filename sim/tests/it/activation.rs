@@ -84,6 +84,7 @@ fn on_the_world() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn on_postgresql() {
     let mut db = tokio_postgres(false).on_postgres();
     an_older_leader_prevents_activation(&mut db, |db, leads| {

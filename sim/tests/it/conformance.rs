@@ -45,8 +45,14 @@ fn sqlx_0_9() -> Conformance {
 /// H36, R026-01, R026-22, R026-23, R032-06: PostgreSQL gives the World's answers, and its tables
 /// agree with the Ledger. Evidence ranges, batch numbers and positions are equal, too.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn tokio_postgres_conforms() {
     tokio_postgres(false).histories(2).run().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_plain_and_a_mixed_history_agree() {
+    tokio_postgres(false).only("histories").histories(2).run().await.unwrap();
 }
 
 /// Behind a pooler, statements have no names and the frequent steps are function calls.
@@ -57,11 +63,13 @@ async fn the_cached_functions_do_what_the_world_does() {
 
 /// R026-01: a client library may be swapped: the answers and the tables stay the same.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn sqlx_0_8_conforms() {
     awa_sim::conformance(sqlx_driver).await.unwrap();
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn histories_agree_over_sqlx_0_9() {
     sqlx_0_9().only("histories").run().await.unwrap();
 }
@@ -97,6 +105,7 @@ impl Connection for Careless<Box<dyn Connection + '_>> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_broken_driver_fails_with_the_name_of_the_case() {
     let suite = Conformance::new(|url| async { Careless(sqlx_driver(url).await) });
     let error = suite.only("workers::dropped_call").run().await.unwrap_err();
@@ -112,6 +121,7 @@ async fn a_filter_that_matches_nothing_is_an_error() {
 
 /// Handlers' pauses meet no pause, and shorter, longer, endless and expired ones; groups are listed in between.
 #[test]
+#[ignore = "slow tier"]
 fn handlers_pauses_and_lists_of_groups_agree() {
     let mut lines = vec!["beat 1"];
     for limits in ["unlimit", "limit grouped=true running=0"] {
@@ -130,6 +140,7 @@ fn handlers_pauses_and_lists_of_groups_agree() {
 
 /// Claims in place and from lines, polls and moves, with a backlog, across a rotation, and with heads in every state.
 #[test]
+#[ignore = "slow tier"]
 fn limited_claims_polls_and_moves_agree() {
     let mut lines = vec!["beat 1".to_owned()];
     for keys in
@@ -149,6 +160,7 @@ fn limited_claims_polls_and_moves_agree() {
 
 /// Batches, a chain and a tree are inspected while they wait, after failures and cancellations, and after a prune.
 #[test]
+#[ignore = "slow tier"]
 fn overviews_of_workflows_agree() {
     let actions = "beat 1; batch members=3 follow_up=true strict=false; batch members=3 follow_up=false strict=true; \
         work rows=20; fail any 1; complete any 0; cancel any 1; complete all; wake; wake; wake; \
@@ -165,6 +177,7 @@ fn overviews_of_workflows_agree() {
 
 /// The comparison detects a defect: in the answers, and in the tables alone.
 #[test]
+#[ignore = "slow tier"]
 fn a_broken_world_is_told_from_postgres() {
     let lines = [
         "enqueue 2 a/2",

@@ -26,6 +26,7 @@ fn all_pass(seeds: Range<u64>, fleet: impl Fn(u64) -> Fleet + Sync) -> Vec<Repor
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn each_scripted_scene_goes_as_predicted() {
     assert!(all_pass(32..64, Fleet::scripted).iter().all(|report| !report.scripted.is_empty()));
 }
@@ -51,6 +52,7 @@ fn a_seed_replays_exactly() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn programs_end_as_the_reference_allows_and_can_be_repaired() {
     let reports = all_pass(1..6, Fleet::programs);
     assert!(reports.iter().any(|report| report.workflows.contains_key("repaired children")));

@@ -114,6 +114,7 @@ fn leases_and_copies_on_the_world() {
 
 /// H72.
 #[test]
+#[ignore = "slow tier"]
 fn leases_and_copies_on_postgresql() {
     let mut db = tokio_postgres(false).on_postgres();
     let advance = |db: &mut OnPostgres, by: Span| {

@@ -50,6 +50,7 @@ async fn running(client: &Client) -> i64 {
 /// Before 20 s the heartbeat extends the lease of the old claim. Later it begins another lease, under which the worker
 /// claims again.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn the_leader_waits_for_the_lease_of_a_lost_heartbeat() {
     for silent_for in 10..30 {
         let (memory, client) = working().await;
@@ -84,6 +85,7 @@ async fn a_failover_between_the_watch_and_the_rescue_stops_the_rescue() {
 
 /// The worker has stopped sending heartbeats, and may run its job for the whole declared lease.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn the_leader_and_a_forced_cancellation_wait_for_a_declared_lease() {
     let declare = (Activate, DeclareLease { worker: WORKER, lease: Span::from_secs(90) });
     for loses_a_heartbeat in [false, true] {

@@ -67,6 +67,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_world_agrees_with_postgresql() {
     let on_the_world = play(&mut OnWorld::new(World::default()));
     assert_eq!(on_the_world.len(), 2);

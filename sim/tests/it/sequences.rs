@@ -97,6 +97,7 @@ fn history<S: Storage>(db: &mut S, discards: bool, set_back: impl Fn(&mut S)) ->
 
 /// H73.
 #[test]
+#[ignore = "slow tier"]
 fn postgresql_repairs_sequences_as_the_world_does() {
     let mut postgres = tokio_postgres(false).on_postgres();
     for discards in [false, true] {

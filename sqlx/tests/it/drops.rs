@@ -20,7 +20,7 @@ async fn install(schema: &str) -> (Client, Observer, String) {
 }
 
 macro_rules! suite {
-    ($version:ident, $core:ident, $postgres:ident $(, #[$tier:meta])?) => {
+    ($version:ident, $core:ident, $postgres:ident) => {
         mod $version {
             use awa_driver::{Begin, Executor};
             use awa_sqlx::Sqlx;
@@ -68,9 +68,10 @@ macro_rules! suite {
             }
 
             #[tokio::test]
-            $(#[$tier])?
+            #[ignore = "slow tier"]
             async fn dropped_calls_leave_connections_and_pools_sound() {
-                let (client, observer, url) = install(concat!("drops_", stringify!($version))).await;
+                let (client, observer, url) =
+                    install(concat!("drops_", stringify!($version))).await;
                 let mut connection = PgConnection::connect(&url).await.unwrap();
                 drop_in_transaction(&client, &observer, &mut connection).await;
                 let mut attempts = Attempts::start(&client).await;
@@ -83,7 +84,4 @@ macro_rules! suite {
 }
 
 suite!(v0_8, sqlx_core_0_8, sqlx_postgres_0_8);
-
-mod slow {
-    suite!(v0_9, sqlx_core_0_9, sqlx_postgres_0_9, #[ignore = "slow tier"]);
-}
+suite!(v0_9, sqlx_core_0_9, sqlx_postgres_0_9);

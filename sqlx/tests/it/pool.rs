@@ -28,6 +28,7 @@ async fn shared(options: PgPoolOptions) -> PgPool {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_dedicated_connection_has_the_pools_hook_but_not_its_limit() {
     let pool = shared(one_connection().after_connect(|connection, _| {
         Box::pin(async { connection.execute("set application_name = hooked").await.map(drop) })
@@ -41,6 +42,7 @@ async fn a_dedicated_connection_has_the_pools_hook_but_not_its_limit() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_pool_timeout_is_worth_retrying_and_a_closed_pool_is_not() {
     let pool = shared(one_connection().acquire_timeout(Duration::from_secs(3))).await;
     let driver = awa_sqlx::driver(pool.clone());
@@ -63,6 +65,7 @@ async fn a_pool_timeout_is_worth_retrying_and_a_closed_pool_is_not() {
 
 /// Heartbeats fall back on the pool only after this error.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_connection_limit_is_reported_as_such() {
     let server = url(Server::exclusive().unwrap().url());
     let admin = PgPool::connect(&server).await.unwrap();
@@ -74,6 +77,7 @@ async fn a_connection_limit_is_reported_as_such() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_outcome_is_unknown_only_once_the_commit_was_sent() {
     let server = installed().await;
     let proxy = Proxy::to(&server).unwrap();
@@ -90,6 +94,7 @@ async fn the_outcome_is_unknown_only_once_the_commit_was_sent() {
 
 /// The figures in `docs/internals/drivers.md`. `sqlx` waits for every ReadyForQuery message.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn round_trips_are_as_documented() {
     let server = installed().await;
     let proxy = Proxy::to(&server).unwrap();

@@ -2,6 +2,7 @@
 
 /// sqlx 0.8 looks up any other type with a named statement.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_step_uses_only_types_that_sqlx_0_8_knows() {
     use awa::engine::{Mode, SchemaName, Sql};
     use sqlx_core_0_8::{connection::Connection as _, executor::Executor as _};
@@ -108,6 +109,7 @@ macro_rules! suite {
             }
 
             #[tokio::test]
+            #[ignore = "slow tier"]
             async fn a_disabled_cache_leaves_at_most_the_probe_prepared() {
                 let server = installed().await;
                 let pool = work(&(url(server.url()) + "&statement-cache-capacity=0")).await;
@@ -115,6 +117,7 @@ macro_rules! suite {
             }
 
             #[tokio::test]
+            #[ignore = "slow tier"]
             async fn a_callers_connection_caches_once_the_application_does() {
                 let server = installed().await;
                 let client = Client::connect(server.url(), "awa").await.unwrap();
@@ -128,6 +131,7 @@ macro_rules! suite {
             }
 
             #[tokio::test]
+            #[ignore = "slow tier"]
             async fn without_a_cache_the_functions_are_used_while_they_exist() {
                 let server = installed().await;
                 let (pool, client) =

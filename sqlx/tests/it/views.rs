@@ -15,6 +15,7 @@ use crate::common::url;
 const LAST_DAY_US: i64 = 2_921_939 * 86_400_000_000;
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn blocked_and_cancelled_jobs_have_readable_times() {
     let server = Server::exclusive().unwrap();
     let script = awa::migration_script(&SchemaName::new("awa").unwrap());

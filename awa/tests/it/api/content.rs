@@ -102,6 +102,7 @@ async fn jobs_are_found_by_args_and_tags_in_each_state() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn running_jobs_are_found_and_large_args_are_not_listed() {
     let bench = Bench::new().await;
     let client = &bench.client;

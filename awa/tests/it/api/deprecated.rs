@@ -120,6 +120,7 @@ fn a_plan_has_a_line_for_each_step() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn enqueue_in_is_part_of_the_callers_transaction() {
     let bench = Bench::new().await;
     let (client, mut postgres) = (&bench.client, connect_to(&bench).await);
@@ -144,6 +145,7 @@ async fn enqueue_in_is_part_of_the_callers_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn old_filters_select_the_same_jobs() {
     let bench = Bench::new().await;
     let (client, failed) = (&bench.client, bench.fail(2).await);
@@ -163,6 +165,7 @@ async fn old_filters_select_the_same_jobs() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn old_reads_report_the_database() {
     let bench = Bench::new().await;
     let (before, clock) = (bench.now().await, bench.client.clock().await.unwrap());
@@ -185,6 +188,7 @@ async fn old_reads_report_the_database() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn connection_strings_are_taken_in_their_old_forms() {
     let bench = Bench::new().await;
     let (text, schema) = (bench.url.as_str(), bench.schema.as_str());
@@ -205,6 +209,7 @@ const LEADER: &str =
     "select coalesce(max(holder), 0) from S.leadership where expires_at > clock_timestamp()";
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_hold_excludes_maintenance() {
     let schema = SchemaName::new(&fresh_schema()).unwrap();
     let hold: Hold = awa::hold(url(), &schema).await.unwrap().unwrap();

@@ -121,6 +121,7 @@ async fn a_list_has_the_jobs_that_fit() {
 
 /// A change takes the jobs that the same filter has counted, and not those that fail later.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_change_takes_what_was_counted() {
     for client in [testing::client(&["q", "r"]).await.unwrap(), Bench::new().await.client] {
         client.declare_queue("r", 1).await.unwrap();
@@ -161,6 +162,7 @@ async fn a_change_takes_what_was_counted() {
 
 /// All open jobs that match are cancelled, whatever they wait for, and others stay.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn open_jobs_are_cancelled_by_a_filter() {
     // In memory, a thousand jobs take long.
     let in_memory = testing::client(&["q", "r"]).await.unwrap();
@@ -191,6 +193,7 @@ async fn open_jobs_are_cancelled_by_a_filter() {
 /// A cancel of jobs in one state takes those that are in it when it begins: not the next ones that workers claim, nor
 /// those that have begun to run.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_cancel_by_state_keeps_to_it() {
     let bench = Bench::new().await;
     let worker = Worker::new(bench.client.clone()).queue("q", 1);
@@ -214,6 +217,7 @@ async fn a_cancel_by_state_keeps_to_it() {
 
 /// H30: a failure whose args are lost is told apart from one that another session has taken. The parts add up.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_parts_of_a_retry_add_up() {
     let bench = Bench::new().await;
     let failed = bench.fail(4).await;
@@ -249,6 +253,7 @@ async fn an_error_text_is_checked() {
 
 /// A search finds what a list does, also in turns so short that the server ends each range but the narrowest.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_search_finds_the_jobs_of_the_list() {
     let bench = Bench::new().await;
     bench.client.declare_queue("r", 1).await.unwrap();
@@ -276,6 +281,7 @@ async fn a_search_finds_the_jobs_of_the_list() {
 
 /// A turn ends though the server doesn't get on, and the search goes on from the same place.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_server_ends_a_range_that_takes_too_long() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await;
@@ -296,6 +302,7 @@ async fn the_server_ends_a_range_that_takes_too_long() {
 
 /// Jobs are found by their key in each state, also when they hold it no more.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_list_by_key_has_ended_jobs_too() {
     for client in [testing::client(&["q"]).await.unwrap(), Bench::new().await.client] {
         let mut expected = Vec::new();
@@ -322,6 +329,7 @@ async fn a_list_by_key_has_ended_jobs_too() {
 
 /// The view `live_jobs` has the jobs that the lists of the library have.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn live_jobs_has_each_job_that_has_not_ended() {
     let bench = Bench::new().await;
     bench.client.declare_queue("r", 1).await.unwrap();
@@ -356,6 +364,7 @@ async fn live_jobs_has_each_job_that_has_not_ended() {
 
 /// The server refuses changes by the client of a read-only page, though its role may make them.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_read_only_client_changes_nothing() {
     let bench = Bench::new().await;
     let (jobs, reader) = (bench.enqueue(1).await, bench.client.read_only());

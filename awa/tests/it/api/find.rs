@@ -99,6 +99,7 @@ async fn an_order_is_found_in_every_state_also_after_a_prune() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn arguments_match_exactly() {
     on_both(async |client| {
         let odd = r#"a "b" \ $.c) || é"#;
@@ -167,6 +168,7 @@ async fn arguments_match_exactly() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_are_found_by_id_handle_key_and_tag() {
     on_both(async |client| {
         let modes = [
@@ -259,6 +261,7 @@ async fn only_a_jobs_current_form_matches() {
 
 /// The jobs move between lanes, parking, attempts, backoff and slots all the time.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_that_keeps_moving_is_never_missed() {
     let bench = Bench::new().await;
     let client = &bench.client;

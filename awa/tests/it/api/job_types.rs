@@ -109,6 +109,7 @@ async fn plain(log: State<Log>, plain: Plain) -> anyhow::Result<()> {
 
 /// A handler takes jobs of earlier kinds, and an error may say in any depth how the attempt ends.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_handler_is_a_function_of_its_job_type() {
     let bench = Bench::new().await;
     let (client, log) = (&bench.client, Log::default());

@@ -24,6 +24,7 @@ async fn claim(bench: &Bench, window: Window) -> Claim {
 /// A claim that is under way when its queue is paused keeps its jobs, and the pause doesn't wait for it. A claim that waits for
 /// the lane meanwhile takes nothing, and its window is good for the next one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_claim_under_way_is_the_last() {
     let bench = Bench::new().await;
     bench.enqueue(2).await;
@@ -75,6 +76,7 @@ async fn worker(bench: &Bench, open: &Arc<AtomicBool>) -> RunningWorker {
 /// H51: several workers leave a paused queue alone and work the others. Jobs that run go on, jobs that become due wait, and
 /// all of them run once the queue is resumed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn workers_leave_a_paused_queue_alone() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -177,6 +179,7 @@ async fn a_pause_says_who_and_why() {
 /// R026-19: all jobs that wait in a queue are moved beside workers of both queues, also those in sealed slots and those that
 /// wait for a time. Each runs once, and counts are exact.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_queue_is_moved_beside_workers() {
     const JOBS: usize = 2_500;
     let bench = Bench::new().await;
@@ -222,6 +225,7 @@ async fn a_queue_is_moved_beside_workers() {
 
 /// All queues are listed with their exact counts, the pauses that hold for them, and the workers that live.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn queues_are_listed_with_all_that_concerns_them() {
     let bench = Bench::new().await;
     let client = &bench.client;

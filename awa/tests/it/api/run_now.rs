@@ -10,6 +10,7 @@ use crate::common::{Bench, job};
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn retryable_jobs_run_now_in_bounded_batches() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -24,6 +24,7 @@ const WAYS_IN: &str =
 /// R026-16: `terminal_jobs` has a row for each retained end, whichever way it is stored, with all of its
 /// body; a completion that was deleted is not there; and nobody can write to it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn terminal_jobs_is_the_one_view_of_history() {
     let bench = Bench::new().await;
     let jobs = vec![
@@ -100,6 +101,7 @@ async fn terminal_jobs_is_the_one_view_of_history() {
 /// leaves its receipt closed: its own end is stale, and the claim ring goes on. No array has an index,
 /// except the other promises of a watch, which only jobs with concurrent waits have.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_hidden_success_stays_closed() {
     let bench = Bench::new().await;
     bench.enqueue(2).await;
@@ -143,6 +145,7 @@ async fn a_hidden_success_stays_closed() {
 /// Input that can't be stored is refused before anything is sent, by a type that names the field
 /// and the place.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn bad_input_is_named_and_nothing_is_written() {
     let bench = Bench::new().await;
     let nul = Job::new("k", &json!({"to": [{"name": "a"}, {"name": "a\0b"}]})).check().unwrap_err();
@@ -223,6 +226,7 @@ async fn bad_input_is_named_and_nothing_is_written() {
 /// A worker that would do nothing, or not what was said, is refused by the name of what is wrong, before
 /// anything is asked of the server.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_worker_that_can_do_nothing_does_not_start() {
     let bench = Bench::new().await;
     let worker = || Worker::new(bench.client.clone());
@@ -266,6 +270,7 @@ async fn a_worker_that_can_do_nothing_does_not_start() {
 /// A handler that must stop early gives its attempt back: the job is in its lane at once, the attempt, even
 /// if it was the last, is not counted, and what the handler says after that is not looked at (H60).
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_handler_may_hand_its_attempt_back() {
     let (bench, asserts) = (Bench::new().await, Asserts::default());
     let id = bench.client.enqueue(job(1).max_attempts(1)).await.unwrap();
@@ -297,6 +302,7 @@ async fn a_handler_may_hand_its_attempt_back() {
 
 /// The largest args that are allowed are stored whole, and claimed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn args_at_the_limit_are_stored_whole() {
     let bench = Bench::new().await;
     let text = "x".repeat(limits::ARGS_BYTES_MAX - 2);
@@ -309,6 +315,7 @@ async fn args_at_the_limit_are_stored_whole() {
 /// Enqueuing is part of the caller's transaction: with a savepoint it comes and goes, and with the
 /// transaction; what stays keeps its order, whichever way it came in.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_come_and_go_with_the_callers_savepoints() {
     let bench = Bench::new().await;
     let mut sql = common::connect_to(&bench).await;
@@ -436,6 +443,7 @@ async fn live(offset: &str) -> Life {
 /// H59: the host's clock and the database's are an hour apart, either way, and nothing is different: delays,
 /// deadlines, backoff and the floor go by the database's clock, and every stored time is its.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_host_clock_that_is_off_by_an_hour_makes_no_difference() {
     let expected = Life {
         promoted_at_once: 0,

@@ -83,6 +83,7 @@ async fn play(client: &Client) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_queue_in_memory_behaves_as_on_postgresql() {
     play(&testing::client(&["q"]).await.unwrap()).await;
     play(&Bench::new().await.client).await;
@@ -133,6 +134,7 @@ async fn play_schedules(client: &Client) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn schedules_follow_the_clock_that_a_test_moves() {
     let client = testing::client(&["q"]).await.unwrap();
     play_schedules(&client).await;
@@ -143,6 +145,7 @@ async fn schedules_follow_the_clock_that_a_test_moves() {
 
 /// A handler that a test drains hears of cancels, and others see its progress, as of a worker that was started.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_drained_job_can_be_watched_and_cancelled() {
     for client in [testing::client(&["q"]).await.unwrap(), Bench::new().await.client] {
         let job = client.enqueue(step(8)).await.unwrap();
@@ -167,6 +170,7 @@ async fn a_drained_job_can_be_watched_and_cancelled() {
 
 /// A test sees what its own transaction has enqueued, and nobody else does.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_of_an_open_transaction_are_found_in_it() {
     let mut bench = Bench::new().await;
     let transaction = bench.sql.transaction().await.unwrap();
@@ -191,6 +195,7 @@ async fn a_handler_can_be_called_with_an_attempt_of_its_own() {
 
 /// A handler that enqueues its own job is an error, not a test that never ends.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_drain_without_end_is_refused() {
     let client = testing::client(&["q"]).await.unwrap();
     client.enqueue(Job::new("loop", &0).queue("q")).await.unwrap();
@@ -240,6 +245,7 @@ async fn each_test_can_have_a_database_of_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn memory_and_postgres_agree_on_the_default_queue_and_on_what_expires() {
     let bench = Bench::new().await;
     awa::migrate(&bench.url, "fresh").await.unwrap();
@@ -292,6 +298,7 @@ async fn disturbed(seed: u64) -> Vec<(&'static str, u8)> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_seed_repeats_reorders_and_interrupts_handlers() {
     let mut logs = Vec::new();
     for seed in 0..20 {
@@ -305,6 +312,7 @@ async fn a_seed_repeats_reorders_and_interrupts_handlers() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_transaction_must_be_of_the_clients_kind_of_database() {
     let (bench, memory) = (Bench::new().await, testing::driver(testing::World::default()));
     let in_memory = Client::with_driver(memory.clone(), "awa").await.unwrap();
@@ -324,6 +332,7 @@ async fn a_transaction_must_be_of_the_clients_kind_of_database() {
 
 /// The drain's heartbeats poll a slow handler's task too.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn a_slow_handler_is_interrupted_at_each_of_its_waits() {
     let reached = Arc::new(Mutex::new(Vec::new()));
     for seed in 0..60 {

@@ -40,6 +40,7 @@ async fn told(client: &Client, job: JobId) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn attempts_steps_and_the_result_appear_in_order() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -149,6 +150,7 @@ async fn logs_are_bounded_and_the_newest_are_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_handlers_own_commit_and_a_shutdown_store_the_log() {
     let bench = std::sync::Arc::new(Bench::new().await);
     let client = &bench.client;

@@ -53,6 +53,7 @@ async fn a_claim_rolled_back_never_was() {
 
 /// Claimers that each claim once, as short-lived workers do, pass on how far the lane is spent. An open producer stops the bound.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn first_claims_pass_on_the_spent_bound() {
     let bench = Bench::new().await;
     let newest =
@@ -82,6 +83,7 @@ async fn first_claims_pass_on_the_spent_bound() {
 
 /// H05: the claimer's backend is killed between the claim and its COMMIT.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_claimer_killed_before_its_commit_claimed_nothing() {
     let bench = Bench::new().await;
     let jobs = bench.enqueue(3).await;
@@ -245,6 +247,7 @@ async fn hot_statements_touch_the_children_that_they_name() {
 /// updated or deleted, and none leaves a dead tuple. The statistics are complete when the old
 /// sessions end.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn no_ready_row_is_ever_updated_or_deleted() {
     let mut bench = Bench::new().await;
     bench.enqueue(30).await;
@@ -468,6 +471,7 @@ async fn the_defaults_are_those_of_the_record() {
 /// H47: a claim's size is bounded with all data of its jobs: also metadata, and errors of earlier
 /// attempts.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_is_bounded_by_all_that_its_jobs_carry() {
     let bench = Bench::new().await;
     // 4 kB, and as little as nothing where it is stored; 2 MB; 200 kB that can't be packed.

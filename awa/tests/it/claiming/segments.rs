@@ -207,6 +207,7 @@ async fn work(storm: &Storm) -> Worked {
 /// H01, H02, H03, H05, H08, H23: producers of every kind, rotations, some of them undone, prunes and two workers
 /// that remember where the lane's jobs lie. Every job is claimed once, and once more if it was handed back.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn while_the_ring_turns_every_job_is_claimed_once() {
     // One way to produce is a prepared transaction: by default a server takes none.
     let server = private(&[("max_prepared_transactions", "10")]);
@@ -270,6 +271,7 @@ async fn while_the_ring_turns_every_job_is_claimed_once() {
 /// A claim that reads its lane row by row stops at its limit, goes on there, and comes back for the jobs of a
 /// transaction that was open meanwhile; they lie between jobs that are claimed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_of_the_open_segment_comes_back_for_a_gap() {
     let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
@@ -305,6 +307,7 @@ async fn a_claim_of_the_open_segment_comes_back_for_a_gap() {
 /// H08: a rotation is undone, and its sequences are not; the next one opens a slot that lies nearer. Claims with one
 /// memory find all that is appended meanwhile, and so they do a row that went where the first would have led.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_undone_rotation_misleads_nobody() {
     let bench = Bench::new().await;
     bench.fill_ring().await;
@@ -341,6 +344,7 @@ async fn an_undone_rotation_misleads_nobody() {
 /// H08: a dump reads sequences later than tables, so in its copy the ring has turned back: twice here. While it
 /// turns on, a producer that is open across the second rotation is found by a claimer that saw all of it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_ring_that_was_restored_behind_its_sequence_misleads_nobody() {
     // Any other open transaction id would keep the claimer from knowing anything.
     let bench = Bench::new().await;
@@ -370,6 +374,7 @@ async fn a_ring_that_was_restored_behind_its_sequence_misleads_nobody() {
 /// H03, H35: a binary of schema v032 goes on enqueuing after the migration, in the slot that `queue_ring_state` names:
 /// after an undone rotation, in a snapshot from before a rotation, and while a rotation commits. Its jobs are claimed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_an_older_binary_enqueues_is_claimed() {
     let older = "insert into S.ready_entries
                         (ready_slot, ready_generation, lane_id, kind, args, max_attempts)

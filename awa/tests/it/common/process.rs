@@ -59,9 +59,10 @@ pub fn setting(name: &str) -> String {
     std::env::var(variable(name)).unwrap()
 }
 
-/// In a worker process: a client of the bench's installation.
-pub async fn client() -> Client {
-    super::drivers::client(&setting("URL"), &setting("SCHEMA")).await
+/// In a worker process: a client of the bench's installation. `None` if the test runner itself has started the ignored test.
+pub async fn client() -> Option<Client> {
+    let url = std::env::var(variable("URL")).ok()?;
+    Some(super::drivers::client(&url, &setting("SCHEMA")).await)
 }
 
 /// In a worker process: waits for [`Process::finish`], or until the test that started it is gone.

@@ -70,6 +70,7 @@ async fn overlap(bench: &Bench, client: &Client, connections: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_with_two_connections_runs_scheduled_jobs() {
     let limited = Limited::new(2).await;
     let working = worker(&limited.client(8).await).start().await.unwrap();
@@ -79,6 +80,7 @@ async fn a_worker_with_two_connections_runs_scheduled_jobs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn calls_share_the_allowed_connections_and_a_worker_takes_its_own_from_them() {
     let limited = Limited::new(3).await;
     let client = limited.client(8).await;
@@ -93,6 +95,7 @@ async fn calls_share_the_allowed_connections_and_a_worker_takes_its_own_from_the
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_whose_pool_is_refused_is_not_ready_and_makes_room() {
     let limited = Limited::new(4).await;
     let working = worker(&limited.client(1).await).start().await.unwrap();
@@ -113,6 +116,7 @@ async fn a_worker_whose_pool_is_refused_is_not_ready_and_makes_room() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_worker_without_any_connection_does_not_start() {
     let limited = Limited::new(1).await;
     let client = limited.client(8).await;
@@ -123,6 +127,7 @@ async fn a_worker_without_any_connection_does_not_start() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_direct_url_must_lead_to_the_same_database() {
     let (bench, twin) = (Bench::new().await, Bench::new().await);
     for (url, why) in [(twin.url.as_str(), "same database"), ("prot=5432", "prot")] {

@@ -32,6 +32,7 @@ async fn operate(client: &Client, operation: &str, waiting: awa::JobId) -> Resul
 /// knows of nothing. The server undoes the transaction within seconds: then claims, counts and the same
 /// operation go on.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_server_undoes_what_a_vanished_client_began() {
     let case = |operation: &'static str| async move {
         let faulty = Faulty::new().await;
@@ -73,6 +74,7 @@ async fn the_server_undoes_what_a_vanished_client_began() {
 
 /// H65: a migration holds locks, too.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_server_undoes_what_a_vanished_migration_began() {
     let faulty = Faulty::new().await;
     faulty.proxy.on(ToServer, |m| m.sql().contains("create table"), Swallow);
@@ -92,6 +94,7 @@ async fn the_server_undoes_what_a_vanished_migration_began() {
 /// Its server process waits for it with the lane's lock, where no time limit of PostgreSQL's counts. The next worker
 /// that wants the lane ends it, and gets its jobs.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_client_that_stops_reading_loses_the_lane() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -124,6 +127,7 @@ async fn a_client_that_stops_reading_loses_the_lane() {
 /// H65: over TCP the server itself gives such a client up, also where nobody else wants the lane. The client is frozen
 /// as a stopped process is: nothing drives its connection.
 #[test]
+#[ignore = "slow tier"]
 fn a_client_that_stops_reading_over_tcp_is_given_up() {
     let options = awa_devpg::Options { tcp: true, ..awa_devpg::Options::default() };
     let server = awa_devpg::Server::acquire(&options).unwrap();

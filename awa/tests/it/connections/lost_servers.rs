@@ -36,6 +36,7 @@ async fn has_run(runs: &Runs, numbers: impl Iterator<Item = i64> + Clone) {
 /// H63: a proxy acknowledges everything and forwards nothing, to connections that are open: those of a worker that
 /// listens, claims, stores and leads. It notices, connects anew, and works on.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_leaves_connections_that_have_fallen_silent() {
     let faulty = Faulty::new().await;
     let runs = Runs::default();
@@ -57,6 +58,7 @@ async fn a_worker_leaves_connections_that_have_fallen_silent() {
 
 /// H22, H63: the answer to a COMMIT never comes. An enqueue says that its outcome is unknown, and isn't repeated.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_enqueue_without_an_answer_is_unknown_and_not_repeated() {
     for flow in [Cut, Swallow] {
         let faulty = Faulty::new().await;
@@ -79,6 +81,7 @@ async fn an_enqueue_without_an_answer_is_unknown_and_not_repeated() {
 /// H22: the answer to a flush of completions never comes. They are stored again, which changes nothing, and no job is
 /// run or counted twice.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn completions_without_an_answer_are_stored_once() {
     let faulty = Faulty::new().await;
     let runs = Runs::default();
@@ -102,6 +105,7 @@ async fn completions_without_an_answer_are_stored_once() {
 /// A claim takes the server long, and its answer is late. Another connection sees by then that the server is done. The
 /// answer is waited for all the same: given up, the claim would have committed for nobody.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_late_answer_after_long_work_is_waited_for() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -173,6 +177,7 @@ impl Pair {
 /// H58, H64: the primary is frozen, or killed, and a standby promoted. Workers move to it. The old
 /// primary comes back and takes writes, and nobody who has seen the new one writes to it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn workers_follow_a_failover_and_leave_the_old_primary_alone() {
     for is_killed in [false, true] {
         let pair = Pair::new(&[]).await;
@@ -214,6 +219,7 @@ async fn workers_follow_a_failover_and_leave_the_old_primary_alone() {
 /// H64: a switch-over leaves the old primary running, and its connections open, but it takes no
 /// writes any more. Workers and producers leave it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_server_that_takes_no_writes_any_more_is_left() {
     let pair = Pair::new(&[]).await;
     let runs = Runs::default();
@@ -241,6 +247,7 @@ async fn a_server_that_takes_no_writes_any_more_is_left() {
 /// H58: the standby lacked the last transactions, so that positions are drawn a second time. A
 /// worker that remembers up to where the lane was spent runs the jobs there all the same.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_lane_is_remembered_beyond_a_failover() {
     let pair = Pair::new(&[]).await;
     let runs = Runs::default();
@@ -265,6 +272,7 @@ async fn no_lane_is_remembered_beyond_a_failover() {
 /// H58: the same where the worker meets no error but closed connections, and the new history is
 /// longer than what was lost: by its positions it can't be told from the old one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn another_history_is_worked_from_its_beginning() {
     let pair = Pair::new(&[]).await;
     let proxy = Proxy::to(&pair.primary).unwrap();

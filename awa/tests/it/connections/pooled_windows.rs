@@ -163,12 +163,14 @@ async fn fail_over(primary: &Server, url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_job_runs_after_a_failover_behind_a_pooler() {
     let primary = private(&[]);
     fail_over(&primary, &format!("{} pgbouncer=true", primary.url())).await;
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_identity_changes_only_when_rows_are_rewritten() {
     let bench = Bench::new().await;
     assert_eq!(history(&bench.client, false).await, None);
@@ -203,6 +205,7 @@ async fn the_identity_changes_only_when_rows_are_rewritten() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_takes_nothing_if_the_history_changes_while_it_runs() {
     let bench = Bench::new().await;
     let (lane, old) = (bench.lane().await, history(&bench.client, true).await);
@@ -228,6 +231,7 @@ async fn a_claim_takes_nothing_if_the_history_changes_while_it_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_role_granted_before_the_upgrade_works_behind_a_pooler() {
     let bench = Bench::new().await;
     let role = "awa tests pooled worker";
@@ -248,6 +252,7 @@ async fn a_role_granted_before_the_upgrade_works_behind_a_pooler() {
 /// The first worker adds rows to two tables from which the identity is computed. The triggers give its other tasks time to
 /// overtake those inserts.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_new_installation_is_not_reported_as_restarted() {
     const RESTARTED: &str = "may have restarted";
     let bench = Bench::new().await;
@@ -275,6 +280,7 @@ async fn a_new_installation_is_not_reported_as_restarted() {
 
 /// As after a restore of a dump from before the upgrade.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_run_if_the_history_can_no_longer_be_identified() {
     let bench = Bench::new().await;
     let recorder = Recorder::start(&format!("{} pgbouncer=true", bench.url), "q").await;

@@ -84,6 +84,7 @@ async fn works_with_two_connections(refusal: Refusal) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_error_of_any_code_falls_back_on_existing_connections() {
     tokio::join!(
         works_with_two_connections(Refusal::Error("XX000", "max clients reached in session mode")),
@@ -93,11 +94,13 @@ async fn an_error_of_any_code_falls_back_on_existing_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_hang_up_falls_back_on_existing_connections() {
     works_with_two_connections(Refusal::HangUp).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_wait_for_a_session_falls_back_on_existing_connections() {
     works_with_two_connections(Refusal::Queue).await;
 }

@@ -42,6 +42,7 @@ const WAYS: [(&str, i64); 3] = [("one", 1), ("several", 3), ("copy", 2)];
 /// H22: the connection is lost with an enqueue's COMMIT on its way, before or after it took place. The error says that
 /// the outcome is unknown, and nothing is enqueued twice.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_enqueue_is_repeated_whose_outcome_is_unknown() {
     let inserts = |m: &Message<'_>| {
         m.transaction_ran("into \"tested_schema\".ready_entries")
@@ -74,6 +75,7 @@ async fn no_enqueue_is_repeated_whose_outcome_is_unknown() {
 
 /// H22: the same for an operation that decides after its last step and then commits.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_commit_by_itself_without_an_answer_is_unknown() {
     let faulty = Faulty::new().await;
     let client = faulty.client().await;
@@ -89,6 +91,7 @@ async fn a_commit_by_itself_without_an_answer_is_unknown() {
 
 /// H22: ends of attempts that never arrive at the server are stored by another connection. Nobody waits for a deadline.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn completions_that_never_arrived_are_stored_again() {
     let faulty = Faulty::new().await;
     let client = faulty.client().await;
@@ -113,6 +116,7 @@ async fn completions_that_never_arrived_are_stored_again() {
 /// An enqueue that PostgreSQL undoes to resolve a conflict, at the statement or at COMMIT, is done again, and stored
 /// once. After five times it is refused, and nothing is stored.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_enqueue_that_meets_conflicts_is_stored_once_or_refused() {
     for code in ["40001", "40P01", "55P03"] {
         let bench = Bench::new().await;
@@ -150,6 +154,7 @@ async fn an_enqueue_that_meets_conflicts_is_stored_once_or_refused() {
 /// An operation whose future is dropped is undone, also what it had sent already, and isn't committed by whoever has
 /// the connection next.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_operation_that_is_dropped_is_undone() {
     let bench = Bench::new().await;
     let client = client(&bench, 1).await;
@@ -172,6 +177,7 @@ async fn an_operation_that_is_dropped_is_undone() {
 
 /// The same on a session without a pool, which its owner goes on using.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_session_undoes_an_operation_that_was_dropped_on_it() {
     let bench = Bench::new().await;
     let lane = bench.lane().await;
@@ -261,6 +267,7 @@ const OPEN: &str = "select count(*) from pg_stat_activity
 
 /// A client has no more connections than it was given, and uses them again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn connections_are_bounded_and_used_again() {
     let bench = Bench::new().await;
     // A connection that only asked about a late answer may still be there for a moment.
@@ -300,6 +307,7 @@ async fn connections_are_bounded_and_used_again() {
 /// A connection that was lost while nobody used it is not given to the next user. On one thread, so that the client has
 /// heard of it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_connection_that_was_lost_meanwhile_is_replaced() {
     let bench = Bench::new().await;
     let client = client(&bench, 1).await;
@@ -320,6 +328,7 @@ async fn a_connection_that_was_lost_meanwhile_is_replaced() {
 
 /// H66: a process that asks for the lease of leadership is told when it may ask again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn who_does_not_lead_knows_when_to_ask_again() {
     let bench = Bench::new().await;
     let sql = Sql::new(SchemaName::new(&bench.schema).unwrap());

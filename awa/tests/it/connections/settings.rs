@@ -77,6 +77,7 @@ const PLANNER_SETTINGS: &[&[&str]] = &[
 
 /// With any settings, all operations have the same results and counts as without.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_life_is_the_same_whatever_is_set() {
     same_life_with(SETTINGS).await;
 }
@@ -156,6 +157,7 @@ async fn life(bench: &Bench) -> Vec<awa::QueueCounts> {
 
 /// H53: limits for a role's queries don't limit a migration, which waits for the one before it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_migration_waits_for_as_long_as_the_one_before_it_takes() {
     let schema = fresh_schema();
     let holder = common::connect().await;
@@ -184,6 +186,7 @@ async fn a_migration_waits_for_as_long_as_the_one_before_it_takes() {
 
 /// H53: after the wait, a migration sees what the one before it applied.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn who_waited_for_a_migration_sees_it_at_every_isolation_level() {
     for level in ["repeatable read", "serializable"] {
         let url = with_settings(url(), &[&format!("default_transaction_isolation={level}")]);
@@ -201,6 +204,7 @@ async fn who_waited_for_a_migration_sees_it_at_every_isolation_level() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn keyed_enqueues_work_at_a_stricter_default_isolation() {
     let bench = with(&["default_transaction_isolation=serializable"]).await;
     for key in ["a", "a", "b"] {
@@ -211,6 +215,7 @@ async fn keyed_enqueues_work_at_a_stricter_default_isolation() {
 
 /// COPY is a part of the machine's own transaction, and not one that comes after it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_copy_runs_in_the_transaction_that_is_begun_for_it() {
     let bench = with(&["default_transaction_isolation=serializable"]).await;
     bench
@@ -236,6 +241,7 @@ async fn setting<O: awa::engine::Operation>(under_way: &Stepwise<O>, name: &str)
 /// docs/internals/claim-protocol.md, section 4: a claim is on the disk before its jobs are begun, also where a role's commits don't wait for
 /// that; where they wait for more, so does a claim.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_commits_synchronously() {
     for (set, held) in
         [("off", "local"), ("local", "local"), ("on", "on"), ("remote_apply", "remote_apply")]
@@ -261,6 +267,7 @@ async fn a_claim_commits_synchronously() {
 /// Limits for a role's queries don't cut maintenance short: an operation that takes long because a
 /// slot is full would fail each time.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn maintenance_takes_the_time_that_it_needs() {
     let bench = with(&["statement_timeout=1h"]).await;
     bench.fail(3).await;
@@ -282,6 +289,7 @@ async fn maintenance_takes_the_time_that_it_needs() {
 /// A limit that a role has for idle sessions ends neither listening nor leadership. The rollup would never come about:
 /// its interval begins anew with each leadership.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_limit_for_idle_sessions_ends_no_leadership() {
     let bench = with(&["idle_session_timeout=1s"]).await;
     bench.execute("set idle_session_timeout = 0").await;

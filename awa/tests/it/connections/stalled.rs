@@ -55,6 +55,7 @@ async fn prunes_eventually(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_rotation_ends_a_client_that_stalls_with_the_ring_lock() {
     let faulty = Faulty::new().await;
     let client = patient(&faulty.url, true).await;
@@ -72,6 +73,7 @@ async fn a_rotation_ends_a_client_that_stalls_with_the_ring_lock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_prune_ends_a_stalled_reader_of_its_own_kind_only() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -95,6 +97,7 @@ async fn a_prune_ends_a_stalled_reader_of_its_own_kind_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_slow_reader_that_blocks_nobody_is_left_alone() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -126,6 +129,7 @@ async fn a_slow_reader_that_blocks_nobody_is_left_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_prune_ends_a_stalled_copy() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;

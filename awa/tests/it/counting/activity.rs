@@ -54,6 +54,7 @@ async fn peak(bench: &Bench, queue: Option<&str>) -> (i64, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn two_leaders_count_each_report_once_in_every_range() {
     let bench = Bench::new().await;
     let other = bench.another_client().await;

@@ -18,6 +18,7 @@ fn miscount(state: &str, counter: i64, rows: i64) -> Miscount {
 /// H75: 5 failures are counted as 12, and one cancellation of two as none. `rebuild_counts` and the prune of the slot
 /// each say by how much they were wrong, whether the counters were folded or not; a second look finds nothing.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn whatever_corrects_a_counter_says_by_how_much() {
     let bench = Bench::new().await;
     bench.fail(5).await;
@@ -61,6 +62,7 @@ async fn whatever_corrects_a_counter_says_by_how_much() {
 /// H76: of four failures one has no body and one lacks a number that each job has. A list shows the other two, and
 /// says of these what is wrong and what to do.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn one_row_that_cannot_be_read_spoils_no_list() {
     let bench = Bench::new().await;
     let failed = bench.fail(4).await;
@@ -94,6 +96,7 @@ async fn one_row_that_cannot_be_read_spoils_no_list() {
 /// H76: a counter below zero is told as that, with what to do, and the others beside it; a permanent count below zero
 /// stops no retry.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn one_counter_below_zero_hides_no_other() {
     let bench = Bench::new().await;
     bench.fail(5).await;

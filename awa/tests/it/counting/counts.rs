@@ -124,6 +124,7 @@ async fn read_during_prunes(rounds: i64) {
 /// for a prune sees what the prune left, not the emptied children alone: the first of a session, and one
 /// whose statement was planned long before.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn counts_never_use_an_older_snapshot() {
     for default in ["repeatable read", "serializable"] {
         let bench = Bench::new().await;

@@ -23,6 +23,7 @@ async fn assert_claims_are_locked_first(bench: &Bench, count: impl AsyncFn()) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn cached_counts_lock_claims_before_closures() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;

@@ -22,6 +22,7 @@ async fn add_queues(bench: &Bench, last: usize) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_batch_takes_the_same_statements_whatever_its_size() {
     static STATEMENTS: AtomicU32 = AtomicU32::new(0);
     let faulty = Faulty::new().await;
@@ -47,6 +48,7 @@ async fn a_batch_takes_the_same_statements_whatever_its_size() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn grouped_counts_equal_those_of_single_queues() {
     let bench = Bench::new().await;
     let client = &bench.client;

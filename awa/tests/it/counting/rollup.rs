@@ -136,6 +136,7 @@ async fn a_rollup_skips_what_is_still_in_use() {
 /// its locks without a snapshot; the maintainer's tick folds the one behind them all the same. When they are
 /// free it folds four, and the last at the next tick.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn held_slots_do_not_hide_those_behind_them() {
     let bench = Bench::new().await;
     for _ in 0..5 {
@@ -173,6 +174,7 @@ async fn held_slots_do_not_hide_those_behind_them() {
 /// R026-24: folding and truncating commit together: the backend is killed between any two
 /// statements, and the state is the old one to the last row. Folded deltas are not folded again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rollup_that_dies_has_done_nothing() {
     let bench = Bench::new().await;
     bench.fail(3).await;
@@ -202,6 +204,7 @@ async fn a_rollup_that_dies_has_done_nothing() {
 /// transaction left open, a rollup defers before it changes or locks anything, and names the backend;
 /// counts stay exact. Once it lets go, the deltas are folded.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rollup_defers_while_the_horizon_is_pinned() {
     let bench = Bench::new().await;
     bench.fail(2).await;
@@ -268,6 +271,7 @@ async fn a_prune_does_not_wait_for_a_rollup() {
 /// H39: under steady traffic, in which some transaction has a snapshot or an id at nearly every moment, the
 /// rollup goes on.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_rollup_goes_on_under_steady_traffic() {
     let bench = Bench::new().await;
     let stop = Arc::new(AtomicBool::new(false));
@@ -381,6 +385,7 @@ async fn distrusted_counters_are_not_read_and_a_rebuild_mends_them() {
 /// R026-26: a rebuild that dies between any two statements leaves counters, ledger and marker as they were.
 /// One that doesn't leaves no dead row in the ledger: it is truncated.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rebuild_that_dies_has_done_nothing() {
     let bench = Bench::new().await;
     bench.fail(2).await;
@@ -411,6 +416,7 @@ async fn a_rebuild_that_dies_has_done_nothing() {
 /// tombstones, evidence, compact batches and what hides them, history, pending deltas and folded
 /// counters. No row of another slot is touched.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_prune_reclaims_one_segment_whole_and_no_other() {
     let bench = Bench::new().await;
     for _ in 0..2 {

@@ -51,6 +51,7 @@ async fn pad(bench: &Bench, from_s: i64, rows: i64) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_summary_holds_until_the_next_claim_from_its_slot() {
     let bench = sealed(2).await;
     summarize(&bench).await;
@@ -73,6 +74,7 @@ async fn a_summary_holds_until_the_next_claim_from_its_slot() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_job_that_commits_late_below_the_summarised_positions_is_counted() {
     let bench = Bench::new().await;
     let mut connection = connect_to(&bench).await;
@@ -91,6 +93,7 @@ async fn a_job_that_commits_late_below_the_summarised_positions_is_counted() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn summaries_end_with_a_move_a_recount_or_a_prune() {
     let bench = sealed(0).await;
     summarize(&bench).await;

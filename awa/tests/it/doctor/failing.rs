@@ -39,6 +39,7 @@ async fn report(bench: &Bench, worker: i64, age_s: i64, completed: i64, failed: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn retried_and_permanent_failures_are_reported_with_their_most_common_error() {
     let bench = Bench::new().await;
     work(&bench, |job| match job % 4 {
@@ -58,6 +59,7 @@ async fn retried_and_permanent_failures_are_reported_with_their_most_common_erro
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_queue_whose_retries_have_succeeded_is_only_noted() {
     let bench = Bench::new().await;
     work(&bench, |_| Err(Failure::retry_after("HTTP 503", HOUR))).await;
@@ -74,6 +76,7 @@ async fn a_queue_whose_retries_have_succeeded_is_only_noted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn snoozes_are_not_failures() {
     let bench = Bench::new().await;
     work(&bench, |_| Err(Failure::snooze(HOUR))).await;
@@ -82,6 +85,7 @@ async fn snoozes_are_not_failures() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn only_a_high_and_recent_share_is_reported() {
     let bench = Bench::new().await;
     // Each report has a worker, an age in seconds, and its completed and failed attempts.

@@ -19,6 +19,7 @@ async fn all_is_well_at_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_queue_whose_oldest_job_waits_is_reported() {
     let bench = Bench::new().await;
     let jobs = bench.enqueue(2).await;
@@ -81,6 +82,7 @@ async fn a_kind_that_no_worker_could_run_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn failures_that_go_within_the_hour_are_reported() {
     let bench = Bench::new().await;
     bench.fail(3).await;
@@ -97,6 +99,7 @@ async fn failures_that_go_within_the_hour_are_reported() {
 
 /// A worker whose heartbeats don't come as often as the installation expects is taken for silent.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_that_fell_silent_is_reported() {
     let bench = Bench::new().await;
     let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
@@ -116,6 +119,7 @@ async fn a_worker_that_fell_silent_is_reported() {
 
 /// A queue from before names were checked, with a name that would break a line.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_name_breaks_no_line() {
     let bench = Bench::new().await;
     bench

@@ -19,6 +19,7 @@ async fn reader(bench: &Bench) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_session_that_has_moved_on_is_not_terminated() {
     let bench = Bench::new().await;
     let pooled = connect_to(&bench).await;
@@ -33,6 +34,7 @@ async fn a_session_that_has_moved_on_is_not_terminated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_repaired_sequence_is_not_set_back() {
     let bench = Bench::new().await;
     bench.enqueue(10).await;
@@ -45,6 +47,7 @@ async fn a_repaired_sequence_is_not_set_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_setting_that_was_changed_since_is_not_reset() {
     let bench = Bench::new().await;
     let role = reader(&bench).await;
@@ -64,6 +67,7 @@ async fn a_setting_that_was_changed_since_is_not_reset() {
 
 /// Prunes lift the limit, so only one that threatens ordinary transactions is a problem.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_a_short_transaction_timeout_is_reported() {
     let bench = Bench::new().await;
     if bench.number("select current_setting('server_version_num')").await < 170_000 {
@@ -81,6 +85,7 @@ async fn only_a_short_transaction_timeout_is_reported() {
 
 /// PostgreSQL 18 reports such a sequence as unused, instead of raising an error.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_unreadable_sequence_is_not_taken_for_an_unused_one() {
     let bench = Bench::new().await;
     bench.fail(1).await;

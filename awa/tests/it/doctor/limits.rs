@@ -43,6 +43,7 @@ async fn becomes(bench: &Bench, severity: Severity, end: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_throttled_queue_is_a_note_unless_it_lacks_workers() {
     let bench = Bench::new().await;
     let (client, hourly) = (&bench.client, Rate::per_hour(1));
@@ -77,6 +78,7 @@ async fn a_throttled_queue_is_a_note_unless_it_lacks_workers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_head_that_awaits_its_successor_is_reported() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -102,6 +104,7 @@ async fn a_head_that_awaits_its_successor_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn parked_jobs_without_limits_are_reported_and_run_once_limits_are_set() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -7,6 +7,7 @@ use super::common::{Bench, connect_to};
 use super::{awa_on, finding, findings, mend, reads};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
     let bench = Bench::new().await;
     let first = bench.enqueue(1).await[0];
@@ -37,6 +38,7 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
     let bench = Bench::new().await;
     let job = bench.enqueue(3).await[1];
@@ -54,6 +56,7 @@ async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_session_that_holds_slots_is_reported() {
     let bench = Bench::new().await;
     let reader = connect_to(&bench).await;

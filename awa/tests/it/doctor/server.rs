@@ -7,6 +7,7 @@ use super::common::{self, Bench, as_role, connect_to};
 use super::{awa_on, finding, findings, mend, reads, strict};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn settings_that_hurt_are_reported() {
     let server = private(&[]);
     let bench = Bench::at(server.url(), "awa").await;
@@ -49,6 +50,7 @@ async fn settings_that_hurt_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn too_few_locks_are_reported() {
     let server = private(&[("max_locks_per_transaction", "20"), ("max_connections", "50")]);
     let bench = Bench::at(server.url(), "awa").await;
@@ -61,6 +63,7 @@ async fn too_few_locks_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_role_that_lacks_rights_is_reported() {
     let bench = Bench::new().await;
     let role = format!("{} worker", bench.database());
@@ -87,6 +90,7 @@ async fn a_role_that_lacks_rights_is_reported() {
 
 /// Such roles serve reports, backups or an application's own SQL, so they must not change the doctor's exit code.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_role_that_was_granted_by_hand_is_only_noted() {
     let bench = Bench::new().await;
     let (role, schema) = (format!("{}_by_hand", bench.database()), &bench.schema);
@@ -119,6 +123,7 @@ async fn a_role_that_was_granted_by_hand_is_only_noted() {
 
 /// A schema that doesn't fit is a finding, and the server is looked at all the same.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_schema_that_does_not_fit_is_reported() {
     let bench = Bench::new().await;
     bench
@@ -141,6 +146,7 @@ async fn a_schema_that_does_not_fit_is_reported() {
 
 /// A reader sees most of it, and what it can't see is a note. A producer is told which rights it lacks.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_role_with_few_rights_learns_what_it_could_not_see() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -169,6 +175,7 @@ async fn a_role_with_few_rights_learns_what_it_could_not_see() {
 
 /// A table that somebody has locked holds up nobody: the rest is reported.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_lock_is_waited_for() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -191,6 +198,7 @@ async fn no_lock_is_waited_for() {
 
 /// A role that may not even read the version of the schema learns nothing about jobs, which a monitor must not take for health.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_stranger_learns_that_nothing_was_seen() {
     let bench = Bench::new().await;
     let role = format!("{}_stranger", bench.database());

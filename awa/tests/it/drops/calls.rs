@@ -264,6 +264,7 @@ async fn maintain(stage: &Stage) -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn dropped_calls_leave_the_client_sound() {
     drop_all(COMMON).await;
 }

@@ -63,6 +63,7 @@ async fn drop_all<C: Connection>(wrap: impl FnOnce(Client) -> C) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn dropped_calls_leave_the_callers_connection_sound() {
     drop_all(|client| (client, Prepared::default())).await;
 }

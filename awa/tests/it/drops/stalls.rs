@@ -85,6 +85,7 @@ async fn timeouts_stop_their_statements_and_respect_the_pool_size() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn behind_a_pooler_dropped_calls_keep_their_connections_until_they_end() {
     let stall = Stall::new(true).await;
     while stall.bench.ungranted().await < POOL as i64 {

@@ -158,6 +158,7 @@ async fn assert_no_conflicts(mut pairs: Pairs, level: &str, calls: &[&str], are_
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn no_two_calls_conflict_at_serializable() {
     for pairs in [Pairs::new().await, Pairs::analyzed().await] {
         assert_no_conflicts(pairs, "serializable", &CALLS[..OF_ANY_LEVEL], false).await;
@@ -165,6 +166,7 @@ async fn no_two_calls_conflict_at_serializable() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn calls_for_jobs_can_be_mixed_at_serializable() {
     for pairs in [Pairs::new().await, Pairs::analyzed().await] {
         assert_no_conflicts(pairs, "serializable", &CALLS[..OF_JOBS], true).await;
@@ -173,6 +175,7 @@ async fn calls_for_jobs_can_be_mixed_at_serializable() {
 
 /// The functions for applications are those with a comment.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_function_is_tried_at_each_level_that_it_accepts() {
     let mut pairs = Pairs::new().await;
     let public = "select proname::text from pg_proc
@@ -191,6 +194,7 @@ async fn every_function_is_tried_at_each_level_that_it_accepts() {
 
 /// These are also the installation's first uses, which activate it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_library_builds_workflows_in_overlapping_serializable_transactions() {
     let Pairs { bench, sessions, .. } = Pairs::new().await;
     for session in &sessions {
@@ -208,6 +212,7 @@ async fn the_library_builds_workflows_in_overlapping_serializable_transactions()
 
 /// Several functions take another path at `SERIALIZABLE`.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn results_do_not_depend_on_the_isolation_level() {
     let mut pairs = Pairs::new().await;
     let unknown = format!("signal('signal_1_{}')", "0".repeat(32));
@@ -235,6 +240,7 @@ async fn results_do_not_depend_on_the_isolation_level() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_parent_may_finish_during_a_serializable_transaction() {
     let mut pairs = Pairs::new().await;
     let depend = pairs.prepare("track(JOB, array[TRACKED])").await;
@@ -250,6 +256,7 @@ async fn a_parent_may_finish_during_a_serializable_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn redeclaring_a_queue_ignores_shards_that_are_being_added() {
     let calls = ["declare_queue('q', 3)", "declare_queue('q')"];
     Pairs::new().await.overlap("serializable", &calls).await.unwrap();

@@ -26,6 +26,7 @@ async fn enqueue_one(bench: &Bench, transaction: &Transaction<'_>) -> JobId {
 
 /// H01: positions that a rollback took are gaps, and so is a cancelled job's: the claim steps over them.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn gaps_of_rollbacks_and_cancels_are_stepped_over() {
     let bench = Bench::new().await;
     let mut producer = connect_to(&bench).await;
@@ -43,6 +44,7 @@ async fn gaps_of_rollbacks_and_cancels_are_stepped_over() {
 
 /// With [`awa::Prepared`] an enqueue is parsed once a connection, whatever becomes of its first transaction.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_enqueue_is_prepared_once_a_connection() {
     let bench = Bench::new().await;
     let (mut producer, mut prepared) = (connect_to(&bench).await, awa::Prepared::default());
@@ -61,6 +63,7 @@ async fn an_enqueue_is_prepared_once_a_connection() {
 /// H01: several gaps, some of them inside the stretch of positions that is spent already, one of them
 /// as wide as a crash leaves it; with a window and with none (a restarted worker) the claims are exact.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn gaps_inside_the_spent_range_and_after_a_crash_cost_no_job() {
     let bench = Bench::new().await;
     let mut producer = connect_to(&bench).await;
@@ -94,6 +97,7 @@ async fn gaps_inside_the_spent_range_and_after_a_crash_cost_no_job() {
 /// H02: the later position commits first and is claimed; the earlier is found when it commits, by the
 /// claimer that went past it and by one that remembers nothing. Nobody waited.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_later_position_may_commit_first() {
     for forgets in [false, true] {
         let bench = Bench::new().await;
@@ -122,6 +126,7 @@ async fn a_later_position_may_commit_first() {
 /// a READ COMMITTED one; the slot that they know has been pruned meanwhile. Their rows lie there under
 /// the old generation, are claimed once, and hold the slot until they are done.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_in_an_old_snapshot_writes_to_a_slot_that_is_gone() {
     let bench = Bench::new().await;
     let mut window = Window::default();
@@ -178,6 +183,7 @@ async fn a_producer_in_an_old_snapshot_writes_to_a_slot_that_is_gone() {
 /// open again as another generation when it commits. Its job is claimed from there, and the gates,
 /// which ignore generation, keep the slot until the job is done.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_older_than_a_whole_wrap_is_claimed_from_its_reused_slot() {
     let bench = Bench::new().await;
     let mut old = connect_to(&bench).await;
@@ -222,6 +228,7 @@ async fn a_producer_older_than_a_whole_wrap_is_claimed_from_its_reused_slot() {
 /// H61: eight producers enqueue, by the library, by the SQL function and by a bulk statement, and all hold
 /// their transactions open at once: none waited for another, and nobody waits now.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn eight_open_producers_hold_nobody_up() {
     let bench = Arc::new(Bench::new().await);
     let (enqueued, looked) = (Arc::new(Barrier::new(9)), Arc::new(Barrier::new(9)));
@@ -269,6 +276,7 @@ async fn eight_open_producers_hold_nobody_up() {
 /// with memories of their own claim, one of them rolling back now and then. Every committed job is
 /// claimed exactly once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn in_a_storm_every_job_is_claimed_once() {
     let bench = Arc::new(Bench::new().await);
     let (finished, claims) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
@@ -350,6 +358,7 @@ fn claim_of(lane: awa::engine::LaneId, window: Window) -> awa::engine::ops::Clai
 /// that a claim reads, of bodies and of evidence, stay as few as without it; its own job is found when
 /// it commits, for the price of the gaps since.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_open_producer_leaves_the_cost_of_claims_flat() {
     // Any open transaction id on the server makes a claim read evidence again that was written
     // after it was given. A server of its own has no other tests.

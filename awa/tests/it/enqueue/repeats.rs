@@ -104,6 +104,7 @@ async fn a_token_stands_for_its_jobs() {
 /// Two calls with one token at the same time, in callers' transactions: the second waits for the first, and enqueues if that one
 /// is rolled back.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn calls_with_one_token_wait_for_one_another() {
     let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);

@@ -15,6 +15,7 @@ use crate::common::{Bench, SCHEMA, job};
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn scheduling_takes_one_round_trip() {
     let faulty = Faulty::new().await;
     let client = Client::connect(faulty.url.as_str(), SCHEMA).await.unwrap();
@@ -88,6 +89,7 @@ async fn nothing_is_scheduled_if_a_job_is_already_due() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_are_scheduled_after_their_queue_was_declared_anew() {
     let bench = Bench::new().await;
     bench.client.enqueue(job(1).run_in(HOUR)).await.unwrap();

@@ -66,6 +66,7 @@ async fn callers_share_transactions_and_keep_their_order() {
 /// Some jobs are refused, by a constraint or because their lane is gone. Their callers get these errors, and
 /// nobody else does.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_error_is_only_for_the_caller_at_fault() {
     let bench = Bench::new().await;
     bench.client.declare_queue("gone", 1).await.unwrap();
@@ -119,6 +120,7 @@ async fn an_error_is_only_for_the_caller_at_fault() {
 /// Callers drop their futures: while they wait, while a shared transaction runs, or while they run by
 /// themselves and others wait for them.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_caller_that_leaves_takes_nobody_along() {
     let bench = Bench::new().await;
     for round in 0..30 {
@@ -148,6 +150,7 @@ async fn a_caller_that_leaves_takes_nobody_along() {
 /// H22: the connection is cut before a shared transaction arrives, or before its answer does. Its outcome is
 /// unknown to all who share it, and no job is enqueued a second time.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_shared_transaction_without_an_answer_is_unknown_to_all() {
     for (direction, commits) in [(ToClient, 1), (ToServer, 0)] {
         let faulty = Faulty::new().await;
@@ -176,6 +179,7 @@ async fn a_shared_transaction_without_an_answer_is_unknown_to_all() {
 /// The connection of a shared transaction hangs, and isn't given up during this test. Later calls wait for it
 /// only briefly.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_shared_transaction_that_hangs_is_not_waited_for() {
     let faulty = Faulty::new().await;
     let options =

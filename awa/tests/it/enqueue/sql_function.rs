@@ -110,6 +110,7 @@ const REFUSED: &[(&str, &str)] = &[
 /// The SQL function refuses the same, says which argument, and writes nothing; after a savepoint the
 /// caller's transaction goes on.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_sql_function_refuses_the_same() {
     let bench = Bench::new().await;
     let mut sql = common::connect_to(&bench).await;
@@ -199,6 +200,7 @@ async fn the_sql_function_takes_what_lies_at_the_bounds() {
 /// Every bound of the SQL function is the library's ([`awa::engine::limits`]): what lies at it is taken, what lies beyond is
 /// refused, and arguments that are left out mean the same.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_sql_function_has_the_librarys_bounds() {
     let bench = Bench::new().await;
     let name_max = limits::NAME_BYTES_MAX;
@@ -254,6 +256,7 @@ async fn the_sql_function_has_the_librarys_bounds() {
 
 /// The SQL function and the library refuse the same characters in names.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_sql_function_refuses_the_librarys_control_characters() {
     let bench = Bench::new().await;
     let last = 0x2100;
@@ -298,6 +301,7 @@ async fn a_count_leaves_no_locks() {
 
 /// SQL users are told the state of a job as the library is, whatever became of it. As for a count, no locks are left.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_state_of_a_job_is_told() {
     let bench = Bench::new().await;
     let mut jobs = bench.fail(1).await;

@@ -91,6 +91,7 @@ fn samples() -> Vec<Job> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_statement_stores_what_the_client_stores() {
     let bench = Bench::new().await;
     bench.client.declare_queue("q", 2).await.unwrap();

@@ -65,6 +65,7 @@ async fn raising_a_limit_or_resuming_unblocks_a_group() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn new_keys_apply_to_more_parked_jobs_than_one_page() {
     on_both(async |client| {
         client.set_limits("q", Limits::new().running(1).group_by_arg("other")).await.unwrap();
@@ -86,6 +87,7 @@ async fn new_keys_apply_to_more_parked_jobs_than_one_page() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn removed_limits_drain_and_leave_a_plain_queue() {
     on_both(async |client| {
         client.set_limits("q", grouped().order_by_arg("key")).await.unwrap();
@@ -148,6 +150,7 @@ async fn an_invalid_limit_changes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_carried_attempt_counts_until_it_ends() {
     on_both(async |client| {
         client.set_limits("q", Limits::new().running(1)).await.unwrap();
@@ -165,6 +168,7 @@ async fn a_carried_attempt_counts_until_it_ends() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn pauses_and_overrides_end_with_their_group_argument() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -183,6 +187,7 @@ async fn pauses_and_overrides_end_with_their_group_argument() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_lower_rate_applies_at_once_to_the_queue_and_to_its_groups() {
     on_both(async |client| {
         let settings: [fn(Rate) -> Limits; 2] =
@@ -202,6 +207,7 @@ async fn a_lower_rate_applies_at_once_to_the_queue_and_to_its_groups() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_that_were_parked_run_before_those_that_stay_in_their_lanes() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();

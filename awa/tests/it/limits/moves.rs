@@ -13,6 +13,7 @@ async fn fill(client: &Client, jobs: impl IntoIterator<Item = Job>) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_key_keeps_its_order_across_priorities_shards_and_pages() {
     on_both(async |client| {
         two_queues(client).await;
@@ -37,6 +38,7 @@ async fn a_key_keeps_its_order_across_priorities_shards_and_pages() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_head_in_backoff_keeps_its_place_and_a_running_head_keeps_its_key_behind() {
     on_both(async |client| {
         two_queues(client).await;
@@ -55,6 +57,7 @@ async fn a_head_in_backoff_keeps_its_place_and_a_running_head_keeps_its_key_behi
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_new_priority_for_the_whole_queue_keeps_the_order() {
     on_both(async |client| {
         client.set_limits("q", ordered()).await.unwrap();
@@ -69,6 +72,7 @@ async fn a_new_priority_for_the_whole_queue_keeps_the_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_group_moves_alone_and_in_order() {
     on_both(async |client| {
         client.declare_queue("old", 1).await.unwrap();
@@ -88,6 +92,7 @@ async fn a_group_moves_alone_and_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_head_that_fails_during_the_move_stays_until_its_attempt_is_released() {
     on_both(async |client| {
         two_queues(client).await;

@@ -5,6 +5,7 @@ use awa::{JobFilter, ListFilter, MoveOutcome, RescheduleOutcome};
 use super::*;
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn parked_jobs_are_counted_listed_and_loaded_as_available() {
     on_both(async |client| {
         client.set_limits("q", ordered()).await.unwrap();
@@ -30,6 +31,7 @@ async fn parked_jobs_are_counted_listed_and_loaded_as_available() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn no_command_lets_a_parked_job_lose_its_place_or_bypass_its_limit() {
     on_both(async |client| {
         client.set_limits("q", ordered()).await.unwrap();
@@ -46,6 +48,7 @@ async fn no_command_lets_a_parked_job_lose_its_place_or_bypass_its_limit() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn bulk_moves_and_cancellations_include_parked_jobs() {
     on_both(async |client| {
         client.declare_queue("other", 1).await.unwrap();
@@ -71,6 +74,7 @@ async fn bulk_moves_and_cancellations_include_parked_jobs() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_parked_job_holds_its_unique_key_and_a_paused_queue_serves_nothing() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -86,6 +90,7 @@ async fn a_parked_job_holds_its_unique_key_and_a_paused_queue_serves_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn attempts_that_ended_in_a_paused_queue_are_not_reported_as_running() {
     on_both(async |client| {
         client.set_limits("q", grouped().each_group(Limit::running(1))).await.unwrap();

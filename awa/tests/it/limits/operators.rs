@@ -222,6 +222,7 @@ async fn play(client: &Client, seed: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_guarantee_holds_after_any_actions_in_memory() {
     for seed in 0..20 {
         play(&testing::client(&["q"]).await.unwrap(), seed).await;
@@ -229,6 +230,7 @@ async fn the_guarantee_holds_after_any_actions_in_memory() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_guarantee_holds_after_any_actions_on_postgresql() {
     play(&Bench::new().await.client, 100).await;
 }

@@ -3,6 +3,7 @@
 use super::*;
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_key_runs_in_enqueue_order_whatever_the_priority_and_shard() {
     on_both(async |client| {
         client.declare_queue("q", 2).await.unwrap();
@@ -30,6 +31,7 @@ async fn a_key_runs_in_enqueue_order_whatever_the_priority_and_shard() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_head_in_backoff_blocks_its_key_but_uses_no_capacity() {
     on_both(async |client| {
         client.set_limits("q", ordered().running(1)).await.unwrap();
@@ -44,6 +46,7 @@ async fn a_head_in_backoff_blocks_its_key_but_uses_no_capacity() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_way_out_of_the_queue_lets_the_next_job_run() {
     on_both(async |client| {
         client.declare_queue("other", 1).await.unwrap();
@@ -69,6 +72,7 @@ async fn every_way_out_of_the_queue_lets_the_next_job_run() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_suspended_head_keeps_its_place() {
     on_both(async |client| {
         client.set_limits("q", ordered().running(1)).await.unwrap();
@@ -100,6 +104,7 @@ async fn keys_are_scoped_to_their_group() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_path_orders_by_a_nested_argument_and_a_dotted_name_does_not() {
     on_both(async |client| {
         let nested = |name| Job::new(name, &json!({"account": {"id": 7}})).queue("q");
@@ -161,6 +166,7 @@ async fn a_new_job_does_not_wait_for_the_sweep_behind_a_cancelled_head() {
 
 /// No claim sees the head end, and the claim that follows knows nothing of its receipt.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_head_that_is_retried_at_once_joins_the_back() {
     on_both(async |client| {
         client.set_limits("q", ordered()).await.unwrap();
@@ -187,6 +193,7 @@ async fn a_head_that_is_retried_at_once_joins_the_back() {
 
 /// Each job is parked under the other's key before a claim looks at the key that it has left.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn heads_that_swap_keys_by_a_retry_do_not_wait_for_each_other() {
     on_both(async |client| {
         client.set_limits("q", ordered().running(1)).await.unwrap();
@@ -206,6 +213,7 @@ async fn heads_that_swap_keys_by_a_retry_do_not_wait_for_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_move_by_an_exact_argument_leaves_other_keys_alone() {
     on_both(async |client| {
         client.declare_queue("r", 1).await.unwrap();

@@ -38,6 +38,7 @@ async fn observed(log: Arc<Mutex<Log>>, attempt: Attempt) -> Result<(), Failure>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn three_workers_keep_every_limit_and_every_order() {
     let (bench, log) = (Bench::new().await, Arc::new(Mutex::new(Log::default())));
     let mut workers = Vec::new();
@@ -100,6 +101,7 @@ async fn a_new_worker_finds_parked_jobs_and_keeps_their_rate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_busy_worker_keeps_parking_and_a_released_head_runs_first_elsewhere() {
     let bench = Bench::new().await;
     bench.client.set_limits("q", ordered()).await.unwrap();

@@ -41,6 +41,7 @@ async fn in_every_state(client: &Client) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_group_is_listed_in_every_state() {
     use JobState::{Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled};
     on_both(async |client| {
@@ -56,6 +57,7 @@ async fn a_group_is_listed_in_every_state() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_names_are_those_that_workers_assign() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -74,6 +76,7 @@ async fn the_names_are_those_that_workers_assign() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn bulk_operations_leave_other_groups_alone() {
     on_both(async |client| {
         in_every_state(client).await;
@@ -102,6 +105,7 @@ async fn bulk_operations_leave_other_groups_alone() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_retry_of_a_large_group_takes_every_page() {
     let client = &Bench::new().await.client;
     client.set_limits("q", grouped()).await.unwrap();
@@ -114,6 +118,7 @@ async fn a_retry_of_a_large_group_takes_every_page() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_group_moves_with_its_waiting_jobs_in_order() {
     on_both(async |client| {
         in_every_state(client).await;
@@ -130,6 +135,7 @@ async fn a_group_moves_with_its_waiting_jobs_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_queue_without_groups_is_rejected_and_unchanged() {
     on_both(async |client| {
         let ids = enqueue(client, "a1").await;

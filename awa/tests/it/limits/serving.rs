@@ -3,6 +3,7 @@
 use super::*;
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn concurrency_is_bounded_across_priorities_and_shards() {
     on_both(async |client| {
         client.declare_queue("q", 2).await.unwrap();
@@ -22,6 +23,7 @@ async fn concurrency_is_bounded_across_priorities_and_shards() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn groups_take_turns() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -34,6 +36,7 @@ async fn groups_take_turns() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn more_groups_than_a_claim_reads_still_take_turns() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -48,6 +51,7 @@ async fn more_groups_than_a_claim_reads_still_take_turns() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_low_priority_is_not_starved_within_its_group() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -59,6 +63,7 @@ async fn a_low_priority_is_not_starved_within_its_group() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_override_replaces_only_the_parts_that_it_names() {
     on_both(async |client| {
         let each = Limit::running(1).and_rate(Rate::per_hour(1).burst(3));
@@ -73,6 +78,7 @@ async fn an_override_replaces_only_the_parts_that_it_names() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rate_counts_retries_and_waiting_uses_no_attempt() {
     on_both(async |client| {
         client.set_limits("q", Limits::new().rate(Rate::per_hour(2).burst(2))).await.unwrap();
@@ -96,6 +102,7 @@ async fn a_rate_counts_retries_and_waiting_uses_no_attempt() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_handler_pauses_its_group_even_on_its_last_attempt() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -117,6 +124,7 @@ async fn a_handler_pauses_its_group_even_on_its_last_attempt() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn odd_arguments_never_block_the_queue() {
     on_both(async |client| {
         client
@@ -150,6 +158,7 @@ async fn odd_arguments_never_block_the_queue() {
 
 /// H87
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_unreadable_job_fails_alone() {
     let bench = Bench::new().await;
     bench.client.set_limits("q", ordered()).await.unwrap();
@@ -160,6 +169,7 @@ async fn an_unreadable_job_fails_alone() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn idle_groups_are_forgotten_but_not_their_rate_and_an_idle_claim_writes_nothing() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -179,6 +189,7 @@ async fn idle_groups_are_forgotten_but_not_their_rate_and_an_idle_claim_writes_n
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_clock_that_is_set_back_does_not_stall_a_rate() {
     let bench = Bench::new().await;
     bench.client.set_limits("q", Limits::new().rate(Rate::per_hour(1))).await.unwrap();
@@ -191,6 +202,7 @@ async fn a_clock_that_is_set_back_does_not_stall_a_rate() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_job_that_repeats_a_parked_jobs_id_does_not_block_the_queue() {
     let bench = Bench::new().await;
     bench.client.set_limits("q", grouped()).await.unwrap();
@@ -204,6 +216,7 @@ async fn a_job_that_repeats_a_parked_jobs_id_does_not_block_the_queue() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn groups_whose_jobs_were_cancelled_do_not_hide_a_later_one() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
@@ -219,6 +232,7 @@ async fn groups_whose_jobs_were_cancelled_do_not_hide_a_later_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn only_jobs_that_could_be_overtaken_are_parked() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -237,6 +251,7 @@ async fn only_jobs_that_could_be_overtaken_are_parked() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_backlog_in_the_lanes_keeps_its_priorities_and_starves_none() {
     on_both(async |client| {
         client.set_limits("q", Limits::new().running(1)).await.unwrap();
@@ -259,6 +274,7 @@ async fn a_backlog_in_the_lanes_keeps_its_priorities_and_starves_none() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn fairness_by_running_jobs_gives_a_fast_group_its_share_beside_many_slow_ones() {
     on_both(async |client| {
         client.set_limits("q", grouped().fair_by(awa::Fairness::Running)).await.unwrap();
@@ -277,6 +293,7 @@ async fn fairness_by_running_jobs_gives_a_fast_group_its_share_beside_many_slow_
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn replaced_jobs_spend_no_rate() {
     on_both(async |client| {
         let rate = Rate::per_hour(1);

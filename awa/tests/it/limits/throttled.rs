@@ -33,6 +33,7 @@ async fn stop(worker: RunningWorker) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_pause_ends_by_itself_or_with_a_resume() {
     for is_limited in [false, true] {
         on_both(async |client| {
@@ -73,6 +74,7 @@ async fn there_is_no_pause_without_a_delay() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_operators_pause_is_neither_shortened_nor_replaced() {
     for lasts in [None, Some(9 * HOUR), Some(HOUR / 2)] {
         on_both(async |client| {
@@ -101,6 +103,7 @@ async fn an_operators_pause_is_neither_shortened_nor_replaced() {
 
 /// Without the worker's own stop, the freed place and the prefetched jobs would start before the pause is stored.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn no_job_starts_during_the_pause_and_all_workers_start_at_its_end() {
     const DELAY: Duration = Duration::from_millis(20_300);
     for is_limited in [false, true] {
@@ -150,6 +153,7 @@ async fn no_job_starts_during_the_pause_and_all_workers_start_at_its_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn concurrent_outcomes_of_the_worker_role_store_the_longest_pauses() {
     let bench = Bench::new().await;
     common::make_role(&bench.sql, "awa_throttled").await;

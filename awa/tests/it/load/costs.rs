@@ -79,6 +79,7 @@ async fn spread(bench: &Bench, n: usize) {
 /// H08: a lane's jobs lie in every slot of the ring. A claim of 100 reads little more than 100 rows, of a
 /// thousand that wait as of a hundred thousand, the first by a new claimer and each that follows.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_reads_what_it_takes_however_much_waits() {
     let mut blocks = Vec::new();
     for waiting in [1_000, 100_000] {
@@ -115,6 +116,7 @@ async fn end(bench: &Bench, n: usize, how: impl Fn(&awa::engine::ClaimedJob) -> 
 /// H40: exact counts of a queue read a row a batch of successes and none for a failure that was rolled up
 /// and whose claim's slot went round, so they can be had each second, however many ended jobs are retained.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn counts_do_not_read_what_is_retained() {
     let bench = Bench::new().await;
     spread(&bench, 8_000).await;
@@ -136,6 +138,7 @@ async fn counts_do_not_read_what_is_retained() {
 /// H51: due jobs of a queue that nobody works enter their lane like all others, so that later ticks find
 /// nothing of them to read again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn due_jobs_that_nobody_takes_are_read_once() {
     let bench = Bench::new().await;
     let due = format!(
@@ -164,6 +167,7 @@ async fn due_jobs_that_nobody_takes_are_read_once() {
 /// claims go on. The reads under that lock, while claims wait, are the same for two hundred as for
 /// twenty thousand.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_a_prune_does_under_its_lock_does_not_grow_with_failures() {
     for failures in [200, 20_000] {
         let bench = Bench::new().await;
@@ -228,6 +232,7 @@ async fn cost_of_a_claim(bench: &Bench) -> i64 {
 /// than at the beginning, and what is left dead, in tables and in the catalog, is for the turns of the rings
 /// and not for the jobs: a thousand a turn leave what ten do.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
     let mut bench = Bench::new().await;
     let pinned = connect_to(&bench).await;
@@ -264,6 +269,7 @@ async fn files(bench: &Bench) -> BTreeSet<String> {
 /// H42: a prune gives new files to those children that held something, and writes nothing to the catalog
 /// where nothing did. No table or index is made or dropped.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_prune_leaves_empty_children_alone() {
     prune_in_turns(4).await;
 }
@@ -304,6 +310,7 @@ async fn prune_in_turns(turns: i64) {
 
 /// An outage fills the table of deferred jobs faster than it is analysed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_page_of_retryable_jobs_reads_few_rows_whatever_the_statistics() {
     let bench = Bench::new().await;
     let fill = format!(

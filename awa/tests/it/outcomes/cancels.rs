@@ -57,6 +57,7 @@ async fn listening_worker(bench: &Bench) -> (RunningWorker, watch::Receiver<u32>
 
 /// A handler that listens ends as it likes, and isn't tried again. One that doesn't is stopped after the grace.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_cancels_what_it_runs() {
     let bench = Bench::new().await;
     let (worker, mut begun) = listening_worker(&bench).await;
@@ -87,6 +88,7 @@ async fn a_worker_cancels_what_it_runs() {
 
 /// A worker behind a pooler gets no notifications, and hears in the answer to its heartbeat.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_hears_of_a_cancel_without_notifications() {
     let bench = Bench::new().await;
     let options = awa::ClientOptions { behind_pooler: true, ..awa::ClientOptions::default() };
@@ -134,6 +136,7 @@ async fn all_are_due(bench: &Bench) {
 /// H15: a worker is frozen, as far as the server sees: it claimed, and says nothing more. Its jobs are cancelled by force,
 /// one by the caller and one by the leader; its late results are refused.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_jobs_of_a_frozen_worker_are_cancelled_by_force() {
     let bench = Bench::new().await;
     let jobs = bench.enqueue(2).await;
@@ -168,6 +171,7 @@ async fn request(bench: &Bench, jobs: &[JobId]) -> Vec<CancelRequest> {
 /// H12, H14, H15: an attempt is completed and cancelled by force at the same moment, in both orders. The second waits for the
 /// first, finds the attempt closed, and changes nothing.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_completion_and_a_forced_cancel_exclude_each_other() {
     for completion_first in [true, false] {
         let bench = Bench::new().await;
@@ -206,6 +210,7 @@ async fn a_completion_and_a_forced_cancel_exclude_each_other() {
 /// H12, H13: an attempt ends before its worker hears of the cancel. The job isn't tried again, however the attempt ends: by its
 /// worker, because it is past its deadline, or because its worker is silent.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_to_be_cancelled_is_not_tried_again() {
     let bench = Bench::new().await;
     let jobs = bench.enqueue(6).await;
@@ -269,6 +274,7 @@ async fn an_old_request_ends_no_other_attempt() {
 
 /// Jobs that wait are cancelled a hundred at a time, before workers get to them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn many_jobs_are_cancelled_together() {
     const JOBS: usize = 1_000;
     let faulty = Faulty::new().await;

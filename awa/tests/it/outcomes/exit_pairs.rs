@@ -247,8 +247,9 @@ async fn counts(bench: &Bench) -> BTreeMap<&'static str, i64> {
     counts.named().into_iter().filter(|(_, count)| *count > 0).collect()
 }
 
-/// H11, H12, H14, H15, R026-08, R026-28: each exit is interrupted by a completion. The slow tier tries every pair.
+/// H11, H12, H14, H15, R026-08, R026-28: each exit is interrupted by a completion. The module `slow` tries every pair.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn one_exit_ends_an_attempt_and_the_other_is_told() {
     race_all(&Exit::ALL.map(|exit| [exit, Exit::Complete])).await;
 }

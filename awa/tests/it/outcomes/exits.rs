@@ -184,6 +184,7 @@ async fn the_ledger_is_for_retryable_history_alone() {
 /// H14: an attempt that one batch names twice, that is completed twice, and that two flushers complete side
 /// by side on either path, is counted once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_attempt_completed_twice_counts_once() {
     let bench = Bench::new().await;
     bench.enqueue(5).await;
@@ -226,6 +227,7 @@ async fn an_attempt_completed_twice_counts_once() {
 /// H15, H06: after a rescue the attempt's own end is stale, whatever it says and wherever its job is by
 /// then: waiting to be tried again, cancelled, running as another attempt, completed by it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_end_that_comes_too_late_changes_nothing() {
     let bench = Bench::new().await;
     bench.enqueue(2).await;
@@ -364,6 +366,7 @@ async fn deleting_history_leaves_the_ready_row_inert() {
 
 /// An error of 20 MB with NUL and broken UTF-8 in it is stored, bounded, and keeps no fact from being written.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn any_error_text_is_stored() {
     let bench = Bench::new().await;
     bench.enqueue(2).await;
@@ -387,6 +390,7 @@ async fn any_error_text_is_stored() {
 
 /// H20: of a job that has failed often, the newest errors are kept, in their order. Putting it off adds nothing.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_newest_errors_are_kept() {
     let bench = Bench::new().await;
     let id = bench.enqueue(1).await[0];

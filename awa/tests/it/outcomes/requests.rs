@@ -37,6 +37,7 @@ async fn state(bench: &Bench, job: JobId) -> JobState {
 
 /// Each state that a job can be in, and what a cancel and a retry tell of it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_request_does_what_the_client_would_and_tells_the_outcome() {
     let bench = Bench::new().await;
     let failed = bench.fail(2).await;
@@ -107,6 +108,7 @@ async fn requests_belong_to_the_callers_transaction() {
 /// H49: a failed job isn't retried while another one has its unique key. A request before that one's cancel is told so, and one after it is
 /// run once the other job is cancelled, whether that waits or runs.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_request_to_retry_waits_for_a_cancel_before_it() {
     let bench = Bench::new().await;
     let mut jobs = Vec::new();
@@ -146,6 +148,7 @@ async fn a_request_to_retry_waits_for_a_cancel_before_it() {
 /// Two processes run the same retry, and the second waits for the first. Meanwhile the job fails again: it is not
 /// retried twice.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_request_takes_effect_once() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
@@ -177,6 +180,7 @@ async fn a_request_takes_effect_once() {
 
 /// A job that waits when its cancel is committed never begins, though nobody has run the request.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_claim_honours_a_cancel_that_has_committed() {
     let bench = Bench::new().await;
     let jobs = bench.enqueue(5).await;
@@ -208,6 +212,7 @@ async fn a_claim_honours_a_cancel_that_has_committed() {
 
 /// The process that does the maintenance finds requests by itself, and stops a job that runs.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_running_job_hears_of_a_request() {
     let bench = Bench::new().await;
     let (begun, mut begins) = watch::channel(false);
@@ -235,6 +240,7 @@ async fn a_running_job_hears_of_a_request() {
 
 /// Others hold a lane for long: requests for jobs in other lanes are run meanwhile, and the rest after that.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_busy_lane_holds_up_no_other_requests() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
@@ -261,6 +267,7 @@ async fn a_busy_lane_holds_up_no_other_requests() {
 
 /// PostgreSQL refuses one of three retries, whenever it is run: the others are run, and that one is told as refused.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_request_that_is_always_refused_holds_up_no_others() {
     let bench = Bench::new().await;
     let failed = bench.fail(3).await;
@@ -316,6 +323,7 @@ async fn wrong_requests_are_refused() {
 
 /// A queue is paused and resumed with the caller's transaction. Claims and polls don't wait for it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_pause_belongs_to_the_callers_transaction() {
     let bench = Bench::new().await;
     let mut caller = connect_to(&bench).await;

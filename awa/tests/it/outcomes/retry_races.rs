@@ -10,6 +10,7 @@ use crate::common::{Bench, Staged};
 /// that was first has it, the other is told that it got nothing. Over rounds of failing, carrying and
 /// retrying the job's lease only goes up. (There is no dead-letter queue to move it to.)
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_failure_is_retried_or_discarded_by_one() {
     let bench = Bench::new().await;
     let retry =

@@ -63,6 +63,7 @@ async fn finding(bench: &Bench) -> Option<Finding> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_truncation_yields_to_a_dump_even_without_statistics_privileges() {
     let bench = sealed().await;
     let client = client_with(&bench, Access::Maintainer).await;
@@ -107,6 +108,7 @@ async fn a_pinned_snapshot_and_dumps_of_other_databases_delay_no_prune() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_dump_that_connects_after_the_truncate_rolls_it_back() {
     let bench = sealed().await;
     let before = bench.picture().await;
@@ -120,6 +122,7 @@ async fn a_dump_that_connects_after_the_truncate_rolls_it_back() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn yielding_is_bounded_by_stored_age_and_growth() {
     let bench = sealed().await;
     let (log, _scope) = Log::start(LevelFilter::WARN);
@@ -147,6 +150,7 @@ async fn yielding_is_bounded_by_stored_age_and_growth() {
 
 /// Bare operations stand for release v044, which runs the same statements without yielding.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_readers_hold_stops_all_truncation_and_nothing_else() {
     let bench = sealed().await;
     let hold = client_with(&bench, Access::Reader).await.hold_pruning(HOUR).await.unwrap();

@@ -65,6 +65,7 @@ fn kill_others(sql: &awa::tokio_postgres::Client) {
 /// H26, R032-12: the backend is killed before each turn of a prune with carry. The old state stays whole,
 /// counts are exact, and the prune after it does the whole work; after the last turn the new state stands.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_prune_that_dies_leaves_the_old_or_the_new_state() {
     let floor = Floor::new(Span::from_secs(3600));
     let mut died = 0;
@@ -145,6 +146,7 @@ async fn what_commits_while_prune_waits_is_seen() {
 
 /// H25, R032-13: a rotation waits for a prune to the end, so the destination of a carry cannot move.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_rotation_waits_for_a_carry() {
     for at in 1..=5 {
         let bench = Bench::new().await;

@@ -56,6 +56,7 @@ async fn a_moved_failure_outlives_its_slot() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_bulk_move_spans_transactions() {
     let bench = Bench::new().await;
     let jobs = MOVE_ROWS_MAX as usize + 1;

@@ -30,6 +30,7 @@ async fn failed(bench: &Bench) -> (i64, i64) {
 /// H52, H83: the slot of a dead letter's job is emptied without it, whatever the retention of other failures is. Retried,
 /// the job has the settings that it had; it fails again, and is a dead letter again, counted once.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_dead_letter_keeps_its_settings() {
     let bench = bench().await;
     let job = Job::new("k", &1).queue("q").max_attempts(7);
@@ -77,6 +78,7 @@ async fn a_dead_letter_is_retried_once() {
 
 /// Each way in which a job fails for good ends among the dead letters.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_failure_for_good_is_a_dead_letter() {
     let bench = bench().await;
     bench.fail(1).await;
@@ -104,6 +106,7 @@ async fn every_failure_for_good_is_a_dead_letter() {
 /// A failure that is stored in a slot of dead letters after that was sealed keeps the slot: its age is read once nobody can
 /// write there any more.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_late_failure_keeps_its_slot() {
     let bench = bench().await;
     bench.fail(1).await;
@@ -146,6 +149,7 @@ async fn earlier_failures_follow() {
 
 /// The open slot of dead letters is rolled up, too, since it stays open for days: but only for many deltas.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn many_deltas_are_folded() {
     let bench = Bench::new().await;
     bench.client.keep_dead_letters("q", true).await.unwrap();
@@ -168,6 +172,7 @@ async fn many_deltas_are_folded() {
 
 /// Maintenance turns the ring of dead letters by age, and empties a slot when all of it is past the retention.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn dead_letters_go_after_their_retention() {
     let bench = bench().await;
     bench.fail(1).await;
@@ -203,6 +208,7 @@ async fn listed(bench: &Bench) -> Vec<JobId> {
 /// H36: completed jobs of a queue that keeps them outlive their slot, with their args, whichever way they were stored. They are
 /// counted, listed, shown and deleted as before, until they are past the retention of dead letters.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn completed_jobs_are_kept() {
     let bench = Bench::new().await;
     bench.client.keep_completed("q", true).await.unwrap();
@@ -238,6 +244,7 @@ async fn completed_jobs_are_kept() {
 /// Kept jobs are moved in pieces, each once, although a reader keeps their slot from being emptied. A queue that keeps them no
 /// longer lets the rest go.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn completed_jobs_are_moved_once() {
     let bench = Bench::new().await;
     bench.client.keep_completed("q", true).await.unwrap();

@@ -23,6 +23,7 @@ async fn connect_as(bench: &Bench, role: &str, access: Access) -> Client {
 
 /// R026-17, R026-22, R026-30: each kind of finished job is deleted once and stays closed, and the counts stay exact.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn finished_jobs_are_deleted_from_sql() {
     let bench = Bench::new().await;
     let (client, sql) =

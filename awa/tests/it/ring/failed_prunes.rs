@@ -11,6 +11,7 @@ use crate::common::{Bench, pause};
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn repeated_failures_are_reported_for_their_own_slot_only() {
     let bench = Bench::new().await;
     let text = |n: u64| (0..1_000).map(|i| format!("{:x}", (n + 1) * i * 0x9E37_79B9)).collect();

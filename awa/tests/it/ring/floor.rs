@@ -100,6 +100,7 @@ async fn the_boundary_is_exact_to_the_microsecond() {
 
 /// R032-01, H27: a floor of zero carries nothing, any length is safe, and "for ever" keeps all.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn any_floor_is_safe() {
     let bench = Bench::new().await;
     bench.fail(4).await;
@@ -123,6 +124,7 @@ fn the_floor_is_72_hours_by_default() {
 
 /// R032-08, R032-09: by queue the loss is said, by kind it is not guessed; counts are cumulative.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_was_dropped_is_counted_and_said() {
     let bench = Bench::new().await;
     bench.fail(2).await;
@@ -141,6 +143,7 @@ async fn what_was_dropped_is_counted_and_said() {
 /// H28, H36, R032-16: through three wraps with retry, discard and delete in between, each failure
 /// exists exactly once, whole, and every job stays accounted for after every operation.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn failures_go_round_and_round() {
     let bench = Bench::new().await;
     let failed = bench.fail(6).await;

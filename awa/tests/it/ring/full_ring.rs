@@ -98,6 +98,7 @@ async fn service(bench: &Bench) -> MaintenanceService {
 /// which queue it is, since when its oldest job waits, what it keeps, and what to do; the figures
 /// say the same.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_ring_that_waiting_jobs_fill_says_so() {
     let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
@@ -143,6 +144,7 @@ async fn a_ring_that_waiting_jobs_fill_says_so() {
 /// H30: a failure has lost its body, so its slot can't be pruned. The log of a worker, which shows warnings and
 /// errors, has the reason.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
     let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
@@ -164,6 +166,7 @@ async fn a_slot_whose_counts_are_wrong_is_in_the_log() {
 /// by hand: nobody can claim or cancel them. The log says so, and the statement that it names frees
 /// the ring.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
     let bench = Bench::new().await;
     let (mut lines, _scope) = warnings();
@@ -209,6 +212,7 @@ async fn claim(
 /// needs slots. Each is there, once and in its order, for a claimer that remembers the time before
 /// and for a new one; counts are exact.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_waiting_job_in_each_slot_does_not_stop_the_ring() {
     let bench = Bench::new().await;
     let (lines, _scope) = warnings();
@@ -264,6 +268,7 @@ async fn drain(client: &Client, lane: LaneId, mut window: Window) -> Vec<i64> {
 /// H90: maintenance frees slots from the backlog of a paused queue and of a slow one, whose running
 /// job pins only its own slot. The jobs then run once and in order.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_backlog_does_not_stop_the_ring() {
     for is_paused in [true, false] {
         let bench = Bench::new().await;
@@ -293,6 +298,7 @@ async fn a_backlog_does_not_stop_the_ring() {
 
 /// H90: jobs that manual prunes have moved several times keep their ids and their order.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn manual_prunes_turn_a_ring_that_is_full_of_waiting_jobs() {
     let bench = Bench::new().await;
     full_ring(&bench, 2, 1).await;
@@ -310,6 +316,7 @@ async fn manual_prunes_turn_a_ring_that_is_full_of_waiting_jobs() {
 
 /// H90: a copy doesn't block claims. A job that is claimed after its copy rolls the prune back, and runs once.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_during_a_move_undoes_it() {
     let bench = Bench::new().await;
     full_ring(&bench, 2, 1).await;
@@ -334,6 +341,7 @@ async fn a_claim_during_a_move_undoes_it() {
 /// H90: a claim and a poll begin while a prune has copied a waiting job and not committed. They
 /// wait for it, and find the job once. The same where its backend dies.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn those_that_look_meanwhile_find_the_job_once() {
     for dies in [false, true] {
         let bench = Bench::new().await;

@@ -86,6 +86,7 @@ async fn one_leads_and_another_takes_over() {
 /// H66: a leader that doesn't know yet that another process leads, as one that was frozen, does nothing: each of its
 /// transactions asks first.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_leader_that_was_replaced_does_nothing() {
     let bench = Bench::new().await;
     let service = service(&bench, HOUR).await;
@@ -126,6 +127,7 @@ async fn who_leads(services: &[MaintenanceService]) -> usize {
 
 /// A leader whose connection is lost renews its lease on another one, and leads on.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_leader_outlives_its_connection() {
     let bench = Bench::new().await;
     let service = service(&bench, HOUR).await;
@@ -147,6 +149,7 @@ async fn a_leader_outlives_its_connection() {
 
 /// Scheduled jobs and retries are promoted when they are due, and not before.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_is_due_is_promoted() {
     let bench = Bench::new().await;
     let now = bench.client.enqueue(job(1).run_in(Duration::from_millis(300))).await.unwrap();
@@ -215,6 +218,7 @@ async fn two_sealed_slots(bench: &Bench) -> Vec<awa::JobId> {
 /// H31: a slot whose carry collides does not stop the others: it is reported as faulty and stepped over;
 /// the next one is pruned. Once an operator has made room, it is pruned too.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_collision_stops_one_slot_and_not_the_ring() {
     let bench = Bench::new().await;
     let failed = two_sealed_slots(&bench).await;
@@ -242,6 +246,7 @@ async fn a_collision_stops_one_slot_and_not_the_ring() {
 /// they take as much room as the slot holds, it waits for an operator, across a change of leader after two more
 /// tries; the next slot is pruned meanwhile. Once the cause is gone, `prune` by hand does it, and nothing is held.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
     let bench = Bench::new().await;
     let text = |n: u64| (0..1_000).map(|i| format!("{:x}", (n + 1) * i * 0x9E37_79B9)).collect();
@@ -298,6 +303,7 @@ async fn a_carry_that_always_fails_leaves_a_bounded_amount_behind() {
 
 /// H74: each prune that a reader blocks has carried the slot's failures in vain.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_long_reader_costs_one_carry_however_long_it_stays() {
     let bench = Bench::new().await;
     bench.fail(1).await;
@@ -322,6 +328,7 @@ async fn a_long_reader_costs_one_carry_however_long_it_stays() {
 
 /// H74: a prune whose connection is ended at every try counts as failing, like one that the server refuses.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_prune_that_loses_its_connection_counts_as_failed() {
     let bench = Bench::new().await;
     two_sealed_slots(&bench).await;
@@ -338,6 +345,7 @@ async fn a_prune_that_loses_its_connection_counts_as_failed() {
 
 /// H30: a slot with a failure whose body is lost does not stop the others either.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_lost_body_stops_one_slot_and_not_the_ring() {
     let bench = Bench::new().await;
     let failed = two_sealed_slots(&bench).await;
@@ -356,6 +364,7 @@ async fn a_lost_body_stops_one_slot_and_not_the_ring() {
 /// H31, law 7: any error of the server about one slot stops neither the other slots nor the other
 /// rings.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_nobody_foresaw_stops_one_slot_and_no_ring() {
     let bench = Bench::new().await;
     two_sealed_slots(&bench).await;
@@ -375,6 +384,7 @@ async fn what_nobody_foresaw_stops_one_slot_and_no_ring() {
 
 /// Law 7: a ring that can't even be read does not stop the others either.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_ring_that_cannot_be_looked_at_stops_no_other() {
     let bench = Bench::new().await;
     bench.fail(1).await;
@@ -392,6 +402,7 @@ async fn a_ring_that_cannot_be_looked_at_stops_no_other() {
 
 /// H60: a duty that waits for ever is rolled back when maintenance must end.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn maintenance_ends_though_a_duty_never_would() {
     let bench = Bench::new().await;
     two_sealed_slots(&bench).await;
@@ -410,6 +421,7 @@ async fn maintenance_ends_though_a_duty_never_would() {
 /// waits for a callback. All others are pruned, the ring turns a whole wrap further, and the service says
 /// which slots are held, for how long, and how large it all is. A job or attempt that ends frees its slot.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn stragglers_pin_their_slots_and_not_the_ring() {
     let bench = Bench::new().await;
     bench.client.enqueue(job(1).priority(4)).await.unwrap();
@@ -477,6 +489,7 @@ fn is_first_faulty(stats: &awa::MaintenanceStats) -> bool {
 
 /// R026-24, R026-31: pending deltas of sealed slots are rolled up once the interval of 30 s has passed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn deltas_are_rolled_up_on_their_interval() {
     let bench = Bench::new().await;
     bench.fail(3).await;

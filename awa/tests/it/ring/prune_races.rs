@@ -59,6 +59,7 @@ fn pruned() -> PruneOutcome {
 /// of a prune with carry: the whole old state, every row of every table, and exact counts. After a COMMIT
 /// the whole new state stands, whatever becomes of the backend.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
     let bench = Bench::new().await;
     history(&bench).await;
@@ -97,6 +98,7 @@ async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
 /// is carried sixteen times and always lands in the segment that was open, never in the slot that
 /// is emptied.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rotation_waits_for_a_prune_at_every_statement() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
@@ -172,6 +174,7 @@ async fn place_of_the_failure(bench: &Bench) -> Segment {
 /// takes the job; then the other producer lets go. The gates are seen again after the wait: pending,
 /// open, or done and then part of what is folded.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn what_commits_while_a_prune_waits_decides() {
     #[derive(Clone, Copy, PartialEq)]
     enum Goes {
@@ -303,6 +306,7 @@ async fn a_prune_wins_against_a_loop_of_readers() {
 /// H24, R032-14: a reader that stays makes each try end as `Blocked`, with nothing changed; claims, which
 /// queue behind a prune that waits, go on within its bounded wait.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_reader_that_stays_blocks_prune_and_not_the_claims() {
     let bench = Bench::new().await;
     history(&bench).await;
@@ -427,6 +431,7 @@ async fn contention_is_an_outcome() {
 /// Explaining a plan executes nothing: no row changes, no transaction id is drawn, and only a
 /// reader's locks are held. The prune then runs exactly the statements that were explained.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_plan_is_told_and_not_executed() {
     let bench = Bench::new().await;
     history(&bench).await;
@@ -467,6 +472,7 @@ async fn a_plan_is_told_and_not_executed() {
 
 /// A refused lock is one line in the server's log, without errors of statements that came after it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_refused_lock_is_one_line_in_the_servers_log() {
     let server = private(&[("logging_collector", "on"), ("log_filename", "all.log")]);
     let bench = Bench::at(server.url(), "awa").await;

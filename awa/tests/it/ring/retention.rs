@@ -86,6 +86,7 @@ async fn claim_all(bench: &Bench) -> Vec<awa::engine::ClaimedJob> {
 /// arrive as they were, in the open segment, wide, needing no ready row, with a delta for each lane and
 /// bucket as if they had failed there. Successes and cancellations are not carried.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_carried_failure_is_the_row_that_it_was() {
     let bench = Bench::new().await;
     let failed = fail_rich_jobs(&bench).await;
@@ -355,6 +356,7 @@ fn the_model_of_a_sharded_prune_is_checked_with_its_twins() {
 /// Law 15: history is as old as the newest end in its slot, which may come long after the slot was sealed, on
 /// either path; also where the slot holds much. Of what ended before the sealing, nobody need know.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn history_counts_from_its_newest_end() {
     let bench = Bench::new().await;
     let late = [bench.enqueue(1).await[0], {

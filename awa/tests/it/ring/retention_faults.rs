@@ -48,6 +48,7 @@ async fn failures(bench: &Bench) -> Vec<String> {
 /// discarded, and successes deleted; rollups, a rebuild and a time without trust lie in between. After
 /// each operation every failure is there exactly once, as it was, and all counts are exact.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn failures_go_round_among_everything_else() {
     let bench = Bench::new().await;
     let jobs = (0..9).map(|n| {
@@ -136,6 +137,7 @@ async fn assert_counts(bench: &Bench, failed: usize, succeeded: i64, total: i64)
 /// a fault that says how many; nothing changes, no body is made up, other slots go on. Retrying leaves it
 /// alone and says so; discarding it is the way out. Past the floor it needs no body, and is folded.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_body_that_is_lost_stops_one_slot_and_has_a_way_out() {
     let bench = Bench::new().await;
     let failed = bench.fail(4).await;
@@ -178,6 +180,7 @@ async fn a_body_that_is_lost_stops_one_slot_and_has_a_way_out() {
 /// each time; no row of any table differs. Other slots go on. Retrying or discarding one of the two is
 /// the way out.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_taken_key_at_the_destination_is_loud_and_loses_nothing() {
     for way_out in ["retry the one", "discard the other"] {
         let bench = Bench::new().await;
@@ -222,6 +225,7 @@ async fn a_taken_key_at_the_destination_is_loud_and_loses_nothing() {
 /// no other: prune of the queue and of the claim ring and the rollup refuse and name the open one. Once
 /// that is closed, all go on.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_receipt_closed_twice_closes_no_other_however_it_is_kept() {
     // The receipt of the first of two jobs, once more: as a batch, singly, as a claim of a job's own; singly
     // in two slots; singly, with one that the claim doesn't have.
@@ -299,6 +303,7 @@ async fn prune_as_before_v032(bench: &Bench, slot: i32) {
 /// failures that the older one dropped are missing from the split and nowhere else; ours neither stumble
 /// over what the older one left nor give back what it took.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_older_binary_prunes_beside_ours() {
     let bench = Bench::new().await;
     let (mut jobs, mut unsplit) = (0, 0);

@@ -200,6 +200,7 @@ async fn a_receipt_proves_its_claim_with_each_part() {
 /// H04: a producer stays open for more than a whole wrap and commits: its job lies in a slot that was
 /// sealed and opened again, and runs.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_open_for_a_whole_wrap_loses_nothing() {
     let bench = Bench::new().await;
     let mut slow = common::connect_to(&bench).await;

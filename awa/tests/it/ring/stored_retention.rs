@@ -100,6 +100,7 @@ async fn a_worker_that_cannot_store_its_retention_starts_and_retries() {
 
 /// R032-18
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_leader_with_defaults_keeps_failures_for_the_stored_retention() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -158,6 +159,7 @@ async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
 
 /// R032-18: before each statement of a prune, a raise either takes effect or waits for the commit.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn no_prune_drops_failures_after_a_raise_has_returned() {
     for ring in [Ring::Queue, Ring::DeadLetter] {
         let bench = Bench::new().await;
@@ -193,6 +195,7 @@ async fn no_prune_drops_failures_after_a_raise_has_returned() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
     let bench = Bench::new().await;
     bench.fail(1).await;
@@ -214,6 +217,7 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
 
 /// The leader's own setting alone would prune the job after the shortest rotation, of ten minutes.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     let client = awa::testing::client(&["q"]).await.unwrap();
     worker(&client, completing(days(2))).await.shutdown(WAIT_MAX).await.unwrap();
@@ -244,6 +248,7 @@ async fn store_as_v057(bench: &Bench, retention: Duration) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_row_of_v057_is_read_and_updated_but_never_created() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -274,6 +279,7 @@ async fn the_row_of_v057_is_read_and_updated_but_never_created() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn programs_that_would_miss_the_completed_retention_are_reported() {
     let bench = Bench::new().await;
     let (log, _guard) = Log::start(LevelFilter::WARN);

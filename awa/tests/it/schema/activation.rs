@@ -81,6 +81,7 @@ async fn a_handler_that_cannot_activate_is_unsupported() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn only_older_programs_are_excluded() {
     let bench = Bench::new().await;
     run_a_job(&bench).await;
@@ -139,6 +140,7 @@ async fn deactivation_sees_a_use_that_it_waited_for() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn producers_can_activate_and_only_workers_can_deactivate() {
     let bench = Bench::new().await;
     for (access, expected) in [
@@ -163,6 +165,7 @@ async fn producers_can_activate_and_only_workers_can_deactivate() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn releases_are_told_apart_and_an_excluded_worker_is_reported() {
     let bench = Bench::new().await;
     bench.execute(&older_workers(2, "31 s")).await;

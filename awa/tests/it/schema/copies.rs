@@ -57,6 +57,7 @@ async fn refusal(client: &Client, lane: LaneId) -> Option<Refusal> {
 /// H72: a worker on a copy of production runs none of its jobs, and enqueues none for a schedule that is due. The log names the command that lets it; then it
 /// goes on.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_copy_runs_no_job_before_it_is_accepted() {
     let production = production().await;
     production.enqueue(2).await;
@@ -101,6 +102,7 @@ async fn a_copy_runs_no_job_before_it_is_accepted() {
 /// H72: a copy without unfinished jobs is accepted when a program connects, so that databases for tests can be made from any template. So is any copy of an installation
 /// on which no worker has run.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_template_for_tests_needs_no_word() {
     let template = production().await;
     template.enqueue(1).await;
@@ -122,6 +124,7 @@ async fn a_template_for_tests_needs_no_word() {
 /// H72: the check is a part of each claim. So it also holds for a worker beneath which data are restored, and while they are.
 /// A table whose file is rewritten is no copy.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_restore_beneath_a_worker_stops_its_claims() {
     let bench = production().await;
     bench.enqueue(1).await;
@@ -184,6 +187,7 @@ async fn restore(bench: &Bench) -> Client {
 
 /// H72: a dump of production that is restored runs nothing, unless that was allowed within a day before.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_restored_dump_runs_no_job_unless_it_was_expected() {
     if !has_pg_dump().await {
         return eprintln!("no pg_dump for this server: restoring a dump is not tried");

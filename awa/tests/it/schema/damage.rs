@@ -50,6 +50,7 @@ async fn works(bench: &Bench) {
 /// H73: all tables were truncated, and a queue declared again. No way in says that it stored a job; each error names
 /// `awa migrate`, which puts the rows back that a ring must have.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn after_truncate_no_job_is_taken_that_nobody_runs() {
     let bench = Bench::new().await;
     bench.client.rotate(Ring::Queue).await.unwrap();
@@ -89,6 +90,7 @@ async fn after_truncate_no_job_is_taken_that_nobody_runs() {
 /// H73: tests truncate all tables and declare queues again while a service is connected, whose memory is of lanes that
 /// are gone. Each job that it enqueues runs all the same.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_client_that_knows_lanes_which_are_gone_finds_the_new_ones() {
     let bench = Bench::new().await;
     let other = bench.another_client().await;
@@ -127,6 +129,7 @@ async fn a_client_that_knows_lanes_which_are_gone_finds_the_new_ones() {
 
 /// H73: jobs that wait or failed are not lost by what would move them while no slot is open.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn without_an_open_slot_no_job_is_moved_to_nowhere() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
@@ -155,6 +158,7 @@ async fn without_an_open_slot_no_job_is_moved_to_nowhere() {
 
 /// H73: where jobs are there and nothing says in which slots, `migrate` changes nothing and names the way out.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_ring_with_jobs_and_no_slots_is_left_to_an_operator() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -168,6 +172,7 @@ async fn a_ring_with_jobs_and_no_slots_is_left_to_an_operator() {
 
 /// H73: a schema that was renamed. Functions hold its name, and are made anew.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_renamed_schema_is_repaired() {
     let mut bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -188,6 +193,7 @@ async fn a_renamed_schema_is_repaired() {
 
 /// H73: a schema restored without data has all tables and an empty list of migrations.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_schema_restored_without_data_is_repaired() {
     let bench = Bench::new().await;
     let tables = all_tables(&bench).await;

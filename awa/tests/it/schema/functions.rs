@@ -115,6 +115,7 @@ async fn produce(producer: &Client) -> Result<i64, Error> {
 /// The statement's first call waits for the migration's table locks, so its later calls find the new
 /// functions. Its role has only the old grants, and PUBLIC may execute no new function.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_runs_across_the_migration_from_v033() {
     let db = Database::new().await;
     db.install_v033().await;
@@ -151,6 +152,7 @@ async fn a_producer_runs_across_the_migration_from_v033() {
 
 /// The whole migration runs between two calls of one statement: it needs no lock that a producer holds.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_runs_across_the_migration_from_functions_8() {
     let db = Database::new().await;
     db.install_v033().await;
@@ -176,6 +178,7 @@ async fn a_producer_runs_across_the_migration_from_functions_8() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn new_function_bodies_keep_the_privileges_that_the_owner_set() {
     let db = Database::new().await;
     let owner = as_role(&db.url, OWNER);
@@ -197,6 +200,7 @@ async fn new_function_bodies_keep_the_privileges_that_the_owner_set() {
 
 /// Release v044 left new functions to a superuser that migrated. The owner's service still starts.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_of_another_role_are_left_to_it() {
     let db = Database::new().await;
     let owner = as_role(&db.url, OWNER);
@@ -213,6 +217,7 @@ async fn functions_of_another_role_are_left_to_it() {
 
 /// The same installation before v045: new programs need the new functions, so the owner is told whom to ask.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_names_the_role_that_owns_the_functions() {
     let db = Database::new().await;
     let owner = as_role(&db.url, OWNER);
@@ -239,6 +244,7 @@ async fn an_upgrade_names_the_role_that_owns_the_functions() {
 
 /// See the head of `functions.sql`: a running statement applies the old properties to a new body.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_keep_the_properties_that_statements_bind() {
     let db = Database::new().await;
     db.install_v033().await;
@@ -279,6 +285,7 @@ async fn functions_keep_the_properties_that_statements_bind() {
 
 /// The application's overload neither fails a migration nor gets another owner or other privileges.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_overload_is_left_alone() {
     let db = Database::new().await;
     db.install_v033().await;

@@ -14,6 +14,7 @@ use crate::common::{Bench, LATEST, connect, fresh_schema, migrations_after, url}
 /// H53: many migrate at once with one connection each; one migrates, none deadlocks, and the others
 /// find nothing to do.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn eight_processes_migrate_at_once() {
     let schema = fresh_schema();
     let tasks = (0..8).map(|_| {
@@ -31,6 +32,7 @@ async fn eight_processes_migrate_at_once() {
 
 /// H53: a migration that is cancelled half-way strands no lock and leaves nothing behind.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_cancelled_migration_strands_nothing() {
     let schema = fresh_schema();
     let mut holder = connect().await;
@@ -83,6 +85,7 @@ async fn back_to_v032(bench: &Bench) {
 /// H56: what was enqueued before a migration is claimed after it, from whatever slot, and roles that were granted
 /// what they need before it need nothing more. The client here is such a role's.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_and_grants_from_before_are_as_good_as_new() {
     let bench = Bench::new().await;
     back_to_v032(&bench).await;
@@ -111,6 +114,7 @@ async fn jobs_and_grants_from_before_are_as_good_as_new() {
 
 /// H56: a superuser migrates an installation that another role owns. All tables stay the owner's, so its workers start.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_superusers_migration_leaves_all_tables_to_their_owner() {
     let (name, role, superuser) = (fresh_schema(), "awa tests owner", connect().await);
     common::make_role(&superuser, role).await;
@@ -133,6 +137,7 @@ async fn a_superusers_migration_leaves_all_tables_to_their_owner() {
 
 /// H53: a migration meets a rotation that has locked the ring and not yet written it. It waits.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_migration_waits_for_a_rotation() {
     let bench = Bench::new().await;
     back_to_v032(&bench).await;
@@ -152,6 +157,7 @@ async fn a_migration_waits_for_a_rotation() {
 
 /// R032-07: a schema at v026 is behind, is said to be, and is brought up by what came later, which is additive.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_schema_behind_is_said_to_be_and_migrates_additively() {
     let bench = Bench::new().await;
     let ids = bench.fail(2).await;
@@ -188,6 +194,7 @@ async fn an_altered_migration_is_refused() {
 /// H55: two installations in one database; names that need quoting or are 63 bytes long. Each works
 /// from end to end and knows nothing of the other.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn any_legal_schema_name_works_and_installations_do_not_meet() {
     work_in_schemas(&["we\"ird'; drop schema \"x\" --", "{schema}$awa0$\\"]).await;
 }
@@ -228,6 +235,7 @@ async fn illegal_schema_names_are_refused() {
 
 /// Errors name a missing schema or queue, and nothing is written.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn unknown_schemas_and_queues_are_named() {
     let missing = Client::connect(url(), "no_such_schema").await.unwrap_err();
     assert_eq!(
@@ -252,6 +260,7 @@ async fn unknown_schemas_and_queues_are_named() {
 
 /// Only an installation is dropped: a schema with anything else in it stays.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_schema_without_an_installation_is_not_dropped() {
     let client = connect().await;
     let name = fresh_schema();

@@ -31,6 +31,7 @@ fn collect_changed(dir: &Path, tables: &mut BTreeSet<String>) {
 
 /// Covers what the SQL files name and, for upserts and dynamic SQL, what the library's role may change.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_table_that_is_updated_or_deleted_from_has_a_replica_identity() {
     let bench = Bench::new().await;
     let granted = format!(
@@ -60,6 +61,7 @@ async fn every_table_that_is_updated_or_deleted_from_has_a_replica_identity() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_published_queue_that_keeps_completed_jobs_is_pruned() {
     let bench = Bench::new().await;
     bench.execute("create publication cdc for all tables").await;
@@ -73,6 +75,7 @@ async fn a_published_queue_that_keeps_completed_jobs_is_pruned() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_doctor_reports_publications_that_omit_prunes() {
     let bench = Bench::new().await;
     let via_root = "with (publish_via_partition_root)";

@@ -46,6 +46,7 @@ async fn a_queue_in_use_is_not_removed() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_removed_queue_keeps_its_counts_and_rejects_new_producers() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -68,6 +68,7 @@ async fn the_upgrade_from_v044_gives_the_same_schema_as_migrate() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_index_built_before_the_upgrade_is_kept_if_it_is_valid() {
     let build = "create index concurrently deferred_jobs_by_lane
                      on awa.deferred_jobs (lane_id, run_at, job_id) where lane_id > 0";
@@ -95,6 +96,7 @@ async fn an_index_built_before_the_upgrade_is_kept_if_it_is_valid() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_upgrade_rejects_a_snapshot_that_may_be_stale() {
     let bench = Bench::new().await;
     let upgrade = script(&bench.schema, Some(LATEST)).without_transaction();
@@ -106,6 +108,7 @@ async fn an_upgrade_rejects_a_snapshot_that_may_be_stale() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_script_for_another_version_changes_nothing() {
     let bench = Bench::new().await;
     let (schema, latest) = (bench.schema.as_str(), format!("is at v{LATEST:03}"));
@@ -132,6 +135,7 @@ async fn a_script_for_another_version_changes_nothing() {
 
 /// A release may change only functions. The script runs outside a transaction here.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn older_functions_are_updated_and_newer_ones_kept() {
     let bench = Bench::new().await;
     let current = bench.number("select S.functions_version()").await;
@@ -146,6 +150,7 @@ async fn older_functions_are_updated_and_newer_ones_kept() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_script_names_the_role_that_owns_the_functions() {
     let bench = Bench::new().await;
     bench.execute("grant all on S.schema_migrations to public").await;
@@ -155,6 +160,7 @@ async fn a_script_names_the_role_that_owns_the_functions() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_script_that_gives_up_names_the_blocking_session() {
     let bench = Bench::new().await;
     let other = connect_to(&bench).await;
@@ -167,6 +173,7 @@ async fn a_script_that_gives_up_names_the_blocking_session() {
 
 /// A migration that waits for longer than `deadlock_timeout` makes its opponent the victim.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn lock_waits_end_before_deadlocks_are_checked() {
     let client = common::connect().await;
     let install = awa::migration_script(&SchemaName::new(&common::fresh_schema()).unwrap());

@@ -30,6 +30,7 @@ async fn session(bench: &Bench) -> Session {
 /// H73: jobs that got positions which count as spent run after the leader's next look, each once; jobs that had run
 /// do not run again; new queues can be declared.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_enqueued_while_sequences_are_behind_run() {
     let bench = Bench::new().await;
     bench.enqueue(100).await;
@@ -69,6 +70,7 @@ async fn jobs_enqueued_while_sequences_are_behind_run() {
 /// H73: a sequence that has overtaken its rows before anybody looked is not behind any more. A slot with jobs that were
 /// passed over is not pruned; they are queued again, each once, and then it is.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_slot_with_jobs_that_were_passed_over_is_not_pruned() {
     // In the slot whose evidence covers them, and in another.
     for rotates in [false, true] {
@@ -124,6 +126,7 @@ async fn a_slot_with_jobs_that_were_passed_over_is_not_pruned() {
 
 /// H73: a producer that drew its position before the repair and commits after it loses no job either.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_that_commits_after_the_repair_is_found() {
     let bench = Bench::new().await;
     bench.enqueue(20).await;
@@ -150,6 +153,7 @@ async fn a_job_that_commits_after_the_repair_is_found() {
 /// over. If both lie in one lane nothing is guessed: no job is queued again, and the slot is kept
 /// and reported.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
@@ -189,6 +193,7 @@ async fn last_values(bench: &Bench) -> Vec<(String, Option<i64>)> {
 
 /// H73: the repair covers every sequence in the catalog, also for a maintainer with an older release's grants.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_sequence_is_repaired() {
     let bench = Bench::new().await;
     bench

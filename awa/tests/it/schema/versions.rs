@@ -17,6 +17,7 @@ async fn migrated_by_a_newer_program(bench: &Bench, oldest: u32) {
 /// H71: after an additive migration, programs of the release before start and work, and their
 /// `migrate` changes nothing.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_older_program_works_on_a_schema_that_admits_it() {
     let bench = Bench::new().await;
     migrated_by_a_newer_program(&bench, common::LATEST).await;
@@ -32,6 +33,7 @@ async fn an_older_program_works_on_a_schema_that_admits_it() {
 
 /// H54: a program older than the oldest that the schema admits is refused before it writes.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_program_that_the_schema_does_not_admit_is_refused() {
     let bench = Bench::new().await;
     migrated_by_a_newer_program(&bench, common::LATEST + 1).await;
@@ -47,6 +49,7 @@ async fn a_program_that_the_schema_does_not_admit_is_refused() {
 /// Newer functions stay when an older program migrates; older ones are replaced, and what users granted on them and
 /// built on them survives.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_are_replaced_by_newer_ones_only() {
     let bench = Bench::new().await;
     let version = async |n: i64| {
@@ -87,6 +90,7 @@ async fn functions_are_replaced_by_newer_ones_only() {
 
 /// Roles that could read waiting jobs before an upgrade may read the view of them. A role that may only read history may not.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn readers_get_the_view_of_live_jobs() {
     let bench = Bench::new().await;
     let before = "drop view S.live_jobs; drop function S.functions_version;
@@ -103,6 +107,7 @@ async fn readers_get_the_view_of_live_jobs() {
 
 /// A service that migrates when it starts may do so by a role that owns nothing, as long as there is nothing to do.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_role_without_rights_finds_that_nothing_is_to_do() {
     let bench = Bench::new().await;
     let done = awa::migrate(&bench.granted_url, &bench.schema).await.unwrap();
@@ -111,6 +116,7 @@ async fn a_role_without_rights_finds_that_nothing_is_to_do() {
 
 /// `default` is there after a migration, also of an installation that lacks it; shards that were declared stay.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_queue_default_is_there() {
     let bench = Bench::new().await;
     awa::migrate(&bench.url, &bench.schema).await.unwrap();
@@ -131,6 +137,7 @@ async fn the_queue_default_is_there() {
 /// pass meanwhile: they would wait behind it for as long as that transaction is open. H53: others
 /// that migrate wait, too, and find nothing to do.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn producers_pass_while_a_migration_waits_for_one_of_them() {
     let bench = Bench::new().await;
     bench.execute(common::BACK_TO_V032).await;

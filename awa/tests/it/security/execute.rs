@@ -44,6 +44,7 @@ pub(super) async fn denied(bench: &Bench, role: &str) -> BTreeSet<String> {
 
 /// Uses the catalog, so that a new function fails this test until it is granted.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_function_is_granted_with_those_that_it_calls() {
     let bench = hardened().await;
     let ungranted = denied(&bench, "execute_maintainer").await;
@@ -74,6 +75,7 @@ async fn every_function_is_granted_with_those_that_it_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_role_works_also_after_an_upgrade_without_new_grants() {
     let bench = hardened().await;
     let mut granted = Vec::new();

@@ -45,6 +45,7 @@ fn failed() -> ListFilter {
 
 /// H56: a reader sees all jobs and counts; whatever would change something is refused.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_reader_looks_and_changes_nothing() {
     let bench = Bench::new().await;
     bench.fail(2).await;

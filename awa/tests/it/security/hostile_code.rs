@@ -80,6 +80,7 @@ async fn work(client: &Client) {
 /// H85: a whole life of an installation, from migration to repair, as an owner, by a role with grants, and through what
 /// looks like a pooler.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_function_of_another_role_runs() {
     let place = trapped().await;
     let bench = Bench::at(&place, "awa").await;
@@ -122,6 +123,7 @@ async fn no_function_of_another_role_runs() {
 
 /// H85: a producer's own transaction keeps its search path, and the queue's function doesn't use it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_producers_transaction_runs_no_foreign_code() {
     let bench = Bench::at(&trapped().await, "awa").await;
     let mut own = awa::connect(&bench.url).await.unwrap();
@@ -144,6 +146,7 @@ async fn a_producers_transaction_runs_no_foreign_code() {
 /// H85: a rotation runs a function with the rights of the schema's owner. A role that may rotate can't bring functions of
 /// its own into it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_rotation_by_hand_runs_no_foreign_code() {
     let bench = Bench::at(&trapped().await, "awa").await;
     let maintainer = awa::connect(bench.granted_url.as_str()).await.unwrap();
@@ -156,6 +159,7 @@ async fn a_rotation_by_hand_runs_no_foreign_code() {
 
 /// H85: repairs of a damaged installation.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_repair_runs_no_foreign_code() {
     let bench = Bench::at(&trapped().await, "awa").await;
     bench.sql.batch_execute("set search_path = pg_catalog").await.unwrap();
@@ -186,6 +190,7 @@ async fn a_repair_runs_no_foreign_code() {
 
 /// A caller's temporary schema must not supply type names to functions that run with their owner's privileges.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_search_the_temporary_schema_last() {
     let bench = Bench::new().await;
     let unsafe_paths = format!(

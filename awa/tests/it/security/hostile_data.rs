@@ -69,6 +69,7 @@ const TABLES: [&str; 2] = ["ready_entries", "deferred_jobs"];
 /// and by the tables, in args and in metadata. Each number that an `f64` can be is accepted, and so
 /// are strings of zeros.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_number_that_unfolds_is_refused_at_every_way_in() {
     let bench = Bench::new().await;
     let producer = Producer::of(&bench).await;
@@ -115,6 +116,7 @@ async fn a_number_that_unfolds_is_refused_at_every_way_in() {
 /// and state. A number of its own choice could be that of a running job, whose next attempt could
 /// never be stored.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_writes_what_a_new_job_is_and_nothing_else() {
     let bench = Bench::new().await;
     let producer = Producer::of(&bench).await;
@@ -149,6 +151,7 @@ async fn a_producer_writes_what_a_new_job_is_and_nothing_else() {
 
 /// H87: a role that works jobs keeps its rights when it is made a producer, too.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_worker_that_is_made_a_producer_goes_on_working() {
     let bench = Bench::new().await;
     let role = format!("both_{}", fresh_schema());
@@ -177,6 +180,7 @@ async fn work(bench: &Bench, ended: u64) -> awa::WorkerStats {
 /// H87: args and metadata that are nested 10,000 deep, which a producer may insert by hand, would overflow the stack of
 /// whatever reads them; others are longer than an enqueue takes. Their jobs fail, and say why; the process goes on.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn json_that_would_overflow_the_stack_is_one_failed_job() {
     let bench = Bench::new().await;
     let producer = Producer::of(&bench).await;
@@ -202,6 +206,7 @@ async fn json_that_would_overflow_the_stack_is_one_failed_job() {
 /// H87: among others stand jobs that no claim can take, because their attempts or leases can't be counted. Some come by
 /// promotion. Each of them fails once, with the server's reason; the others run.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_that_no_claim_can_take_fails_and_its_lane_goes_on() {
     let bench = Bench::new().await;
     for table in TABLES {
@@ -237,6 +242,7 @@ async fn a_job_that_no_claim_can_take_fails_and_its_lane_goes_on() {
 /// can't be stored then. Its rescue fails that job for good, and the others that are overdue are
 /// tried again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_rescue_goes_on_past_a_job_that_cannot_be_stored() {
     let bench = Bench::new().await;
     let ids = bench.enqueue(20).await;

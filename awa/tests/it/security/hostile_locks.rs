@@ -80,6 +80,7 @@ const OVERDUE: &str = "update S.lease_claim_batches set deadline_at = now() - in
 /// names the stranger and what ends it, and when the fence is free the ends come before the rescue,
 /// however long their deadline has passed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn nothing_that_succeeded_runs_again_after_a_stranger_held_its_fence() {
     let bench = Bench::new().await;
     let (log, _scope) = Log::start(LevelFilter::WARN);
@@ -117,6 +118,7 @@ async fn nothing_that_succeeded_runs_again_after_a_stranger_held_its_fence() {
 /// H91: a table that only retries need is locked. Successes are stored meanwhile, those of the same
 /// claim, too; and when it is free, the worker's ends come before the rescue.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn successes_are_stored_while_a_retry_waits_for_its_table() {
     let bench = Bench::new().await;
     let held = Held::start(&bench).await;
@@ -155,6 +157,7 @@ async fn successes_are_stored_while_a_retry_waits_for_its_table() {
 /// H89: notifications of lanes that don't exist, and of one that has no job, cost a bounded number of questions. A lane
 /// that is declared meanwhile is found.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_flood_of_notifications_costs_few_questions() {
     let bench = Bench::new().await;
     let (log, _scope) = Log::start(LevelFilter::TRACE);
@@ -192,6 +195,7 @@ async fn a_flood_of_notifications_costs_few_questions() {
 
 /// H88: a stranger holds the lock of migrations. An installation is migrated all the same.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_stranger_keeps_no_installation_from_being_migrated() {
     let bench = Bench::new().await;
     let stranger = stranger(&bench).await;

@@ -17,6 +17,7 @@ async fn findings(bench: &Bench) -> Vec<(Problem, Severity, String)> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn migrating_and_granting_restrict_the_functions_and_lock_out_no_role() {
     let bench = Bench::new().await;
     let mut expected = Vec::new();
@@ -53,6 +54,7 @@ async fn migrating_and_granting_restrict_the_functions_and_lock_out_no_role() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn public_may_borrow_the_owners_privileges_only_for_harmless_functions() {
     let open = "select proname::text from pg_proc
                  where pronamespace = 'tested_schema'::regnamespace and prosecdef and has_function_privilege('public', oid, 'execute')
@@ -64,6 +66,7 @@ async fn public_may_borrow_the_owners_privileges_only_for_harmless_functions() {
 
 /// The first assertion keeps `sqlgen/sql/leaf/expected_privileges.sql` equal to the scripts in `migrations/sql/grants`.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_doctor_finds_every_kind_of_missing_and_excess_privilege() {
     let bench = hardened().await;
     bench.execute("grant execute on function S.cancel, S.job_state to execute_producer").await;

@@ -113,6 +113,7 @@ impl Rows {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_waiting_job_starts_after_the_producer_commits() {
     for until in MODES {
         let rows = Rows::new(until, 2).await;
@@ -138,6 +139,7 @@ async fn the_waiting_job_starts_after_the_producer_commits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_long_transaction_delays_no_key_for_ever() {
     for until in MODES {
         let rows = Rows::new(until, 1).await;
@@ -161,6 +163,7 @@ async fn a_long_transaction_delays_no_key_for_ever() {
 
 /// Producers that rely on a waiting job block only that job: not each other, and not the job that had the key before.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn open_producers_block_only_the_waiting_job() {
     let rows = Rows::new(Until::InTurn, 1).await;
     let (bench, refresh) = (&rows.bench, rows.refresh(0));
@@ -183,6 +186,7 @@ async fn open_producers_block_only_the_waiting_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn concurrent_producers_leave_no_row_stale() {
     for until in MODES {
         Rows::new(until, 10).await.churn(10, Duration::from_millis(500)).await;

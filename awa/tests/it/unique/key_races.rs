@@ -50,6 +50,7 @@ async fn produce(
 /// H48, H78: of 32 producers of one key the first rolls back while others wait for it. Then the key's jobs are completed one
 /// after the other, while the producers go on. There is never a second live job, and nobody is told of a job that never was.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_key_has_one_live_job_while_its_jobs_end() {
     let bench = Bench::new().await;
     let mut first = connect_to(&bench).await;
@@ -88,6 +89,7 @@ async fn a_key_has_one_live_job_while_its_jobs_end() {
 /// H49: of three failed jobs with keys one has a successor that waits. An operator's retry takes the others, and reports that one.
 /// Once the successor has ended, it is retried, too, and holds its key again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_bulk_retry_goes_on_past_a_key_that_is_taken() {
     let bench = Bench::new().await;
     let mut jobs = Vec::new();
@@ -122,6 +124,7 @@ async fn a_bulk_retry_goes_on_past_a_key_that_is_taken() {
 /// Three failed jobs of one key, of which one was enqueued from SQL and one for later: the first is retried. While another producer has not
 /// decided whether its job exists, a retry leaves those of its key, and doesn't wait for it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_bulk_retry_takes_one_job_a_key() {
     let bench = Bench::new().await;
     let mut jobs = vec![new(&bench, keyed("a")).await];
@@ -158,6 +161,7 @@ async fn a_bulk_retry_takes_one_job_a_key() {
 
 /// A failed job's key has gone to one that each newer job replaces. A retry of the old one would replace it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_retry_replaces_no_newer_job() {
     let bench = Bench::new().await;
     let old = new(&bench, keyed("a")).await;
@@ -181,6 +185,7 @@ async fn a_retry_replaces_no_newer_job() {
 
 /// H50: a job becomes due whose key another one has got while it ran. It is promoted with the others, and both run.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_promotion_goes_on_past_a_key_that_is_taken() {
     let bench = Bench::new().await;
     let started = |key| keyed(key).unique(Until::Started);

@@ -33,6 +33,7 @@ async fn new(bench: &Bench, job: Job) -> JobId {
 /// H48: 32 producers enqueue one key in transactions of their own at the same moment, and every second one rolls back.
 /// One job is left, and those that committed know which one it is.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_contended_key_has_one_job() {
     let bench = Bench::new().await;
     let start = Arc::new(Barrier::new(32));
@@ -73,6 +74,7 @@ async fn a_contended_key_has_one_job() {
 
 /// H50: a job is found wherever it has gone: for later, promoted, claimed, put back in each way, or moved with a prune.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_holder_is_found_wherever_it_is() {
     let bench = Bench::new().await;
     bench.client.declare_queue("default", 1).await.unwrap();
@@ -136,6 +138,7 @@ async fn a_holder_is_found_wherever_it_is() {
 
 /// Each way to hold a key ends when it says.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_key_is_held_as_long_as_it_says() {
     let bench = Bench::new().await;
     let century = Until::For(awa::engine::limits::DELAY_MAX);
@@ -168,6 +171,7 @@ async fn a_key_is_held_as_long_as_it_says() {
 
 /// A job is cancelled by its key, also while it runs and has given the key free. One that is held for ever can be freed.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_job_is_cancelled_by_its_key() {
     let bench = Bench::new().await;
     let cancel = async || bench.client.cancel_by_key("k", "a", Duration::ZERO).await.unwrap();
@@ -217,6 +221,7 @@ async fn a_call_may_repeat_a_key() {
 /// Producers of different keys don't wait for one another; one of the same key does, and is refused after a while. Above
 /// READ COMMITTED nothing is done, and the transaction can go on, as after an unknown queue.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn waits_are_for_the_same_key_and_have_an_end() {
     let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
@@ -249,6 +254,7 @@ async fn waits_are_for_the_same_key_and_have_an_end() {
 /// A caller that learns which job has its key holds up nobody, however long its transaction stays open. A call that is dropped
 /// half-way leaves the key free, and no job without it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn losers_hold_up_nobody() {
     let bench = Bench::new().await;
     let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
@@ -352,6 +358,7 @@ async fn sql_and_library_agree() {
 
 /// Many keys in one call, and again.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn thousands_of_keys_in_one_call() {
     enqueue_twice(5_000).await;
 }

@@ -11,6 +11,7 @@ fn keyed(number: i64) -> Job {
 
 /// Outside a transaction block, locks end with their statement.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn bare_connections_store_each_key_and_token_once() {
     let bench = Bench::new().await;
     let producers = (0..4).map(|_| async {
@@ -112,6 +113,7 @@ async fn a_new_key_is_written_once_if_the_role_has_the_privilege() {
 
 /// The winner has locked a free key and not yet written it, so both losers reach the lock.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn losers_of_a_reused_key_do_not_wait_for_each_other() {
     let bench = Bench::new().await;
     bench.client.enqueue(keyed(1)).await.unwrap();

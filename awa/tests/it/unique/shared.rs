@@ -24,6 +24,7 @@ async fn assert_new(bench: &Bench, outcome: EnqueueOutcome, number: i64) {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn keyed_callers_share_transactions_and_get_their_own_outcomes() {
     let bench = Bench::new().await;
     let shared = "select count(*) - count(distinct xmin::text) from S.ready_entries";
@@ -54,6 +55,7 @@ async fn keyed_callers_share_transactions_and_get_their_own_outcomes() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_held_key_or_a_rejected_job_affects_only_its_own_caller() {
     let bench = Bench::new().await;
     bench.execute("alter table S.ready_entries add constraint no_bad check (kind <> 'bad')").await;

@@ -84,6 +84,7 @@ async fn sql_and_the_library_store_the_same() {
 
 /// A call is repeated with its token from the other language, before and after its job has ended: the job exists once.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_token_is_the_same_in_both_languages() {
     let bench = Bench::new().await;
     let args = json!({"b": [1, {"d": null, "c": 2.5}, []], "a": "ä\n\"\u{1f}", "ab": {}, "": -7});
@@ -216,6 +217,7 @@ async fn producers_wait_for_one_another_in_sql() {
 
 /// Roles that may call `enqueue` still may when its successor calls functions that are new, and that the database grants to nobody.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_that_are_called_are_granted_like_their_callers() {
     let bench = Bench::new().await;
     let role = "awa tests sql caller";

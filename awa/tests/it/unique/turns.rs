@@ -42,6 +42,7 @@ async fn ask(
 
 /// H80: while one job runs, one more is enqueued, and waits until the first has ended, though the worker has places for both.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_successor_waits_for_the_job_that_runs() {
     let bench = Bench::new().await;
     let (begun, may_end) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Semaphore::new(0)));
@@ -92,6 +93,7 @@ async fn start(bench: &Bench, ran: &Arc<Mutex<Vec<i64>>>) -> RunningWorker {
 
 /// Of several jobs only the newest runs. The others say which job replaced them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_the_newest_job_runs() {
     let bench = Bench::new().await;
     let all =

@@ -52,6 +52,7 @@ async fn put(transaction: &Transaction<'_>, attempt: &Attempt, schema: &str) {
 /// The handler's rows, a follow-up job and the success are stored together, and the attempt ends once, whatever its
 /// handler does after that.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_handler_commits_its_rows_with_its_success() {
     let (bench, asserts) = (bench().await, Asserts::default());
     let (url, schema) = (bench.granted_url.clone(), bench.schema.clone());
@@ -136,6 +137,7 @@ async fn a_dropped_transaction_is_no_success() {
 
 /// Handlers that share a connection prepare the statements of follow-up jobs and of the end once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn statements_of_a_commit_are_prepared_once() {
     let bench = bench().await;
     let own = awa::connect(bench.granted_url.as_str()).await.unwrap();
@@ -212,6 +214,7 @@ async fn a_commit_after_a_rescue_is_refused() {
 
 /// A violated deferred constraint, or another isolation level, undoes everything: the attempt fails with that reason.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_commit_that_fails_stores_nothing() {
     let bench = bench().await;
     bench
@@ -262,6 +265,7 @@ async fn a_commit_that_fails_stores_nothing() {
 /// H22: the handler's connection breaks at COMMIT, before it reaches the server or before its answer comes. The handler learns
 /// that nobody knows, and reports success all the same. The job has succeeded if and only if the rows are there.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_unanswered_commit_has_one_outcome() {
     for is_stored in [false, true] {
         let faulty = Faulty::new().await;
@@ -336,6 +340,7 @@ async fn a_commit_outside_a_transaction_ends_nothing() {
 /// The connection leads to another database, without an installation, or with one of the same name whose first claim has the same
 /// numbers.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_commit_in_another_database_ends_nothing_there() {
     let own = Faulty::new().await.bench;
     let other = Faulty::new().await.bench;
@@ -368,6 +373,7 @@ async fn a_commit_in_another_database_ends_nothing_there() {
 
 /// A job that follows its own can have its unique key only if that is held until a job has started.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_successor_with_the_same_key_is_enqueued_or_refused() {
     let (bench, asserts) = (bench().await, Asserts::default());
     let keyed = |turn: i32, until| {

@@ -45,6 +45,7 @@ fn is_pinned(outcome: &PruneOutcome) -> bool {
 
 /// H32: long attempts pin every claim slot until the installation is activated.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_leader_carries_receipts_when_the_ring_needs_a_slot() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -73,6 +74,7 @@ async fn the_leader_carries_receipts_when_the_ring_needs_a_slot() {
 
 /// R026-07, R026-11, R026-13: readers and gates find a carried attempt, also once its slot has been reused.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_carried_attempt_is_running_until_it_ends() {
     let bench = activated().await;
     let client = &bench.client;
@@ -126,6 +128,7 @@ async fn a_carried_attempt_is_running_until_it_ends() {
 
 /// R026-07, R026-29
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_outcome_closes_a_carried_receipt() {
     let bench = activated().await;
     let client = &bench.client;
@@ -217,6 +220,7 @@ async fn a_row_local_claim_is_rescued_by_its_deadline() {
 
 /// H06
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_dead_workers_carried_attempt_is_rescued() {
     let bench = activated().await;
     let mut remotes = Remotes::start(&bench.another_client().await, 1, HOUR).await;
@@ -238,6 +242,7 @@ async fn a_dead_workers_carried_attempt_is_rescued() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_carried_attempt_keeps_the_turn_of_its_key() {
     let bench = activated().await;
     let client = &bench.client;
@@ -256,6 +261,7 @@ async fn a_carried_attempt_keeps_the_turn_of_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_slot_stays_unless_all_its_receipts_can_be_carried() {
     let bench = activated().await;
     let client = &bench.client;
@@ -309,6 +315,7 @@ async fn a_receipt_that_was_closed_meanwhile_is_not_carried() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_run_once_while_their_receipts_are_carried_continually() {
     const JOBS: i64 = 300;
     let bench = activated().await;
@@ -346,6 +353,7 @@ async fn jobs_run_once_while_their_receipts_are_carried_continually() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_migration_lets_existing_maintainers_carry() {
     let bench = activated().await;
     let revoke = "do $$ declare maintainer regrole; begin

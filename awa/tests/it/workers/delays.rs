@@ -19,6 +19,7 @@ async fn fail_once(bench: &Bench, jobs: u64, failure: fn(i64) -> Failure) {
 
 /// H19: jobs that fail together retry apart, unless their handler chose the delay.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_the_default_backoff_has_jitter() {
     let bench = Bench::new().await;
     bench.enqueue(60).await;

@@ -18,6 +18,7 @@ async fn attempted(working: &RunningWorker, is_so: impl Fn(&WorkerStats) -> bool
 /// worker that has 8 s ends all the same, and says what it could not store. `ShutdownLimits` divides the time, and its
 /// test compares the parts.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_shutdown_is_over_within_its_grace() {
     let server = private(&[]);
     let bench = Bench::at(server.url(), "awa").await;
@@ -46,6 +47,7 @@ async fn a_shutdown_is_over_within_its_grace() {
 
 /// A handler's assertion that fails would only be one more attempt: the test fails for it all the same.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 #[should_panic(expected = "an assertion in a handler failed")]
 async fn an_assertion_in_a_handler_fails_the_test() {
     let (bench, asserts) = (Bench::new().await, Asserts::default());

@@ -139,6 +139,7 @@ async fn an_extended_attempt_outlives_its_claims_deadline() {
 
 /// R026-08, R026-29: every outcome deletes the lease.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn every_outcome_deletes_the_lease() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -226,6 +227,7 @@ async fn a_rescue_spares_an_attempt_that_was_extended_after_its_search() {
 
 /// H06: a lease does not delay the rescue of a dead worker's job.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_dead_workers_extended_attempt_is_rescued() {
     let bench = Bench::new().await;
     let mut remotes = Remotes::start(&bench.another_client().await, 1, HOUR).await;
@@ -248,6 +250,7 @@ async fn a_dead_workers_extended_attempt_is_rescued() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_extension_is_repeated_after_an_unknown_commit() {
     let faulty = Faulty::new().await;
     let mut remotes = Remotes::start(&faulty.client().await, 1, HOUR).await;
@@ -267,6 +270,7 @@ async fn an_extension_is_repeated_after_an_unknown_commit() {
 
 /// The timer stays where it is until the COMMIT, and a late COMMIT does not revive the attempt.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_extension_that_cannot_commit_does_not_move_the_deadline() {
     let bench = Bench::new().await;
     let mut remotes = Remotes::start(&bench.client, 1, DEADLINE).await;
@@ -286,6 +290,7 @@ async fn an_extension_that_cannot_commit_does_not_move_the_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_extension_activates_the_installation_unless_an_older_program_leads() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -329,6 +334,7 @@ async fn the_migration_lets_existing_workers_extend() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn the_extended_deadline_is_enforced_in_memory() {
     let client = testing::client(&["q"]).await.unwrap();
     client.enqueue_many([job(90).max_attempts(1), job(150).max_attempts(1)]).await.unwrap();

@@ -130,6 +130,7 @@ async fn reaches(client: &Client, job: JobId, state: JobState) {
 
 /// H58: a worker has outcomes for jobs that a failover lost, and other jobs now have their receipts.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_outcome_from_a_lost_history_ends_no_other_attempt() {
     let cluster = Cluster::new().await;
     let mut survivor = Puppet::start(cluster.client().await, 6).await;
@@ -162,6 +163,7 @@ async fn an_outcome_from_a_lost_history_ends_no_other_attempt() {
 /// H58: the standby has a claim but not its completions. The jobs run again without losing an
 /// attempt, and a job of the same claim that is still running is left alone.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn jobs_whose_completion_was_lost_run_again() {
     let cluster = Cluster::new().await;
     let mut puppet = Puppet::start(cluster.client().await, 3).await;
@@ -185,6 +187,7 @@ async fn jobs_whose_completion_was_lost_run_again() {
 
 /// H22: a claim commits, and its response is lost.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_claim_without_a_response_costs_no_attempt() {
     let faulty = Faulty::new().await;
     let id = faulty.bench.client.enqueue(job(0).max_attempts(1)).await.unwrap();
@@ -219,6 +222,7 @@ async fn claim_for_worker(bench: &Bench) -> (WorkerId, Vec<ClaimedJob>) {
 
 /// H58: behind a pooler, a worker sees neither an error nor a new connection.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn orphans_are_released_periodically() {
     let bench = Bench::new().await;
     let client = bench.client.clone().with_heartbeats_every(Duration::from_millis(500));
@@ -236,6 +240,7 @@ async fn orphans_are_released_periodically() {
 /// H60: a worker that shuts down releases its orphans first. They keep their saved progress, and a
 /// requested cancellation takes effect.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_shutdown_leaves_no_orphan() {
     // A worker that needs over a second for this stays registered, and the leader rescues its jobs.
     soon("a worker leaves in time", async { while !shuts_down_with_orphans().await {} }).await;
@@ -266,6 +271,7 @@ async fn shuts_down_with_orphans() -> bool {
 
 /// H58: cancellations that were decided in a lost history leave the attempt with the same receipt alone.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_cancellation_from_a_lost_history_ends_no_other_attempt() {
     let bench = Bench::new().await;
     let id = bench.client.enqueue(job(0)).await.unwrap();

@@ -60,7 +60,7 @@ fn worker_process(bench: &Bench, leads: bool) -> Process {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests run it"]
 async fn works_in_a_process_of_its_own() {
-    let client = process::client().await;
+    let Some(client) = process::client().await else { return };
     let (go, going) = watch::channel(false);
     let worker = Worker::new(client).queue("q", 1000).deadline(Some(HOUR));
     let leads = process::setting("LEADS") == "true";
@@ -84,6 +84,7 @@ async fn works_in_a_process_of_its_own() {
 /// H17: a promotion empties the history marker, and behind a pooler the leader notices nothing else. The worker may
 /// hold a lease from a heartbeat that was lost, so its silence counts from then.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_hidden_failover_restarts_the_watch() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -137,6 +138,7 @@ async fn the_jobs_of_a_killed_worker_run_again() {
 /// H15, H17: a worker process is frozen, and its jobs are given to another. When it goes on, its handlers succeed, and
 /// that changes nothing.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_frozen_worker_completes_nothing_late() {
     let bench = Bench::new().await;
     bench.enqueue(3).await;
@@ -158,6 +160,7 @@ async fn a_frozen_worker_completes_nothing_late() {
 
 /// H84: a handler blocks the only thread of its worker's runtime. Heartbeats go on; and a worker that ends leaves no row.
 #[test]
+#[ignore = "slow tier"]
 fn heartbeats_go_on_while_a_handler_blocks_all_threads() {
     let runtime = |threads| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -204,6 +207,7 @@ fn heartbeats_go_on_while_a_handler_blocks_all_threads() {
 /// H17: no heartbeat is confirmed, because the table is locked. The handler is stopped and its job handed back, before
 /// anybody could take the worker for dead. Nothing is claimed until heartbeats are confirmed again.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_without_confirmed_heartbeats_stops_its_handlers() {
     let bench = Bench::new().await;
     let client = bench.another_client().await.with_heartbeats_every(Duration::from_secs(1));
@@ -237,6 +241,7 @@ async fn a_worker_without_confirmed_heartbeats_stops_its_handlers() {
 /// H17: the service drops the runtime in which its worker ran, and keeps the [`RunningWorker`]. Heartbeats end, and the
 /// job is given to others.
 #[test]
+#[ignore = "slow tier"]
 fn heartbeats_end_with_the_tasks_that_work() {
     let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (works, observes) = (runtime(), runtime());
@@ -259,6 +264,7 @@ fn heartbeats_end_with_the_tasks_that_work() {
 
 /// The server accepts no further connection. Heartbeats go by one that the client has.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_needs_no_other_connection_for_heartbeats() {
     let server = private(&[("max_connections", "20")]);
     let bench = Bench::at(server.url(), "awa").await;
@@ -276,6 +282,7 @@ async fn a_worker_needs_no_other_connection_for_heartbeats() {
 
 /// H06: while the table of workers is locked, attempts that are past their deadline are ended.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_lock_on_the_workers_keeps_no_overdue_attempt_open() {
     let bench = Bench::new().await;
     bench.enqueue(1).await;
@@ -304,6 +311,7 @@ async fn times(client: &Client) -> JobTimes {
 
 /// Times are reported after a heartbeat, and the rest when the worker stops. A job waits from when it was due, by the database's clock.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn times_of_jobs_are_reported() {
     let bench = Bench::new().await;
     let sleeps = |_, _: i64| async {
@@ -327,6 +335,7 @@ async fn times_of_jobs_are_reported() {
 
 /// H14: the server stores a report, and its answer is lost. The worker sends it again, and no job is counted twice.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_report_without_an_answer_is_counted_once() {
     let faulty = Faulty::new().await;
     let reports = |m: &Message<'_>| m.transaction_ran("into \"tested_schema\".time_reports");
@@ -342,6 +351,7 @@ async fn a_report_without_an_answer_is_counted_once() {
 
 /// Another session has locked the table of reports: jobs and heartbeats go on, and the times come later.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_report_holds_nothing_up() {
     let bench = Bench::new().await;
     bench.execute("begin; lock table S.time_reports").await;

@@ -75,6 +75,7 @@ async fn completed(client: &Client, jobs: i64) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn backlogs_share_the_concurrency_evenly_also_with_limits() {
     for concurrency in [1, 2, 7] {
         let ((all, clients), seen) = (in_memory().await, Arc::<Seen>::default());
@@ -97,6 +98,7 @@ async fn backlogs_share_the_concurrency_evenly_also_with_limits() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn one_backlog_gets_all_places_and_another_installation_gets_the_next() {
     let ((all, clients), seen) = (in_memory().await, Arc::<Seen>::default());
     fill(&clients[0], 60).await;
@@ -129,6 +131,7 @@ async fn a_schedule_is_stored_on_the_first_installation_that_declares_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn mistakes_are_reported_and_one_failing_installation_is_retried() {
     let ((all, clients), seen) = (in_memory().await, Arc::<Seen>::default());
     let mistake = |error: awa::Error| error.as_user_error().cloned().unwrap();
@@ -169,6 +172,7 @@ async fn mistakes_are_reported_and_one_failing_installation_is_retried() {
 
 /// Failures need `deferred_jobs` to be stored, and claims don't.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn outcomes_that_cannot_be_stored_hold_no_shared_place() {
     let (blocked, free) = (Bench::new().await, Bench::new().await);
     let all = Installations::new().with_client("blocked", blocked.client.clone()).unwrap();
@@ -207,6 +211,7 @@ fn a_job_reference_is_read_as_it_is_written() {
 
 /// A frozen server accepts connections and never answers, so its claims hang. One place leaves nothing to spare.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn two_servers_continue_while_the_third_is_down_and_it_catches_up() {
     let (servers, mut benches) = (NAMES.map(|_| private(&[])), Vec::new());
     let (mut all, seen) = (Installations::new(), Arc::<Seen>::default());

@@ -13,6 +13,7 @@ use crate::common::{Bench, WAIT_MAX};
 /// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
 /// how many ends are lost with it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_ends_though_the_server_is_gone() {
     let options = Options { ignore_database_url: true, ..Options::default() };
     let server = Server::acquire(&options).unwrap();
@@ -43,6 +44,7 @@ async fn a_worker_ends_though_the_server_is_gone() {
 
 /// Kubernetes must not restart a worker because its database is away: it is alive, not ready, and ready again by itself.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_worker_without_its_database_is_alive_and_not_ready() {
     let faulty = Faulty::new().await;
     let client = faulty.client().await.with_heartbeats_every(Duration::from_millis(500));
@@ -63,6 +65,7 @@ async fn a_worker_without_its_database_is_alive_and_not_ready() {
 
 /// The outage is longer than the usual lease of 2 s and the 3 s after which the leader, who has no outage, usually rescues.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
     let (faulty, beat) = (Faulty::new().await, Duration::from_millis(500));
     let bench = &faulty.bench;
@@ -112,6 +115,7 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
 
 /// Behind PgBouncer the connections stay open, and the pooler queues what the server does not answer.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_a_handler_with_a_longer_heartbeat_timeout_outlasts_a_frozen_server() {
     let server = private(&[]);
     let bench = Bench::on(&server).await;

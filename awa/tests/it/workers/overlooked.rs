@@ -21,6 +21,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// H02: a job whose transaction commits after later ones were claimed, and of which nobody is told, is found by a poll,
 /// and the claim that follows takes it. The worker has one connection, so that what it knows of the lane holds.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_job_that_commits_late_is_found_by_a_poll() {
     let bench = Bench::new().await;
     let options = ClientOptions { connections: 1, ..ClientOptions::default() };
@@ -45,6 +46,7 @@ async fn a_job_that_commits_late_is_found_by_a_poll() {
 /// More attempts end than can be held while the server stores none. None of the ends is lost, also when the worker is
 /// told to stop meanwhile.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn ends_that_have_to_wait_are_stored() {
     // 1,024 ends are held by the batcher, 512 wait for it, 1,024 for those, and 500 for a place among these.
     const JOBS: usize = 4_000;
@@ -72,6 +74,7 @@ async fn ends_that_have_to_wait_are_stored() {
 
 /// H60: a claim that lands after the worker was told to stop is handed back whole.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn all_jobs_of_a_claim_that_lands_too_late_are_handed_back() {
     let bench = Bench::new().await;
     let holder = hold_lane(&bench).await;
@@ -103,6 +106,7 @@ async fn hold_lane(bench: &Bench) -> Stepwise<Claim> {
 /// A handler's time counts from before its claim was sent, however long that took: the server gives the job to another
 /// worker by its own clock, and this one must have stopped by then.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn time_that_a_claim_took_is_no_time_for_the_handler() {
     let bench = Bench::new().await;
     let holder = hold_lane(&bench).await;

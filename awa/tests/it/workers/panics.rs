@@ -83,6 +83,7 @@ async fn a_duty_that_panics_is_done_again() {
 
 /// A claim or a poll that panics counts as failed: the worker tries again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_claim_that_panics_is_made_again() {
     for step in ["read the own transaction id", "poll"] {
         let bench = Bench::new().await;

@@ -20,6 +20,7 @@ fn worker(bench: &Bench) -> Worker {
 /// Jobs begin in the order of their claims, and no more at a time than allowed. On one thread, so
 /// that the order is certain.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn jobs_begin_in_order_as_places_come_free() {
     const JOBS: usize = 300;
     let (bench, asserts) = (Bench::new().await, Asserts::default());

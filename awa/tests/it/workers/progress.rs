@@ -20,6 +20,7 @@ fn worker(bench: &Bench) -> Worker {
 
 /// H06: a worker dies, and another one goes on with what it had stored. A job that is stopped by a shutdown goes on, too.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn progress_outlives_its_worker() {
     let bench = Bench::new().await;
     let hangs = |attempt: Attempt, _: i64| async move {
@@ -93,6 +94,7 @@ async fn progress_is_written_once_a_second() {
 
 /// Jobs that end within the second leave nothing to store or to delete, however many there are.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn progress_of_short_jobs_leaves_no_work() {
     const JOBS: u64 = 3_000;
     let faulty = Faulty::new().await;

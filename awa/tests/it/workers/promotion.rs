@@ -57,6 +57,7 @@ async fn a_backlog_delays_no_other_queue() {
 
 /// The statistics are missing, describe an empty table, or are right.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_round_reads_neither_the_backlog_nor_jobs_that_are_not_due() {
     const ROUND: i64 = 100;
     let analyze = "analyze S.deferred_jobs";

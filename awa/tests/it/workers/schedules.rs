@@ -44,6 +44,7 @@ fn yearly(worker: Worker) -> Worker {
 /// H82: a schedule is stored when a worker starts, and due at its next time. Another start, as of a deploy, leaves that time as it is;
 /// another expression does not. The handler is given the due time.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_due_schedule_enqueues_its_job() {
     let bench = Bench::new().await;
     stop(start(&bench, yearly).await).await;
@@ -122,6 +123,7 @@ async fn one_process_enqueues_the_job_of_a_due_time() {
 
 /// H82: after two weeks without a worker the newest due times get a job each, as many as the schedule says, and then it goes on.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn missed_times_get_jobs_by_policy() {
     let bench = Bench::new().await;
     // Half an hour from now, so that no time passes during the test.
@@ -183,6 +185,7 @@ async fn operators_pause_run_and_remove_schedules() {
 /// While a deploy replaces workers, one of the earlier release may start last. Once it has ended, a worker of the later release declares its
 /// schedule again.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_schedule_of_a_worker_that_ended_gives_way() {
     let bench = Bench::new().await;
     let later = start(&bench, yearly).await;
@@ -195,6 +198,7 @@ async fn the_schedule_of_a_worker_that_ended_gives_way() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn wrong_schedules_are_refused() {
     let bench = Bench::new().await;
     let refused = async |set: &dyn Fn(Worker) -> Worker| {

@@ -47,6 +47,7 @@ async fn ended(working: &awa::RunningWorker, is_so: impl FnMut(&WorkerStats) -> 
 
 /// Each id is that of the job at the same place, whatever queue, priority and time the jobs of one call have.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn ids_come_in_the_order_of_the_jobs() {
     let bench = bench().await;
     let past = bench.now().await.before(Span::from_secs(60));
@@ -92,6 +93,7 @@ async fn by_pages(bench: &Bench, filter: ListFilter) -> Vec<JobId> {
 /// In each state the pages of a list have all jobs, each once and the newest first, though jobs were deleted and
 /// retried between them.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn pages_add_up_to_the_list() {
     let bench = bench().await;
     for round in 0..8 {
@@ -128,6 +130,7 @@ async fn pages_add_up_to_the_list() {
 
 /// Jobs of which nobody was told are found in each queue, also when the first one always has some.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_poll_covers_all_queues() {
     let bench = bench().await;
     let working = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
@@ -145,6 +148,7 @@ async fn a_poll_covers_all_queues() {
 /// A notification that names several lanes makes a worker claim each of them, also those of its second queue. The
 /// lane is empty, so that no poll could have made it; and its lock is held, so that the claim can be seen to wait.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_notification_wakes_each_lane_of_each_queue() {
     let bench = bench().await;
     let lane = last_lane(&bench, "r").await;
@@ -166,6 +170,7 @@ const LISTENERS: &str = "select count(*) from pg_stat_activity
 
 /// A worker whose connection for notifications is lost listens on another one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_lost_listener_is_replaced() {
     let bench = bench().await;
     let working = worker(&bench).fallback(|_| async { Ok(()) }).start().await.unwrap();
@@ -211,6 +216,7 @@ async fn every_lane_that_got_jobs_is_named() {
 
 /// A worker works the lanes that each of its queues got since it started.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn new_shards_of_each_queue_are_worked() {
     let bench = bench().await;
     let other = bench.another_client().await;
@@ -237,6 +243,7 @@ async fn fail_all(bench: &Bench) {
 
 /// A retry and a discard go on until nothing is left that fits: a transaction moves 10,000 jobs at most.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn retries_and_discards_are_done_to_the_last_piece() {
     let failed = limits::MOVE_ROWS_MAX + 1;
     let bench = bench().await;
@@ -253,6 +260,7 @@ async fn retries_and_discards_are_done_to_the_last_piece() {
 
 /// A full ring gives up the history of as many slots as it needs, and keeps that of all others for its window.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_full_ring_drops_no_more_history_than_it_needs() {
     let bench = bench().await;
     let mut slots = 1;

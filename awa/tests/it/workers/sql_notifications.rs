@@ -59,6 +59,7 @@ fn channel(bench: &Bench) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_committed_job_notifies_unless_that_could_harm_the_producer() {
     let mut observed = Observed::of(Bench::new().await).await;
     let lane = observed.bench.lane().await.0;
@@ -84,6 +85,7 @@ async fn a_committed_job_notifies_unless_that_could_harm_the_producer() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_invalid_setting_is_named() {
     let bench = Bench::new().await;
     let script = bench.spelled(&format!("set local awa.notify = of; {ENQUEUE}"));
@@ -93,6 +95,7 @@ async fn an_invalid_setting_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_transaction_that_enqueues_can_be_prepared() {
     let server = private(&[("max_prepared_transactions", "1")]);
     let bench = Bench::on(&server).await;
@@ -102,6 +105,7 @@ async fn a_transaction_that_enqueues_can_be_prepared() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_commit_that_skips_the_standby_does_not_notify() {
     let server =
         private(&[("synchronous_standby_names", "absent"), ("synchronous_commit", "local")]);
@@ -110,6 +114,7 @@ async fn a_commit_that_skips_the_standby_does_not_notify() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_busy_queue_is_throttled_and_a_quiet_one_is_not() {
     let mut observed = Observed::of(Bench::new().await).await;
     observed.bench.client.declare_queue("quiet", 1).await.unwrap();
@@ -133,6 +138,7 @@ async fn a_busy_queue_is_throttled_and_a_quiet_one_is_not() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_long_transaction_leaves_the_throttle_to_others() {
     let mut observed = Observed::of(Bench::new().await).await;
     let long = common::connect_to(&observed.bench).await;
@@ -149,6 +155,7 @@ async fn a_long_transaction_leaves_the_throttle_to_others() {
 
 /// No standby ever connects, so each commit stays where a distant standby would keep it for a moment.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_them() {
     let server =
         private(&[("synchronous_standby_names", "absent"), ("synchronous_commit", "local")]);
@@ -190,6 +197,7 @@ async fn commits_wait_for_the_standby_together_and_the_next_notification_covers_
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn lanes_beyond_the_throttle_are_covered_and_the_sequence_stays_small() {
     let mut observed = Observed::of(Bench::new().await).await;
     let many = "select S.declare_queue('q' || n), S.enqueue('q' || n, 'k') from generate_series(1, 64) as n";
@@ -204,6 +212,7 @@ async fn lanes_beyond_the_throttle_are_covered_and_the_sequence_stays_small() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn every_function_respects_the_stored_switch() {
     let mut observed = Observed::of(Bench::new().await).await;
     let tracked = observed.bench.client.track(common::job(1)).await.unwrap();
@@ -242,6 +251,7 @@ async fn every_function_respects_the_stored_switch() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_producer_needs_no_privilege_to_notify() {
     let mut observed = Observed::of(Bench::new().await).await;
     let bench = &observed.bench;
@@ -281,6 +291,7 @@ async fn a_notification_makes_a_worker_claim() {
 
 /// The statement that the manual gives for tests' cleanup.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_transaction_that_has_enqueued_can_truncate_once_it_has_fired_the_trigger() {
     let bench = Bench::new().await;
     let enqueue = format!("begin; {ENQUEUE}; set constraints S.announce_row immediate; {ENQUEUE}");

@@ -105,6 +105,7 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_worker_that_knows_the_zone_accepts_a_rejected_schedule() {
     let bench = Bench::new().await;
     set(&bench, &format!("'s', '{YEARLY}', {JOB}, 'Europe/London'")).await.unwrap();
@@ -114,6 +115,7 @@ async fn a_worker_that_knows_the_zone_accepts_a_rejected_schedule() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn invalid_definitions_change_nothing() {
     let bench = Bench::new().await;
     for (arguments, says) in [
@@ -154,6 +156,7 @@ async fn invalid_definitions_change_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn only_workers_may_change_schedules_from_sql() {
     let bench = Bench::new().await;
     let calls = [
@@ -213,6 +216,7 @@ async fn a_run_is_skipped_while_the_previous_job_is_live() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn one_process_fires_or_skips_an_occurrence() {
     let bench = Bench::new().await;
     bench.client.set_schedule("s", skipping()).await.unwrap();
@@ -228,6 +232,7 @@ async fn one_process_fires_or_skips_an_occurrence() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn skipping_excludes_older_programs() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -265,6 +270,7 @@ async fn skipping_excludes_older_programs() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_locked_schedule_does_not_stall_the_others() {
     let bench = Bench::new().await;
     for name in ["a", "s"] {
@@ -280,6 +286,7 @@ async fn a_locked_schedule_does_not_stall_the_others() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_doctor_reports_schedules_that_no_worker_can_fire() {
     let bench = Bench::new().await;
     let unfired = |severity, name: &str| (Problem::ScheduleNotFired, severity, name.to_owned());

@@ -43,6 +43,7 @@ async fn suspects(bench: &Bench) -> i64 {
 
 /// H06: suspects run one at a time and only under their marker, while other jobs run beside them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn suspects_run_one_at_a_time_beside_other_jobs() {
     let bench = Bench::new().await;
     enqueue(&bench, 4).await;
@@ -79,6 +80,7 @@ async fn suspects_run_one_at_a_time_beside_other_jobs() {
 
 /// H06: a short deadline passes before the worker counts as dead.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_dead_workers_overdue_jobs_keep_their_last_attempt() {
     let bench = Bench::new().await;
     enqueue(&bench, 3).await;

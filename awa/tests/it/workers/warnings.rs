@@ -11,6 +11,7 @@ use crate::common::{Bench, WAIT_MAX, job};
 
 /// The handler blocks the runtime's only thread until the warning appears.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_handler_that_blocks_its_thread_is_named_while_it_blocks() {
     let bench = Bench::new().await;
     let (log, _scope) = Log::start(LevelFilter::WARN);

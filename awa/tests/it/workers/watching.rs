@@ -163,6 +163,7 @@ async fn recorded(kept: &Kept) {
 /// Each attempt counts once, by queue, kind and outcome. Kinds without a handler have no label of their own. A worker that no longer
 /// does the maintenance reports nothing of what others report.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn metrics_say_what_workers_do() {
     let kept = Kept::default();
     // The test's runtime has no other thread.

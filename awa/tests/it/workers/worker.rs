@@ -45,6 +45,7 @@ fn of_kind(kind: &str) -> Job {
 /// the future or before it, no handler at all, args that don't fit, no end by the deadline, 20 MB
 /// of bad text.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn however_a_handler_ends_its_attempt_does() {
     let (bench, asserts) = (Bench::new().await, Asserts::default());
     let kinds = ["good", "error", "panics", "panics_early", "unknown", "misfit", "endless", "huge"];
@@ -184,6 +185,7 @@ async fn a_graceful_shutdown_lets_handlers_finish() {
 /// H60: a handler that does not end in its grace is stopped and its job handed back at once, also if that was
 /// its only attempt.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_does_not_end_in_its_grace_is_handed_back() {
     let bench = Bench::new().await;
     let jobs = vec![of_kind("slow").max_attempts(1), of_kind("slow")];
@@ -210,6 +212,7 @@ async fn what_does_not_end_in_its_grace_is_handed_back() {
 /// H60, H18: a service that is deployed more often than a job has attempts uses none of them up. Others are
 /// told each time; the attempts that fail count as ever, and what succeeds is stored compactly.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_number_of_deployments_uses_up_a_jobs_attempts() {
     let bench = Bench::new().await;
     let listen = {
@@ -261,6 +264,7 @@ async fn no_number_of_deployments_uses_up_a_jobs_attempts() {
 /// A notification makes a worker claim at once. The lane is empty, so that no poll could have made it; and
 /// the lane's lock is held, so that its claim can be seen to wait.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_notification_makes_a_worker_claim() {
     let bench = Bench::new().await;
     let (holding, mut gate) = Staged::stopped(LockLane { lane: bench.lane().await });

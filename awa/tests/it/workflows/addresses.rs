@@ -43,6 +43,7 @@ async fn the_first_value_arrives_whether_it_is_sent_early_or_late() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_sender_learns_that_the_job_no_longer_waits() {
     on_both(async |client| {
         let cancelled = client.enqueue(Job::new("k", "cancelled").queue("q")).await.unwrap();
@@ -64,6 +65,7 @@ async fn a_sender_learns_that_the_job_no_longer_waits() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn one_unfinished_job_holds_an_address() {
     on_both(async |client| {
         let (first, second) = (track(client, "k", "a").await, track(client, "k", "a").await);
@@ -107,6 +109,7 @@ async fn an_early_value_expires_and_a_mistyped_one_can_be_sent_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn senders_that_race_with_their_jobs_lose_no_signal() {
     let bench = Bench::new().await;
     let client = &bench.client;

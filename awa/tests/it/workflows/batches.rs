@@ -99,6 +99,7 @@ async fn cancelling_a_batch_cancels_its_members_and_its_follow_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn only_a_member_of_an_unfinished_batch_adds_members() {
     on_both(async |client| {
         let batch = client.batch([job("split")]).await.unwrap();
@@ -117,6 +118,7 @@ async fn only_a_member_of_an_unfinished_batch_adds_members() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_batch_keeps_its_members_while_its_follow_up_can_be_retried() {
     on_both(async |client| {
         let batch = client.batch([job("a"), job("b")]).then(job("bad")).await.unwrap();

@@ -61,6 +61,7 @@ async fn a_tree_is_started_once_and_can_be_listed() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_retry_revives_them() {
     on_both(async |client| {
         // The root need not be tracked.
@@ -88,6 +89,7 @@ async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_ret
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() {
     on_both(async |client| {
         let seen = Seen::default();
@@ -119,6 +121,7 @@ async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() 
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
     async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         if attempt.kind() == "ship" {
@@ -150,6 +153,7 @@ async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_result_outlasts_its_retention_under_a_sleeping_parent() {
     let handler = async |attempt: Attempt| {
         if attempt.kind() == "parent" {
@@ -171,6 +175,7 @@ async fn a_result_outlasts_its_retention_under_a_sleeping_parent() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_child_with_a_held_key_is_the_holder_and_is_detached() {
     let handler = async |attempt: Attempt| match attempt.kind() {
         "parent" => Ok(attempt.spawn_job("child", job("child").key("a")).await?.result().await?),
@@ -221,6 +226,7 @@ async fn an_attempt_that_has_ended_spawns_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_downstream_retry_leaves_children_that_their_parent_has_given_up() {
     /// `ship` depends on `label`, which fails after an hour.
     async fn order(attempt: Attempt) -> Result<(), Failure> {
@@ -257,6 +263,7 @@ async fn a_downstream_retry_leaves_children_that_their_parent_has_given_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_forgotten_child_is_reported_and_detached() {
     let handler = async |attempt: Attempt| match attempt.kind() {
         "parent" => Ok(attempt.spawn_job("child", job("bad")).await?.result().await?),
@@ -321,6 +328,7 @@ async fn ship_or_refund(
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_parent_does_not_compensate_for_a_child_that_was_retried_just_before() {
     on_both(async |client| {
         let (root, seen) = (client.track(job("order")).await.unwrap(), Seen::default());
@@ -342,6 +350,7 @@ async fn a_parent_does_not_compensate_for_a_child_that_was_retried_just_before()
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_the_search() {
     on_both(async |client| {
         let (root, seen) = (client.track(job("order")).await.unwrap().id(), Seen::default());
@@ -367,6 +376,7 @@ async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_th
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_step_beside_a_failed_wait_does_not_hide_the_child_from_a_downstream_retry() {
     on_both(async |client| {
         let (root, seen) = (client.track(job("order")).await.unwrap().id(), Seen::default());
@@ -405,6 +415,7 @@ async fn spawn_other(attempt: &Attempt) -> Result<awa::Child<()>, awa::StepError
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_timeout_ends_a_cycle_of_keys() {
     let handler = async |attempt: Attempt| {
         let other = spawn_other(&attempt).await?;

@@ -7,6 +7,7 @@ use tokio::sync::Notify;
 use super::*;
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_step_beside_sleeps_runs_once() {
     async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         // The step ends only after a short sleep has passed and a long one has begun.
@@ -37,6 +38,7 @@ async fn a_step_beside_sleeps_runs_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn any_of_its_waits_wakes_a_job() {
     on_both(async |client| {
         client.declare_queue("unserved", 1).await.unwrap();
@@ -69,6 +71,7 @@ async fn any_of_its_waits_wakes_a_job() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_race_replays_its_winner() {
     async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         let (paid, withdrawn) = (attempt.signal("paid").await?, attempt.signal("withdrawn").await?);
@@ -90,6 +93,7 @@ async fn a_race_replays_its_winner() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow tier"]
 async fn a_step_that_contains_a_wait_or_depends_on_it_does_not_block_the_job() {
     async fn order(attempt: Attempt, _: Seen) -> Result<(), Failure> {
         let (sleep, slept) = (attempt.sleep("pause", DAY), Notify::new());
@@ -120,6 +124,7 @@ async fn a_step_that_contains_a_wait_or_depends_on_it_does_not_block_the_job() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn hundreds_of_waits_suspend_their_job() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         let mut signals = Vec::new();
@@ -140,6 +145,7 @@ async fn hundreds_of_waits_suspend_their_job() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_wait_inside_a_steps_transaction_rolls_it_back_and_suspends() {
     let bench = Bench::new().await;
     let (id, url) = (bench.client.enqueue(job("order")).await.unwrap(), bench.url.clone());

@@ -51,6 +51,7 @@ async fn setting_a_result_does_not_activate() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_dependant_waits_for_all_parents_even_if_an_operator_promotes_it() {
     on_both(async |client| {
         let first = client.track(job("first")).await.unwrap();
@@ -90,6 +91,7 @@ async fn a_dependant_waits_for_all_parents_even_if_an_operator_promotes_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_failure_cancels_dependants_transitively_and_a_retry_replaces_it() {
     on_both(async |client| {
         let parent = client.track(job("bad")).await.unwrap();
@@ -117,6 +119,7 @@ async fn a_failure_cancels_dependants_transitively_and_a_retry_replaces_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_hook_runs_once_however_its_job_ends() {
     on_both(async |client| {
         let seen = Seen::default();
@@ -154,6 +157,7 @@ async fn a_hook_runs_once_however_its_job_ends() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_unique_key_returns_its_tracked_holder() {
     on_both(async |client| {
         let first = client.track(job("k").key("a").on_failure(job("hook"))).await.unwrap();
@@ -198,6 +202,7 @@ async fn unsupported_combinations_store_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn promises_expire_after_a_week_unless_a_job_can_still_use_them() {
     on_both(async |client| {
         let pass = async |days: u32| {
@@ -238,6 +243,7 @@ async fn promises_expire_after_a_week_unless_a_job_can_still_use_them() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn after_an_older_programs_retry_dependants_poll_and_a_strict_batch_reopens() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -267,6 +273,7 @@ async fn after_an_older_programs_retry_dependants_poll_and_a_strict_batch_reopen
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn moving_a_queue_takes_its_suspended_jobs_along() {
     on_both(async |client| {
         client.declare_queue("old", 1).await.unwrap();
@@ -282,6 +289,7 @@ async fn moving_a_queue_takes_its_suspended_jobs_along() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_unique_key_never_drops_a_parent_that_has_not_succeeded() {
     on_both(async |client| {
         let done = client.track(job("done")).await.unwrap();

@@ -19,6 +19,7 @@ fn keyed(kind: &str, mode: Until) -> Job {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn tracking_a_held_key_returns_its_holder_and_keeps_one_hook() {
     on_both(async |client| {
         for mode in MODES {
@@ -39,6 +40,7 @@ async fn tracking_a_held_key_returns_its_holder_and_keeps_one_hook() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn new_parents_are_never_dropped() {
     on_both(async |client| {
         let parent = client.track(job("parent").run_in(HOUR)).await.unwrap();
@@ -62,6 +64,7 @@ async fn two_steps(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn steps_work_unless_the_key_coalesces_changes() {
     on_both(async |client| {
         for mode in MODES {
@@ -79,6 +82,7 @@ async fn steps_work_unless_the_key_coalesces_changes() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_workflow_that_has_begun_is_not_replaced() {
     on_both(async |client| {
         let order = || keyed("k", Until::Replaced);
@@ -96,6 +100,7 @@ async fn a_workflow_that_has_begun_is_not_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_key_that_outlasts_its_result_says_so() {
     on_both(async |client| {
         let first = client.track(keyed("k", Until::Forever)).await.unwrap();
@@ -114,6 +119,7 @@ async fn a_key_that_outlasts_its_result_says_so() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_successor_of_a_tracked_job_is_tracked() {
     let bench = Bench::new().await;
     let client = &bench.client;

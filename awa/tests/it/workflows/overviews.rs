@@ -39,6 +39,7 @@ fn kinds(flow: &Workflow, jobs: impl Iterator<Item = JobId>) -> Vec<(&str, JobSt
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn members_and_children_that_have_not_succeeded_come_first() {
     on_both(async |client| {
         let batch = client.batch(crowd()).await.unwrap().handle().id();
@@ -60,6 +61,7 @@ async fn members_and_children_that_have_not_succeeded_come_first() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn pending_and_failed_members_do_not_hide_each_other() {
     on_both(async |client| {
         let members = [vec![late(); Workflow::NEIGHBOURS_MAX + 1], vec![job("bad")]].concat();
@@ -79,6 +81,7 @@ async fn all(client: &Client) -> Vec<WorkflowSummary> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn failed_and_unfinished_workflows_are_listed_first() {
     on_both(async |client| {
         let batch = async |members: Vec<Job>| client.batch(members).await.unwrap().handle().id();
@@ -130,6 +133,7 @@ async fn failed_and_unfinished_workflows_are_listed_first() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_list_continues_past_ranges_without_a_workflow() {
     let bench = Bench::new().await;
     let old = bench.client.batch([late()]).await.unwrap().handle().id();

@@ -23,6 +23,7 @@ async fn outcome(job: &Tracked) -> Option<PromiseOutcome> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_retried_chain_waits_without_polling_and_reports_its_failure_meanwhile() {
     on_both(async |client| {
         let chain = chain(client, 3).await;
@@ -82,6 +83,7 @@ async fn a_dependant_is_cancelled_without_a_worker_on_its_queue() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn pruned_dependants_stay_retryable_as_long_as_their_parent() {
     on_both(async |client| {
         let mut chain = chain(client, 2).await;
@@ -112,6 +114,7 @@ async fn pruned_dependants_stay_retryable_as_long_as_their_parent() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn concurrent_retries_restore_a_pruned_dependant_once() {
     on_both(async |client| {
         let chain = chain(client, 1).await;
@@ -132,6 +135,7 @@ async fn concurrent_retries_restore_a_pruned_dependant_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn dependants_expire_with_their_parent() {
     on_both(async |client| {
         let chain = chain(client, 2).await;
@@ -151,6 +155,7 @@ async fn dependants_expire_with_their_parent() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_downstream_retry_leaves_deliberate_cancellations_and_discarded_jobs() {
     on_both(async |client| {
         let parent = client.track(job("bad")).await.unwrap();
@@ -193,6 +198,7 @@ async fn awaits_child(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_wait_gets_the_new_outcome_of_a_retried_job() {
     on_both(async |client| {
         let (seen, child) = (Seen::default(), client.track(job("child")).await.unwrap());
@@ -214,6 +220,7 @@ async fn a_wait_gets_the_new_outcome_of_a_retried_job() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_wait_keeps_its_failure_once_a_step_has_begun() {
     on_both(async |client| {
         let (seen, child) = (Seen::default(), client.track(job("child")).await.unwrap());
@@ -241,6 +248,7 @@ async fn a_wait_keeps_its_failure_once_a_step_has_begun() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn an_open_batch_waits_for_a_retried_member() {
     on_both(async |client| {
         let batch =
@@ -261,6 +269,7 @@ async fn an_open_batch_waits_for_a_retried_member() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_follow_up_on_success_runs_once_the_last_member_is_repaired() {
     on_both(async |client| {
         let batch = client
@@ -313,6 +322,7 @@ async fn a_failed_batch_that_is_cancelled_never_runs_its_follow_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn rescheduling_a_sleeping_job_moves_the_end_of_its_sleep() {
     on_both(async |client| {
         let sleeps = async |attempt: Attempt| {

@@ -27,6 +27,7 @@ async fn compensating(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_handled_failure_is_replayed_until_a_retry_forgets_it() {
     on_both(async |client| {
         let (id, seen) = (client.enqueue(job("order")).await.unwrap(), Seen::default());
@@ -75,6 +76,7 @@ async fn a_failure_that_ends_the_job_is_not_stored() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_retry_repairs_a_mistyped_signal_and_can_start_afresh_with_new_args() {
     async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         let paid = attempt.signal("paid").await?;
@@ -104,6 +106,7 @@ async fn a_retry_repairs_a_mistyped_signal_and_can_start_afresh_with_new_args() 
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_value_is_stored_only_if_it_reads_back() {
     async fn store(attempt: Attempt) -> Result<(), Failure> {
         let floats: Vec<_> = match attempt.kind() {
@@ -149,6 +152,7 @@ where
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn disturb_repeats_steps_and_reports_another_path() {
     let nested = disturbed(|attempt, seen| async move {
         attempt.step("pay", || attempt.step("charge", || seen.effect("charge"))).await?;
@@ -169,6 +173,7 @@ async fn disturb_repeats_steps_and_reports_another_path() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_sibling_that_had_already_begun_does_not_store_a_failure() {
     async fn both(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         let ship = || async {

@@ -19,6 +19,7 @@ fn order(seconds: u64) -> Job {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_signal_counts_only_if_its_transaction_commits() {
     let bench = Bench::new().await;
     let (client, mut postgres) = (&bench.client, connect_to(&bench).await);
@@ -40,6 +41,7 @@ async fn a_signal_counts_only_if_its_transaction_commits() {
 
 /// H81
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_timeout_yields_to_an_uncommitted_signal() {
     let bench = Bench::new().await;
     let (client, mut postgres) = (&bench.client, connect_to(&bench).await);
@@ -58,6 +60,7 @@ async fn a_timeout_yields_to_an_uncommitted_signal() {
 
 /// H79: more dependants than one page of watches, and members that finish together on two workers.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn two_workers_run_a_wide_graph_in_order() {
     let bench = Bench::new().await;
     let (client, seen) = (&bench.client, Seen::default());
@@ -135,6 +138,7 @@ async fn a_wait_in_place_keeps_its_handler_and_extends_the_deadline() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_locked_watch_is_served_later_and_the_sweep_repairs_a_deleted_wake_up() {
     let bench = Bench::new().await;
     let (client, holder) = (&bench.client, connect_to(&bench).await);

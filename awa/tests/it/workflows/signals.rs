@@ -38,6 +38,7 @@ async fn a_suspended_job_uses_no_attempt_and_receives_the_first_signal() {
 
 /// H81
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_signal_that_arrives_while_the_handler_runs_is_kept() {
     on_both(async |client| {
         let jobs =
@@ -68,6 +69,7 @@ async fn a_signal_that_arrives_while_the_handler_runs_is_kept() {
 
 /// H81
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_timeout_counts_from_the_first_wait_and_beats_a_late_signal() {
     on_both(async |client| {
         let order = client.track(job("order")).await.unwrap();
@@ -123,6 +125,7 @@ async fn sleeps_are_durable() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_wait_for_another_job_remembers_its_winner_and_leaves_that_job_alone() {
     on_both(async |client| {
         let slow = client.track(job("slow").run_in(2 * HOUR)).await.unwrap();
@@ -149,6 +152,7 @@ async fn a_wait_for_another_job_remembers_its_winner_and_leaves_that_job_alone()
 
 /// The value has 65,536 bytes as it is sent, and a fifth more as `jsonb` prints it.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn the_largest_value_passes_through_a_signal_a_step_and_a_result() {
     async fn relay(attempt: Attempt) -> Result<(), Failure> {
         let ids = attempt.signal("paid").await?.wait::<Vec<u32>>(DAY).await?;

@@ -62,6 +62,7 @@ async fn misuse(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn misuse_fails_the_job_permanently_with_a_clear_error() {
     on_both(async |client| {
         for (job, words, steps) in [
@@ -84,6 +85,7 @@ async fn misuse_fails_the_job_permanently_with_a_clear_error() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_failed_step_can_be_retried_in_the_same_run_and_a_job_has_1000_steps() {
     let client = testing::client(&["q"]).await.unwrap();
     let id = client.enqueue(job("many")).await.unwrap();
@@ -156,6 +158,7 @@ async fn everything(attempt: Attempt, client: Client, parent: awa::Handle) -> Re
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn handlers_that_are_interrupted_and_repeated_add_their_members_once() {
     let bench = Bench::new().await;
     let client = bench.client.clone();

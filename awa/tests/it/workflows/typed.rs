@@ -53,6 +53,7 @@ async fn the_return_value_is_the_result() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn attempts_and_backoff_count_per_step() {
     on_both(async |client| {
         // A handler that is not a workflow shares its attempts.

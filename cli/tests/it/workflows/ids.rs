@@ -5,6 +5,7 @@ use awa::testing;
 use super::*;
 
 #[test]
+#[ignore = "slow tier"]
 fn an_id_stands_for_a_handle() {
     let bench = Bench::new();
     let parent = track(&bench, "echo 1 > \"$AWA_RESULT_FILE\"", &[]);
@@ -49,6 +50,7 @@ async fn order(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_signal_is_sent_by_id_only_on_request_and_only_by_roles_that_read_jobs() {
     let bench = Bench::on(awa_devpg::Server::exclusive().unwrap());
     let handle = track(&bench, "order", &[]);

@@ -21,6 +21,7 @@ fn retry(bench: &Bench, args: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_retry_names_the_jobs_that_it_leaves_behind() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
@@ -42,6 +43,7 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn pruned_dependants_are_counted_and_retried() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
@@ -59,6 +61,7 @@ fn pruned_dependants_are_counted_and_retried() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_downstream_retry_takes_new_args_or_a_filter() {
     let bench = Bench::new();
     let [first, _, third] = failed_chain(&bench);
@@ -75,6 +78,7 @@ fn a_downstream_retry_takes_new_args_or_a_filter() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     let bench = Bench::new();
     let then = line("true");
@@ -125,6 +129,7 @@ async fn work(bench: &Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_tree_is_listed_and_retried_from_its_root() {
     let bench = Bench::new();
     let root = track(&bench, "parent", &[]);
@@ -166,6 +171,7 @@ async fn a_tree_is_listed_and_retried_from_its_root() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn new_args_do_not_leave_the_children_of_a_cancelled_job_behind() {
     let bench = Bench::new();
     let root = bench.enqueue(&line("waiter"))[0].to_string();
@@ -177,6 +183,7 @@ async fn new_args_do_not_leave_the_children_of_a_cancelled_job_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_signal_is_sent_to_an_address() {
     let bench = Bench::new();
     let jobs = handles(&bench, &["track"], &["order/1", "order/2", "order/3", "order/4", "unpaid"]);
@@ -202,6 +209,7 @@ async fn a_signal_is_sent_to_an_address() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn workflows_are_listed_in_pages_and_a_batch_shows_its_failed_member() {
     let bench = Bench::new();
     let [first, _, third] = failed_chain(&bench);

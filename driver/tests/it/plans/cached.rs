@@ -163,6 +163,7 @@ impl Installation {
 
 /// A statement that fails this test needs a condition that forces its index, or `plan_and_bind`.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn prepared_statements_scan_no_large_table_whatever_the_statistics() {
     let on = Installation::new("cached_statements").await;
     let mut scans = on.scans().await;
@@ -180,6 +181,7 @@ async fn prepared_statements_scan_no_large_table_whatever_the_statistics() {
 
 /// `testing::enqueued` runs these statements with the caller's settings, in a database with few rows.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
     let on = Installation::new("cached_costs").await;
     let list = |state| {
@@ -207,6 +209,7 @@ async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
 
 /// The leader deletes unused keys after a sample, with a limit that a generic plan would ignore.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn statements_after_a_sample_are_planned_for_their_parameters() {
     let on = Installation::new("cached_sample").await;
     on.rows("begin").await;
@@ -266,6 +269,7 @@ async fn round(on: &Installation, prepared: &mut Prepared, n: u8) -> Vec<(&'stat
 
 /// One transaction does everything, so autovacuum cannot invalidate the plans.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn functions_keep_using_indexes_and_leave_the_callers_settings() {
     let on = Installation::new("cached_functions").await;
     on.analyze().await;

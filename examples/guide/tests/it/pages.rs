@@ -73,6 +73,7 @@ fn a_page_shows_its_program() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_program_prints_what_its_page_says() {
     for (name, program) in PROGRAMS {
         let text = fs::read_to_string(page(name)).unwrap();

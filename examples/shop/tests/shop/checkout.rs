@@ -75,6 +75,7 @@ async fn a_purchase_is_charged_and_shipped() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_purchase_without_stock_is_not_charged_until_it_is_retried() {
     let (_database, purchase) = Purchase::start(0, ADDRESS).await;
     assert_eq!(purchase.drain().await, "new, 0 parcel, payments {}, stock 0");
@@ -85,6 +86,7 @@ async fn a_purchase_without_stock_is_not_charged_until_it_is_retried() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn no_retry_ships_a_refunded_purchase() {
     let (_database, purchase) = Purchase::start(3, "").await;
     assert_eq!(purchase.drain().await, REFUNDED);
@@ -111,6 +113,7 @@ async fn no_retry_ships_a_refunded_purchase() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_shipment_that_is_retried_before_the_refund_commits_prevents_it() {
     let (_database, purchase) = Purchase::start(3, "").await;
     purchase.sql("alter table payments add constraint no_refunds check (cents > 0)").await;
@@ -126,6 +129,7 @@ async fn a_shipment_that_is_retried_before_the_refund_commits_prevents_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_downstream_retry_resumes_a_cancelled_checkout() {
     let (_database, purchase) = Purchase::start(3, ADDRESS).await;
     let (jobs, checkout) = (&purchase.shop.jobs, purchase.checkout.id());
@@ -142,6 +146,7 @@ async fn a_downstream_retry_resumes_a_cancelled_checkout() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn interrupted_and_repeated_handlers_write_once() {
     let (_database, shop) = super::open().await;
     let mut pairs = Vec::new();

@@ -52,6 +52,7 @@ impl Mock {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn partners_take_turns_and_each_endpoint_keeps_its_order() {
     let ((_database, shop), mock) = (super::open().await, Mock::start().await);
     mock.enqueue(&shop, "acme", "a1=503 a2=400 a3 b1 b2").await;
@@ -65,6 +66,7 @@ async fn partners_take_turns_and_each_endpoint_keeps_its_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_429_pauses_only_its_partner() {
     let ((_database, shop), mock) = (super::open().await, Mock::start().await);
     mock.enqueue(&shop, "acme", "a1=429 a2 b1").await;

@@ -29,6 +29,7 @@ fn a_cancel_races_a_claim() {
 /// H12, H15: a running job is cancelled beside the end of its attempt, whatever that is, and beside the next claim. The job is
 /// not tried again: the end sees the request, or the request is not made.
 #[test]
+#[ignore = "slow tier"]
 fn a_running_job_is_cancelled() {
     for (how, more) in [
         (How::Completed, &[sometimes::COMPLETED][..]),
@@ -77,6 +78,7 @@ fn a_cancelled_job_never_begins() {
 /// H15, H52: a job fails after its cancel was requested, an operator retries it, and it is claimed again, all beside the force
 /// that the request asks for: the next attempt is left alone.
 #[test]
+#[ignore = "slow tier"]
 fn a_retried_job_is_not_cancelled_by_an_old_request() {
     let scene = Scene {
         actors: vec![

@@ -5,6 +5,7 @@ use super::*;
 /// H52, H83: a job fails, is retried and fails again, at each moment of a rotation and a prune of the slots of dead letters. It is
 /// dropped only past the floor, retried once, and counted once.
 #[test]
+#[ignore = "slow tier"]
 fn a_dead_letter_is_retried_while_its_slot_is_pruned() {
     let races = [
         (Span::ZERO, &[sometimes::RETRIED, sometimes::DEAD_LETTERS_PRUNED][..]),
@@ -34,6 +35,7 @@ fn a_dead_letter_is_retried_while_its_slot_is_pruned() {
 /// A completed job is moved to the dead letters and its slot is emptied, while somebody deletes the job and the leader dies. It is
 /// counted once at each moment, and deleted if its operator was told so.
 #[test]
+#[ignore = "slow tier"]
 fn a_completed_job_is_kept_or_deleted() {
     let scene = Scene {
         actors: vec![

@@ -209,6 +209,7 @@ fn explore_pairs(scene: &Scene) -> Vec<(Pair, Result<Coverage, Stopped>)> {
 /// H11, H12, H14, H15, H16: of every two ways out of an attempt one ends it, with one closure, exact counts and the job's body
 /// intact, and the other side is told that it came too late.
 #[test]
+#[ignore = "slow tier"]
 fn every_two_exits_exclude_one_another() {
     let pairs = explore_pairs(&Scene { crashes: 1, ..Scene::default() });
     let mut states = 0;

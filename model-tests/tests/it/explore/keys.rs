@@ -95,6 +95,7 @@ fn a_failed_job_is_retried_beside_its_successor() {
 /// H80: jobs of a key run one at a time, though a second one is enqueued and claimed while the first runs, ends, or comes back. One
 /// that is replaced doesn't run, and the newest does.
 #[test]
+#[ignore = "slow tier"]
 fn jobs_of_a_key_run_in_turn() {
     let asks = |job| Task::TakeTurn(JobId(job));
     for until in [Until::InTurn, Until::Replaced] {
@@ -122,6 +123,7 @@ fn jobs_of_a_key_run_in_turn() {
 /// After an enqueue commits, an attempt of its key starts: whether the waiting job waits for the producers, leaves a successor, or
 /// finds that a newer job has its key.
 #[test]
+#[ignore = "slow tier"]
 fn an_attempt_starts_after_each_enqueue() {
     let start = |job, successor| Task::Start { job: JobId(job), successor };
     for until in [Until::Started, Until::InTurn] {

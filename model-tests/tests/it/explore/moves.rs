@@ -7,6 +7,7 @@ const MOVE: Task = Task::Move(JobId(1), 2);
 /// H13: a waiting job is moved beside claims of both lanes, a producer, and a prune of the slot that it leaves. The claimer of
 /// the new lane remembers what it saw there before.
 #[test]
+#[ignore = "slow tier"]
 fn a_waiting_job_is_moved() {
     let claims = |lane, count| vec![Task::claim(lane, 10); count];
     let two = vec![ENQUEUE, Task::enqueue(&[2])];
@@ -44,6 +45,7 @@ fn a_waiting_job_is_moved() {
 
 /// H13: a job that is to be tried again is moved beside its promotion, its cancel, and claims of the new lane.
 #[test]
+#[ignore = "slow tier"]
 fn a_deferred_job_is_moved() {
     let scene = Scene {
         actors: vec![

@@ -5,6 +5,7 @@ use super::*;
 /// H82: three processes enqueue the job of one due time, and one of them tries again. Any may die, or not hear of its COMMIT; a worker claims
 /// the job meanwhile.
 #[test]
+#[ignore = "slow tier"]
 fn processes_fire_one_schedule() {
     let scene = Scene {
         actors: vec![vec![Task::Fire; 2], vec![Task::Fire], vec![Task::Fire], vec![CLAIM]],

@@ -1,5 +1,5 @@
-//! Splits the large scenes between the two tiers. The default run explores the interleavings in which
-//! at most one operation is interrupted; the slow tier explores all of them.
+//! Runs each large scene at two sizes. Its own test explores the interleavings in which at most one operation is
+//! interrupted, and its twin in the module `slow` explores all of them.
 
 use awa_model_tests::explore::scene::{Action, Doing, Scene, State};
 use awa_model_tests::explore::{Broken, Model, Witness};
@@ -22,7 +22,7 @@ macro_rules! large {
 }
 pub(super) use large;
 
-/// Whether the calling test is the default tier's run of a large scene. Rust names a test's thread after it.
+/// Whether the calling test is the reduced run of a large scene. Rust names a test's thread after it.
 pub fn is_reduced() -> bool {
     use super::{cancels, dead_letters, keys, waiting};
     let test = format!("it::{}", std::thread::current().name().unwrap_or_default());
@@ -80,7 +80,7 @@ impl Model for OneInterruption<'_> {
         self.0.at_rest(&run.state)
     }
 
-    /// The scene's own witnesses may need more interruptions, so the slow tier checks those.
+    /// The scene's own witnesses may need more interruptions, so the full run checks those.
     fn sometimes(&self) -> Vec<Witness<Run>> {
         vec![("an operation is interrupted", |_, run| run.interrupted)]
     }

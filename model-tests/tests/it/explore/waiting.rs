@@ -5,6 +5,7 @@ use super::*;
 /// H90: a prune takes waiting jobs along to the open segment, beside two claimers that remember what they saw before, one
 /// that polls, and a producer that looked before the ring turned; the ring turns on, and a backend dies.
 #[test]
+#[ignore = "slow tier"]
 fn waiting_jobs_go_along_with_a_prune() {
     const ALONG: Task = Task::PruneWithWaiting;
     let late = Task::Enqueue(Enqueue::of(&[1]).looking(Look::Before));
@@ -110,6 +111,7 @@ fn a_waiting_job_succeeds_beside_the_prune() {
 /// H51: all queues are paused and resumed while a claimer works and polls, and producers go on. The claimer remembers
 /// what it knew of the lane, and finds the jobs that waited.
 #[test]
+#[ignore = "slow tier"]
 fn a_queue_is_paused_and_resumed() {
     for (name, claims) in
         [("claims", vec![CLAIM_ONE, CLAIM_ONE, CLAIM]), ("a poll", vec![CLAIM_ONE, POLL, CLAIM])]

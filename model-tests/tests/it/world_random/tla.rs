@@ -219,6 +219,7 @@ fn every_property_holds_in_any_interleaving() {
 
 /// Only the property in question is checked, so that no other can take the credit.
 #[test]
+#[ignore = "slow tier"]
 fn every_property_catches_its_mutants() {
     let listed: Vec<Property> = MUTANTS.iter().map(|(property, _)| *property).collect();
     assert_eq!(listed, Property::ALL);

@@ -53,7 +53,7 @@ pub fn texts(lines: &[Line], event: &str) -> BTreeMap<usize, String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests run it"]
 async fn works() {
-    let client = process::client().await;
+    let Some(client) = process::client().await else { return };
     let (url, concurrency) = (setting("OWNER_URL"), setting("CONCURRENCY"));
     let worker = Worker::new(client.with_heartbeats_every(HEARTBEAT)).maintenance(None);
     let worker = worker.queue("q", concurrency.parse().unwrap());
