@@ -17,6 +17,7 @@ mod installations;
 mod limits;
 mod moves;
 mod pause;
+mod prune;
 mod queues;
 mod removal;
 mod repair;
@@ -31,16 +32,15 @@ mod workers;
 mod workflows;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, RotateOutcome};
-use awa::engine::{BelowZero, Miscount, Ring, Slot, WrongCounts};
+use awa::engine::ops::RotateOutcome;
+use awa::engine::{BelowZero, Miscount, Ring, WrongCounts};
 use awa::{Client, ClientOptions, JobId, ListFilter, QueueCounts, RescheduleOutcome};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::draw::{self, Style};
-use crate::options::{Command, Explain, List, Options, Prune};
+use crate::options::{Command, Explain, List, Options};
 use crate::output::{Failed, ListedView, NOT_ALLOWED, instant, listed_line, say};
 use crate::progress::Progress;
 use crate::suggest;
@@ -164,10 +164,12 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Schedules => schedules::list(&place).await,
         Command::Schedule(change) => schedules::change(&place, change).await,
         Command::Rotate { ring } => rotate(&place, ring.into()).await,
-        Command::Prune(options) => prune(&place, &options).await,
+        Command::Prune(options) => prune::prune(&place, &options).await,
         Command::HoldPruning(options) => hold::hold(&place, &options).await,
         Command::RebuildCounts => rebuild_counts(&place).await,
-        Command::Explain { what: Explain::Prune(options) } => explain_prune(&place, &options).await,
+        Command::Explain { what: Explain::Prune(options) } => {
+            prune::explain(&place, &options).await
+        }
     }
 }
 
@@ -377,94 +379,6 @@ async fn rotate(place: &Place, ring: Ring) -> Done {
             NOT_ALLOWED,
         ),
     };
-    place.say(&text, &value)?;
-    Ok(ExitCode::from(code))
-}
-
-/// The ring, the slot, and the retention if a flag gives one for that ring.
-fn aim(options: &Prune) -> (Ring, Option<Slot>, Option<Duration>) {
-    let ring = options.ring.into();
-    let seconds = match ring {
-        Ring::Queue | Ring::Lease | Ring::Claim => options.failed_retention_s,
-        Ring::DeadLetter => options.dead_letter_retention_s,
-    };
-    (ring, options.slot.map(Slot), seconds.map(Duration::from_secs))
-}
-
-async fn explain_prune(place: &Place, options: &Prune) -> Done {
-    let client = place.client().await?;
-    let (ring, slot, retention) = aim(options);
-    let PrunePreview { plan, steps, .. } = client.preview_prune(ring, slot, retention).await?;
-    let text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
-    place.say(&text, &json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) }))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-fn plan_json(plan: &PrunePlan) -> serde_json::Value {
-    let carry = |carry: CarrySet| json!({ "cutoff": crate::output::instant(carry.cutoff.0), "to": carry.to, "rows": carry.rows });
-    json!({
-        "ring": plan.ring(),
-        "segment": plan.segment(),
-        "carry": plan.carry().map(carry),
-        "waiting": plan.waiting(),
-        "rollup": { "completed": plan.rollup().completed, "failed": plan.rollup().failed },
-        "deltas": plan.deltas().map(|deltas| json!({ "to": deltas.to, "failed": deltas.failed })),
-        "locks": plan.locks().iter().map(ToString::to_string).collect::<Vec<_>>(),
-    })
-}
-
-async fn prune(place: &Place, options: &Prune) -> Done {
-    let client = place.client().await?;
-    let (ring, slot, exact) = aim(options);
-    if let (Ring::Queue, None) = (ring, slot)
-        && let Some((slot, bytes)) = client.failed_prunes().await?
-    {
-        let text = format!(
-            "{slot} is not retried: failed prunes have left {bytes} bytes of dead rows. Remove the \
-             cause, then run `awa prune --slot {}`",
-            slot.0
-        );
-        let text = suggest::in_text(&text);
-        place.say(&text, &json!({ "outcome": text, "left_bytes": bytes }))?;
-        return Ok(ExitCode::from(NOT_ALLOWED));
-    }
-    let report = client.prune_with_report(ring, slot, exact).await?;
-    let outcome = report.outcome;
-    if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
-        let text = format!("{slot} is blocked: pruning yields to {reader}");
-        place.say(&text, &json!({ "outcome": text, "yielded_to": reader.cause() }))?;
-        return Ok(ExitCode::from(NOT_ALLOWED));
-    }
-    let mut value = json!({ "outcome": outcome.to_string() });
-    let code = match &outcome {
-        PruneOutcome::Pruned {
-            slot,
-            generation: _,
-            carried_failed_rows,
-            carried_waiting,
-            folded_failed,
-            folded_other,
-            miscounts,
-        } => {
-            value = json!({
-                "outcome": outcome.to_string(),
-                "pruned_slot": slot.0,
-                "carried_failed_rows": carried_failed_rows,
-                "carried_waiting": carried_waiting,
-                "folded_failed": folded_failed,
-                "folded_other": folded_other,
-                "corrected": corrected_json(miscounts),
-            });
-            0
-        }
-        PruneOutcome::Noop => 0,
-        PruneOutcome::NotSealed { .. }
-        | PruneOutcome::Blocked { .. }
-        | PruneOutcome::Retained { .. }
-        | PruneOutcome::SkippedActive { .. } => NOT_ALLOWED,
-        PruneOutcome::Faulty { .. } => 1,
-    };
-    let text = blocker::describe(&client, &outcome, &mut value).await;
     place.say(&text, &value)?;
     Ok(ExitCode::from(code))
 }

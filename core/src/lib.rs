@@ -20,6 +20,8 @@ pub mod death;
 mod enqueue;
 pub mod flow;
 mod home;
+#[doc(hidden)]
+pub mod internal;
 pub mod json;
 mod keys;
 pub mod life;

@@ -95,6 +95,14 @@ pub enum End<O> {
 }
 
 impl<O> End<O> {
+    /// Converts the outcome, if there is one.
+    pub(crate) fn map<P>(self, convert: impl FnOnce(O) -> P) -> End<P> {
+        match self {
+            Self::With(outcome) => End::With(convert(outcome)),
+            Self::Stop(stop) => End::Stop(stop),
+        }
+    }
+
     /// Replaces a refusal by `outcome`.
     pub(crate) fn refused_as(self, outcome: O) -> Self {
         if let Self::Stop(Stop::Refused(_)) = self { Self::With(outcome) } else { self }

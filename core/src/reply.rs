@@ -343,6 +343,10 @@ replies! {
     WorkflowsFound(found: crate::overview::FoundWorkflows);
     /// Jobs, ascending.
     JobsDescribed(jobs: Vec<crate::overview::JobSummary>);
+    /// Lanes, ascending, each with its number of failures.
+    FailuresCounted(lanes: Vec<(LaneId, i64)>);
+    /// The size of a slot, and about that of its dead rows.
+    WasteMeasured { bytes: i64, dead_bytes: i64 };
 }
 
 /// The result of a poll.

@@ -10,6 +10,7 @@ pub(crate) mod retention;
 pub(crate) mod rollup;
 pub(crate) mod rotate;
 pub(crate) mod summarize;
+pub(crate) mod waste;
 pub(crate) mod yield_to_backups;
 pub(crate) mod yielding;
 

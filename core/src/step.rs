@@ -78,7 +78,7 @@ steps! {
         "survey the terminal rows of {slot}, {}", Floored(*cutoff);
     /// Insert a wide copy of every failure inside the floor into the segment `to`, under its own
     /// position, and append its delta there (`R032-03` to `R032-05`). Those of queues that keep dead letters go to the open
-    /// slot of these.
+    /// slot of these. Superseded by `CarryFailures`.
     CarryForward { from: Slot, to: Segment, cutoff: Cutoff } -> Carried:
         "carry failures of {from} to {to}, {cutoff}";
     /// Move completed jobs of queues that keep them to the open slot of dead letters, with their bodies and deltas. Under
@@ -803,4 +803,21 @@ steps! {
     /// As `StoreRetention`, for completed and cancelled jobs. It also changes any value that `StoreCompletedRetention` has stored.
     RetainCompleted { span: Option<Span>, only_raises: bool } -> Marked:
         "{} how long completed jobs are retained{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
+
+    // --- The destinations and the cost of a prune ---
+    /// Count the queue slot's failures inside the floor, for each lane whose queue keeps dead letters.
+    CountDeadLetters { slot: Slot, cutoff: Cutoff } -> FailuresCounted [reads]:
+        "count the failures of {slot} that become dead letters, {cutoff}";
+    /// Insert a wide copy of every failure inside the floor into the segment `to`, under its own position, and append its
+    /// delta there (`R032-03` to `R032-05`). Covers these lanes, or all `except` these.
+    CarryFailures { from: Slot, to: Segment, cutoff: Cutoff, lanes: Vec<LaneId>, except: bool } -> Carried:
+        "carry failures of {from} to {to}{}, {cutoff}",
+        If(if *except { ", lanes excluded: " } else { ", lanes included: " }, Some(&lanes.len()).filter(|n| **n > 0));
+    /// As `FenceOpenReceipts`, but without taking or testing the fences.
+    FindOpenReceipts { slot: Slot } -> ReceiptsFound [reads]: "find the open receipts of {slot}";
+    /// Wait for the transactions that now hold locks on the slot's children, as `Exclude` would, but request no lock.
+    AwaitHolders { ring: Ring, slot: Slot, timeout_ms: u32 } -> Locked [reads, waits]:
+        "check that nobody stays in {slot} of the {ring} ring, waiting {timeout_ms} ms at most";
+    /// Measure a queue slot and its dead ready rows. More exact than `ObserveLoads`, but it may read all the live ones.
+    MeasureWaste { slot: Slot } -> WasteMeasured [reads]: "measure the dead rows in {slot}";
 }

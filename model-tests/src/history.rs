@@ -15,6 +15,7 @@ pub mod op;
 mod operate;
 mod parse;
 mod play;
+mod prune;
 #[cfg(feature = "random")]
 pub mod random;
 pub mod scenario;

@@ -78,13 +78,14 @@ fn dead_letters() -> [Step; 2] {
     ]
 }
 
-fn leases() -> Result<[Step; 4], UserError> {
+fn leases() -> Result<[Step; 5], UserError> {
     let (batch, index) = (BatchId(4096), Place::new(1)?);
     let receipt = Receipt { claim_slot: SLOT, batch, index, job: JobId(7), run_lease: RunLease(1) };
     let state = Some(awa_core::LeaseState::WaitingExternal);
     Ok([
         Step::MaterializeLease { receipt, span: Span::from_secs(60), state },
         Step::ConfirmOverdue { receipts: vec![receipt] },
+        Step::FindOpenReceipts { slot: SLOT },
         Step::FenceOpenReceipts { slot: SLOT },
         Step::CarryReceipts { from: SLOT, to: Slot(4), receipts: vec![receipt.id()] },
     ])
@@ -130,6 +131,16 @@ fn rings() -> Vec<Step> {
         Step::SummarizeSlot { slot: SLOT },
         Step::ExcludeWriters { slot: SLOT, timeout_ms: 50 },
         Step::SurveyTerminal { slot: SLOT, cutoff },
+        Step::CountDeadLetters { slot: SLOT, cutoff: Cutoff(at()) },
+        Step::MeasureWaste { slot: SLOT },
+        Step::AwaitHolders { ring: Ring::Queue, slot: SLOT, timeout_ms: 50 },
+        Step::CarryFailures {
+            from: SLOT,
+            to: segment(4, 9),
+            cutoff: Cutoff(at()),
+            lanes: vec![LaneId(7)],
+            except: true,
+        },
         Step::CarryForward { from: SLOT, to: segment(4, 9), cutoff: Cutoff(at()) },
         Step::CarryWaiting { from: SLOT, to: segment(4, 9) },
         Step::FoldRollup { slot: SLOT, cutoff: None },

@@ -112,7 +112,7 @@ impl Sql {
     }
 }
 
-/// Renders the [steps](PrunePlan::steps) of a plan for reading: each step as a comment that gives
+/// Renders the [preparation](PrunePlan::preparation) and the [steps](PrunePlan::steps) of a plan for reading: each step as a comment that gives
 /// its arguments, followed by the statement that is sent for it.
 #[must_use]
 pub fn render_plan(plan: &PrunePlan, schema: &SchemaName) -> String {
@@ -120,5 +120,5 @@ pub fn render_plan(plan: &PrunePlan, schema: &SchemaName) -> String {
     let render = |step: &Step| {
         format!("-- {step}\n{};\n", sql.render(step).sql.trim().trim_end_matches(';'))
     };
-    plan.steps().iter().map(render).collect::<Vec<_>>().join("\n")
+    plan.preparation().iter().chain(&plan.steps()).map(render).collect::<Vec<_>>().join("\n")
 }

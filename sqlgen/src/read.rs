@@ -58,6 +58,13 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let row = only(rows)?;
             Reply::Folded { other: row.get("other")?, failed: row.get("failed")? }
         }
+        Kind::FailuresCounted => Reply::FailuresCounted(each(rows, |row| {
+            Ok((LaneId(row.get("lane_id")?), row.get("failures")?))
+        })?),
+        Kind::WasteMeasured => {
+            let row = only(rows)?;
+            Reply::WasteMeasured { bytes: row.get("bytes")?, dead_bytes: row.get("dead_bytes")? }
+        }
         Kind::LoadsObserved => Reply::LoadsObserved(each(rows, slot_load)?),
         Kind::SlotsFound => Reply::SlotsFound(each(rows, |row| Ok(Slot(row.get("slot")?)))?),
         Kind::DeltasFolded => {

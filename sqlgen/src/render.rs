@@ -79,7 +79,21 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::CarryForward { from, to, cutoff } => {
             let values = values![Some(cutoff.0), to.slot.0, to.generation.0];
-            sql.plan_and_bind(sql!(ring, "CarryForward").in_slot(*from), values)
+            sql.plan_and_bind(sql!(superseded, "CarryForward").in_slot(*from), values)
+        }
+        Step::CountDeadLetters { slot, cutoff } => {
+            sql.plan_and_bind(sql!(ring, "CountDeadLetters").in_slot(*slot), values![cutoff.0])
+        }
+        Step::CarryFailures { from, to, cutoff, lanes, except } => {
+            let values = values![cutoff.0, to.slot.0, to.generation.0];
+            let values = values.many(lanes.iter().map(|lane| lane.0)).one(*except);
+            sql.plan_and_bind(sql!(ring, "CarryFailures").in_slot(*from), values)
+        }
+        Step::AwaitHolders { ring, slot, timeout_ms } => {
+            locks::await_holders(sql, *ring, *slot, *timeout_ms)
+        }
+        Step::MeasureWaste { slot } => {
+            sql.plan_and_bind(sql!(ring, "MeasureWaste").of(Ring::Queue).in_slot(*slot), values![])
         }
         Step::CarryWaiting { from, to } => sql.plan_and_bind(
             sql!(ring, "CarryWaiting").in_slot(*from),
@@ -215,6 +229,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ConfirmOverdue { receipts } => leases::confirm_overdue(sql, receipts),
         Step::FenceOpenReceipts { slot } => carry::fence_open(sql, *slot),
+        Step::FindOpenReceipts { slot } => carry::find_open(sql, *slot),
         Step::CarryReceipts { from, to, receipts } => carry::receipts(sql, *from, *to, receipts),
         Step::Beat { process } => workers::beat(sql, process),
         Step::SaveProgress { worker, of } => sql.plan_and_bind(

@@ -55,6 +55,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("is_retained", include_str!("../sql/leaf/is_retained.sql")),
     ("counter_bucket", include_str!("../sql/leaf/counter_bucket.sql")),
     ("open_of_lanes", include_str!("../sql/leaf/open_of_lanes.sql")),
+    ("carriable", include_str!("../sql/leaf/carriable.sql")),
     ("open_in_slot", include_str!("../sql/leaf/open_in_slot.sql")),
     ("open_carried", include_str!("../sql/leaf/open_carried.sql")),
     ("closures", include_str!("../sql/leaf/closures.sql")),

@@ -1,6 +1,7 @@
 //! Maintains an installation by hand: retention, rings, counters, copies and activation.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use awa_driver::Error;
@@ -8,12 +9,12 @@ use awa_driver::core::ask::{
     Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
     PrepareRepair, ReadActivation, ReadHome, ReadRetention, Wake,
 };
+use awa_driver::core::internal::{PruneResult, PruneRun};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use awa_driver::core::ops::{
-    ChangeRetention, ExplainPrune, FindRollups, KeepCompleted, MeasureRing, PAST_DEADLINE,
-    PreviewPrune, Promote, Promoted, Prune, PruneOutcome, PrunePreview, Rebuild, RebuildOutcome,
-    Rescue, RescueOne, Rescued, ReviewYield, RollupOutcome, RollupPlan, RollupTick, Rotate,
-    RotateOutcome, Yielding,
+    ChangeRetention, FindRollups, MeasureRing, PAST_DEADLINE, Promote, Promoted, Prune,
+    PruneOutcome, PrunePreview, Rebuild, RebuildOutcome, Rescue, RescueOne, Rescued, ReviewYield,
+    RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Transfer, Waste, Yielding,
 };
 use awa_driver::core::rules::Floor;
 use awa_driver::core::{
@@ -37,6 +38,12 @@ pub struct PruneReport {
     pub outcome: PruneOutcome,
     /// The backup that the prune yielded to. The outcome is then [`PruneOutcome::Blocked`].
     pub yielded_to: Option<Yield>,
+    /// The rows that it took to other slots. Completed jobs that their queue keeps can move although the slot stays.
+    pub transfers: Vec<Transfer>,
+    /// The dead rows that kept it from moving waiting jobs. The outcome is then [`PruneOutcome::SkippedActive`].
+    pub over_budget: Option<Waste>,
+    /// Whether it was rolled back after it had begun to copy rows.
+    pub(crate) left_copies: bool,
 }
 
 fn warn_overridden(reader: &Yield) {
@@ -116,7 +123,7 @@ impl Client {
         ring: Ring,
         slot: Option<Slot>,
     ) -> Result<PruneOutcome, Error> {
-        Ok(self.run_prune(default_prune(ring, slot)).await?.outcome)
+        Ok(self.prune_with_report(ring, slot, None).await?.outcome)
     }
 
     /// Like [`Client::explain_prune`], for [`Client::prune_expired`].
@@ -128,7 +135,7 @@ impl Client {
         ring: Ring,
         slot: Option<Slot>,
     ) -> Result<String, Error> {
-        self.run_settled(ExplainPrune::new(default_prune(ring, slot))).await
+        Ok(self.preview_prune(ring, slot, None).await?.steps)
     }
 
     /// Returns the plan that a prune would execute now, without taking locks. Without a
@@ -142,11 +149,7 @@ impl Client {
         slot: Option<Slot>,
         retention: Option<Duration>,
     ) -> Result<PrunePreview, Error> {
-        let prune = match retention {
-            Some(retention) => prune_of(ring, slot, retention),
-            None => default_prune(ring, slot),
-        };
-        self.run_settled(PreviewPrune::new(prune)).await
+        self.run_settled(manual_prune(ring, slot, retention).preview()).await
     }
 
     /// Returns the current state of a ring.
@@ -301,7 +304,8 @@ impl Client {
     /// Prunes the given slot of a ring, or its oldest sealed slot. Incorrect counters for the slot
     /// are fixed, logged and reported in the outcome. Completed jobs that their queue retains are
     /// first moved to dead-letter storage. A slot with waiting jobs stays unless the ring has no free
-    /// slot; the jobs are then moved to the open slot, in order.
+    /// slot; the jobs are then moved to the open slot, in order. An aborted move leaves dead rows there. Once those
+    /// exceed their [budget](PruneReport::over_budget), only a prune that names its `slot` tries another move.
     ///
     /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
     /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
@@ -315,7 +319,7 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Duration,
     ) -> Result<PruneOutcome, Error> {
-        Ok(self.run_prune(prune_of(ring, slot, failed_retention)).await?.outcome)
+        Ok(self.prune_with_report(ring, slot, Some(failed_retention)).await?.outcome)
     }
 
     /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
@@ -326,36 +330,33 @@ impl Client {
         takes_waiting: bool,
     ) -> Result<PruneReport, Error> {
         let prune = Prune::slot(ring, slot, Floor::new(own.into())).with_stored_retention();
-        self.run_prune(if takes_waiting { prune.with_backlog().with_receipts() } else { prune })
-            .await
+        let prune = if takes_waiting { prune.with_backlog().with_receipts() } else { prune };
+        self.run_prune(PruneRun::new(prune).within_budget()).await
     }
 
-    pub(super) async fn run_prune(&self, prune: Prune) -> Result<PruneReport, Error> {
-        let mut report = self.prune_yielding(prune.clone()).await?;
-        if let PruneOutcome::Retained { slot, jobs } = report.outcome
-            && Ring::of_history(slot) == Ring::Queue
-        {
-            match self.move_completed(slot, jobs).await {
-                Ok(()) => report = self.prune_yielding(prune).await?,
-                Err(error) if error.as_refusal().is_some() => {
-                    report.outcome = PruneOutcome::Blocked { slot };
-                }
-                Err(error) => return Err(error),
+    /// Runs a prune's transactions, one after another.
+    async fn run_prune(&self, mut run: PruneRun) -> Result<PruneReport, Error> {
+        let (result, yielded_to) = loop {
+            let (next, yielded_to) = match run.if_move_is_refused() {
+                None => self.run_yielding(run).await?,
+                Some(blocked) => match Box::pin(self.run_settled(run)).await {
+                    Err(error) if error.as_refusal().is_some() => break (blocked, None),
+                    next => (next?, None),
+                },
+            };
+            match next {
+                ControlFlow::Continue(next) => run = next,
+                ControlFlow::Break(result) => break (result, yielded_to),
             }
-        }
-        if let PruneOutcome::Pruned { miscounts, .. } = &report.outcome {
+        };
+        let PruneResult { outcome, transfers, left_copies, over_budget } = result;
+        if let PruneOutcome::Pruned { miscounts, .. } = &outcome {
             log_corrected(miscounts);
         }
-        Ok(report)
-    }
-
-    /// Moves this many completed jobs that are to be kept out of a slot, some thousand at a time, or all if there are fewer.
-    async fn move_completed(&self, slot: Slot, mut jobs: i64) -> Result<(), Error> {
-        while jobs > 0 {
-            let moved = self.run_settled(KeepCompleted { slot }).await?;
-            jobs = if moved > 0 { jobs - moved } else { 0 };
+        if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, over_budget) {
+            tracing::warn!(target: "awa::client::operate", "the waiting jobs of {slot} are not moved: {waste}");
         }
-        Ok(())
+        Ok(PruneReport { outcome, yielded_to, transfers, over_budget, left_copies })
     }
 
     /// Describes the steps that a prune would take now, without running them or taking locks.
@@ -368,7 +369,7 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Duration,
     ) -> Result<String, Error> {
-        self.run_settled(ExplainPrune::new(prune_of(ring, slot, failed_retention))).await
+        Ok(self.preview_prune(ring, slot, Some(failed_retention)).await?.steps)
     }
 
     /// Rolls up a bounded number of pending counter deltas from sealed slots, skipping slots that
@@ -406,13 +407,7 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Option<Duration>,
     ) -> Result<PruneReport, Error> {
-        let exact = failed_retention.map(|exact| prune_of(ring, slot, exact));
-        self.run_prune(exact.unwrap_or_else(|| default_prune(ring, slot))).await
-    }
-
-    pub(super) async fn prune_yielding(&self, prune: Prune) -> Result<PruneReport, Error> {
-        let (outcome, yielded_to) = self.run_yielding(prune).await?;
-        Ok(PruneReport { outcome, yielded_to })
+        self.run_prune(manual_prune(ring, slot, failed_retention)).await
     }
 
     /// Runs an operation that truncates. If it yields, returns its outcome for a lock timeout with
@@ -567,10 +562,6 @@ impl Client {
     }
 }
 
-pub(super) fn default_prune(ring: Ring, slot: Option<Slot>) -> Prune {
-    prune_of(ring, slot, Maintenance::default().retention_of(ring)).with_stored_retention()
-}
-
 /// Logs counters that were wrong until now. Nothing that Awa does makes them wrong.
 fn log_corrected(miscounts: &[Miscount]) {
     for miscount in miscounts {
@@ -578,11 +569,16 @@ fn log_corrected(miscounts: &[Miscount]) {
     }
 }
 
-fn prune_of(ring: Ring, slot: Option<Slot>, failed_retention: Duration) -> Prune {
-    let floor = Floor::new(failed_retention.into());
-    let prune = match slot {
-        Some(slot) => Prune::slot(ring, slot, floor),
-        None => Prune::oldest(ring, floor),
+/// Without an `exact` retention, the prune uses the longer of the stored and the default one.
+fn manual_prune(ring: Ring, slot: Option<Slot>, exact: Option<Duration>) -> PruneRun {
+    let retention = exact.unwrap_or_else(|| Maintenance::default().retention_of(ring));
+    let floor = Floor::new(retention.into());
+    let run = |prune: Prune| {
+        let prune = if exact.is_some() { prune } else { prune.with_stored_retention() };
+        PruneRun::new(prune.with_backlog_if_full())
     };
-    prune.with_backlog_if_full()
+    match slot {
+        Some(slot) => run(Prune::slot(ring, slot, floor)),
+        None => run(Prune::oldest(ring, floor)).within_budget(),
+    }
 }

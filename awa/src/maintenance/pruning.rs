@@ -70,7 +70,7 @@ impl Shared {
         waiting: Waiting,
         now: Instant,
     ) -> Result<Tried, Error> {
-        // A prune waits for readers only after its carry, so each futile try would leave dead rows.
+        // A prune waits for readers only after its survey, so each futile try would read the whole slot.
         if let Some(holder) = self.still_blocked(ring, segment.slot).await? {
             self.report(ring, segment, Some(BlockedReason::Contended(Some(holder))), now);
             return Ok(Tried::Skipped);
@@ -82,18 +82,15 @@ impl Shared {
         let moves_jobs = ring == Ring::Queue && waiting == Waiting::GoAlong;
         let pruned = if moves_jobs { self.flushing_wal(prune).await } else { prune.await };
         let mut is_pruned = false;
-        if waiting == Waiting::GoAlong
-            && may_have_left_copies(&pruned)
-            && let Some(policy) = self.policies().get_mut(&ring)
-        {
-            policy.handle_aborted_move(segment);
+        if moves_jobs && let Some(policy) = self.policies().get_mut(&ring) {
+            count_dead_rows(policy, segment, &pruned);
         }
         let blocked = match pruned {
             Ok(PruneReport { yielded_to: Some(reader), .. }) => {
                 self.yielded(ring, segment, &reader, now);
                 return Ok(Tried::Yielded);
             }
-            Ok(PruneReport { outcome, yielded_to: None }) => {
+            Ok(PruneReport { outcome, yielded_to: None, .. }) => {
                 if let PruneOutcome::Faulty { .. } = outcome {
                     tracing::error!(%ring, "{outcome}");
                 } else {
@@ -254,25 +251,13 @@ fn has_not_begun(error: &Error) -> bool {
         || error.as_refusal().is_some()
 }
 
-/// Whether a prune may have rolled back after it had copied waiting jobs.
-fn may_have_left_copies(pruned: &Result<PruneReport, Error>) -> bool {
-    match pruned {
-        // A reported yield comes before the first lock. A later one is an ordinary `Blocked`.
-        Ok(PruneReport { yielded_to: Some(_), .. }) => false,
-        Ok(PruneReport { outcome, yielded_to: None }) => match outcome {
-            PruneOutcome::SkippedActive { reason, .. } => matches!(reason, Gate::PendingReady(_)),
-            PruneOutcome::Faulty {
-                fault: Fault::PassedOver { .. } | Fault::BodyMissing { .. },
-                ..
-            } => false,
-            PruneOutcome::Blocked { .. }
-            | PruneOutcome::Retained { .. }
-            | PruneOutcome::Faulty { .. } => true,
-            PruneOutcome::Pruned { .. } | PruneOutcome::Noop | PruneOutcome::NotSealed { .. } => {
-                false
-            }
-        },
-        Err(error) => !has_not_begun(error),
+/// Tells the policy of the dead rows that a move has found, or may have left.
+fn count_dead_rows(policy: &mut RingPolicy, segment: Segment, moved: &Result<PruneReport, Error>) {
+    match moved {
+        Ok(PruneReport { over_budget: Some(waste), .. }) => policy.handle_waste(*waste),
+        Ok(PruneReport { left_copies: false, .. }) => {}
+        Err(error) if has_not_begun(error) => {}
+        Ok(_) | Err(_) => policy.handle_aborted_move(segment),
     }
 }
 

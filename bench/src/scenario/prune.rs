@@ -76,7 +76,7 @@ async fn one(bench: &mut Bench, rows: u64, failures: u64) -> Result<()> {
             .with_latency(times.latency())
             .with("total ms", ms(times.total()))
             .with("exclusive ms", ms(watched.waited));
-        if let Some(moving) = times.of("CarryForward") {
+        if let Some(moving) = times.of("CarryFailures") {
             sample = sample.with("carried/s", failures as f64 / moving.as_secs_f64());
             if let Some(wal) = wal {
                 sample = sample.with("WAL B a carried row", wal / failures as f64);

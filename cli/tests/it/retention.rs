@@ -42,6 +42,9 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
         (&plan["carry"]["to"]["slot"], &plan["locks"][0]),
         (&json!(1), &json!("queue ring"))
     );
+    let (from, to) = (&plan["segment"], &plan["carry"]["to"]);
+    let moved = json!({ "cargo": "failed", "from": from, "to_ring": "queue", "to": to, "rows": 1 });
+    assert_eq!(plan["transfers"], json!([moved]));
     let plan = &json(&["explain", "prune", "--failed-retention-s=0"])["prune_plan"];
     assert_eq!(
         (&plan["carry"], &plan["rollup"]),

@@ -6,7 +6,7 @@
 
 use crate::limits::{LOCK_TIMEOUT_MS, MOVE_ROWS_MAX};
 use crate::operation::books::balance;
-use crate::operation::{Ended, Operation, Transaction};
+use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::ring::{Ring, Slot};
 use crate::step::ask::{ExcludeWriters, LockRing, MoveCompleted};
 
@@ -19,16 +19,26 @@ pub struct KeepCompleted {
     pub slot: Slot,
 }
 
+impl KeepCompleted {
+    pub(super) const fn steps(self) -> (LockRing, ExcludeWriters, MoveCompleted) {
+        (
+            LockRing { ring: Ring::Queue },
+            ExcludeWriters { slot: self.slot, timeout_ms: LOCK_TIMEOUT_MS },
+            MoveCompleted { from: self.slot, limit: MOVE_ROWS_MAX },
+        )
+    }
+
+    pub(super) async fn apply(self, tx: &mut impl Transaction) -> Result<i64, Stop> {
+        let (_, _, (rows, deltas)) = tx.ask(self.steps()).await?;
+        balance("deltas of the completed jobs moved", rows, deltas)?;
+        Ok(rows)
+    }
+}
+
 impl Operation for KeepCompleted {
     type Outcome = i64;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<i64> {
-        let slot = self.slot;
-        let lock = LockRing { ring: Ring::Queue };
-        let exclude = ExcludeWriters { slot, timeout_ms: LOCK_TIMEOUT_MS };
-        let (_, _, (rows, deltas)) =
-            tx.ask((lock, exclude, MoveCompleted { from: slot, limit: MOVE_ROWS_MAX })).await?;
-        balance("deltas of the completed jobs moved", rows, deltas)?;
-        Ok(rows)
+        Ok(self.apply(tx).await?)
     }
 }

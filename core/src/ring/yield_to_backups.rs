@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::fault::Fault;
 use crate::operation::{Ask, End, Ended, Lost, Operation, Replies, Stop, Transaction, unexpected};
 use crate::reply::{Refusal, Reply};
+use crate::ring::Ring;
 use crate::ring::yielding::{Clearance, Primary, Yield};
 use crate::step::Step;
 use crate::step::ask::{CountTruncation, FindReaders, ReadYields, RefreshActivity, StoreYields};
@@ -108,7 +109,8 @@ impl<T: Transaction> Transaction for Guard<'_, T> {
     }
 }
 
-/// Whether the step locks a slot, or writes rows that a yield would leave dead.
+/// Whether the step locks a slot, or writes rows that a yield would leave dead. In the claim ring, `AwaitHolders`
+/// precedes those, and would report a dump as an ordinary reader.
 const fn needs_check(step: &Step) -> bool {
     matches!(
         step,
@@ -116,6 +118,7 @@ const fn needs_check(step: &Step) -> bool {
             | Step::Exclude { .. }
             | Step::ExcludeDeltas { .. }
             | Step::ExcludeCounters { .. }
+            | Step::AwaitHolders { ring: Ring::Claim, .. }
             | Step::CarryReceipts { .. }
     )
 }

@@ -28,6 +28,7 @@ use alloc::vec::Vec;
 
 use crate::fault::Fault;
 use crate::job::{SlotLoad, WaitingJobs};
+use crate::ring::waste::Waste;
 use crate::ring::yielding::Yield;
 use crate::ring::{RingView, Segment, SlotView};
 use crate::time::{Instant, Span};
@@ -287,6 +288,13 @@ impl RingPolicy {
         {
             *aborted_moves = aborted_moves.saturating_add(1);
             *wasted = wasted.saturating_add(backlog.bytes);
+        }
+    }
+
+    /// A move was refused for the dead rows that it found in the open slot, which other processes may have left.
+    pub fn handle_waste(&mut self, waste: Waste) {
+        if let Some((_, wasted)) = &mut self.wasted {
+            *wasted = waste.dead_bytes.max(*wasted);
         }
     }
 

@@ -165,8 +165,9 @@ actions! {
     /// Sorts both queues, and moves one's ordering keys to the other.
     MoveOrdered "move-ordered" { queue: char = QUEUES }
 
-    /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` jobs.
-    Carry "carry" { waiting: bool = EITHER }
+    /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` and kept jobs.
+    /// Failures are kept for ever if `keep_s` is 0.
+    Carry "carry" { waiting: bool = EITHER, keep_s: u64 = [0, 0, 50] }
 
     /// Extends a recent attempt, which materializes its lease.
     Lease "lease" { attempt: u16 = RECENT, waits: bool = EITHER }

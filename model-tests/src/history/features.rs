@@ -12,15 +12,14 @@ use awa_core::ask::{FindJobs, LoadJob, ReadHandles, SearchJobs, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::ops::{
-    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Prune, Record, RetryTogether,
-    Rewind, ServeWakeUps, Stop, SweepPromises, Transaction,
+    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Record, RetryTogether, Rewind,
+    ServeWakeUps, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
-use awa_core::rules::Floor;
 use awa_core::{
     Attempt, AttemptId, ClaimedJob, ContentFilter, JobId, JobKey, JobQuery, JobState, JobsDigest,
-    KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Ring, Span, Step, UniqueEnqueue,
-    Until, Window,
+    KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Span, Step, UniqueEnqueue, Until,
+    Window,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -145,7 +144,7 @@ impl<S: Storage> Player<S> {
             | Verb::Work { .. }
             | Verb::PollLimited { .. }
             | Verb::MoveOrdered { .. } => return self.perform_on_limits(verb, acts),
-            Verb::Carry { waiting } => return self.carry(waiting, acts),
+            Verb::Carry { waiting, keep_s } => return self.carry(waiting, keep_s, acts),
             Verb::Lease { attempt, waits } => return self.lease(attempt, waits, acts),
             Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
             Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
@@ -527,16 +526,6 @@ impl<S: Storage> Player<S> {
             }
         }
         Ok(Ok(said))
-    }
-
-    fn carry(&mut self, waiting: bool, acts: &mut Acts) -> Said {
-        let oldest = |ring| Prune::oldest(ring, Floor::new(Span::FOREVER));
-        let prune = if waiting {
-            oldest(Ring::Queue).with_backlog()
-        } else {
-            oldest(Ring::Claim).with_receipts()
-        };
-        Ok(self.ask(prune, acts).map(|outcome| outcome.to_string()))
     }
 
     fn inspect(&mut self, acts: &mut Acts) -> Said {

@@ -5,17 +5,15 @@ use awa_core::ask::{
 };
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
-    DiscardFailed, FindRollups, KeepCompleted, Prune, PruneOutcome, Rebuild, Reschedule,
-    RescheduleOutcome, RetryFailed, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome,
-    Summarize,
+    DiscardFailed, FindRollups, KeepCompleted, Rebuild, Reschedule, RescheduleOutcome, RetryFailed,
+    RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Summarize,
 };
-use awa_core::rules::Floor;
 use awa_core::{JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
 
 use super::op::{Scope, Which};
 use super::play::{Player, Said, Wrong, listed, numbered, queue_name};
 use super::{Acts, Storage};
-use crate::ledger::{self, Pruned, Retried, State};
+use crate::ledger::{self, Retried, State};
 
 /// A limit above the number of jobs of any history.
 const ALL: i64 = 1_000_000;
@@ -241,42 +239,6 @@ impl<S: Storage> Player<S> {
     fn summarize(&mut self, slot: Slot) -> Result<(), Wrong> {
         let done = self.ask(Summarize::new(slot), &mut Acts::all());
         done.map_err(|trouble| Wrong(format!("summarise {slot}: {trouble}")))
-    }
-
-    pub(super) fn prune(
-        &mut self,
-        ring: Ring,
-        slot: Option<Slot>,
-        keep_s: Option<u64>,
-        acts: &mut Acts,
-    ) -> Said {
-        let floor = Floor::new(keep_s.map_or(Span::FOREVER, Span::from_secs));
-        let prune = slot.map_or(Prune::oldest(ring, floor), |slot| Prune::slot(ring, slot, floor));
-        let outcome = heard!(self.ask(prune, acts));
-        match &outcome {
-            PruneOutcome::Pruned { carried_failed_rows, folded_failed, folded_other, .. } => {
-                if self.is_judged() {
-                    let now = self.clock();
-                    let report = Pruned {
-                        vanished: self.vanished()?,
-                        carried: *carried_failed_rows,
-                        other: *folded_other,
-                        failed: *folded_failed,
-                    };
-                    self.owe(|ledger| ledger.prune(now, keep_s, &report))?;
-                }
-            }
-            PruneOutcome::Faulty { .. } if !self.planted => {
-                return Err(Wrong(format!("prune: {outcome}")));
-            }
-            PruneOutcome::Noop
-            | PruneOutcome::NotSealed { .. }
-            | PruneOutcome::Blocked { .. }
-            | PruneOutcome::SkippedActive { .. }
-            | PruneOutcome::Retained { .. }
-            | PruneOutcome::Faulty { .. } => {}
-        }
-        Ok(Ok(outcome.to_string()))
     }
 
     pub(super) fn rollup(&mut self, acts: &mut Acts) -> Said {

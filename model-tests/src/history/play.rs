@@ -90,7 +90,7 @@ pub struct Player<S> {
     pub(super) attempts: BTreeMap<ReceiptId, ClaimedJob>,
     /// When each claim was made, in microseconds of [`Player::clock`].
     pub(super) claimed_at: BTreeMap<BatchId, i64>,
-    producers: BTreeMap<u8, (u64, Vec<Owed>)>,
+    pub(super) producers: BTreeMap<u8, (u64, Vec<Owed>)>,
     transactions: u64,
     made: i64,
 }

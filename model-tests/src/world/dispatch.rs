@@ -23,7 +23,14 @@ impl World {
             Step::FindUnsummarized => self.find_unsummarized(s),
             Step::SummarizeSlot { slot } => self.summarize_slot(s, *slot),
             Step::SurveyTerminal { slot, cutoff } => self.survey(s, *slot, *cutoff),
-            Step::CarryForward { from, to, cutoff } => self.carry(s, *from, *to, *cutoff),
+            Step::CarryForward { from, to, cutoff } => self.carry_forward(s, *from, *to, *cutoff),
+            Step::CarryFailures { from, to, cutoff, lanes, except } => {
+                let route = |lane| (lanes.contains(&lane) != *except).then_some(*to);
+                self.carry(s, (*from, *cutoff), &[*to], &route)
+            }
+            Step::CountDeadLetters { slot, cutoff } => self.count_dead_letters(s, *slot, *cutoff),
+            Step::AwaitHolders { ring, slot, .. } => self.await_holders(s, *ring, *slot),
+            Step::MeasureWaste { slot } => Ok(self.measure_waste(s, *slot)),
             Step::MoveCompleted { from, limit } => self.move_completed(s, *from, *limit),
             Step::CarryWaiting { from, to } => self.carry_waiting(s, *from, *to),
             Step::FoldRollup { slot, cutoff } => self.fold_rollup(s, *slot, *cutoff),
@@ -279,6 +286,7 @@ impl World {
             Step::MarkRemoved { queue, finished } => self.mark_removed(s, queue, *finished),
             Step::ReadRemovals => Ok(self.read_removals(s)),
             Step::FenceOpenReceipts { slot } => self.fence_open_receipts(s, *slot),
+            Step::FindOpenReceipts { slot } => self.find_open_receipts(s, *slot),
             Step::CarryReceipts { from, to, receipts } => {
                 self.carry_receipts(s, (*from, *to), receipts)
             }

@@ -2,8 +2,10 @@
 //! `correctness/storage/MAPPING.md` relates the two.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
-use awa_core::ops::{KeepCompleted, Prune, PruneOutcome, Rotate, RotateOutcome};
+use awa_core::internal::PruneRun;
+use awa_core::ops::{Prune, PruneOutcome, Rotate, RotateOutcome};
 use awa_core::{JobId, JobState, Location, Ring, Slot, SlotState};
 
 use super::World;
@@ -329,17 +331,15 @@ impl State<'_> {
         world
     }
 
-    /// Prunes a slot as maintenance does, after moving its kept completions.
+    /// Prunes a slot as maintenance does.
     fn prune(&self, world: &mut World, slot: Slot) -> Result<PruneOutcome, String> {
-        let mut left = i64::MAX;
+        let mut prune = PruneRun::new(Prune::slot(Ring::Queue, slot, self.ghost.floor));
         loop {
-            match run(world, MAINTENANCE, Prune::slot(Ring::Queue, slot, self.ghost.floor)) {
-                Ok(Ok(PruneOutcome::Retained { jobs, .. })) if jobs < left => left = jobs,
-                Ok(Ok(outcome)) => return Ok(outcome),
+            match run(world, MAINTENANCE, prune) {
+                Ok(Ok(ControlFlow::Continue(next))) => prune = next,
+                Ok(Ok(ControlFlow::Break(result))) => return Ok(result.outcome),
                 other => return Err(format!("pruning {slot}: {other:?}")),
             }
-            let moved = run(world, MAINTENANCE, KeepCompleted { slot });
-            require(matches!(moved, Ok(Ok(_))), || format!("moving jobs of {slot}: {moved:?}"))?;
         }
     }
 }

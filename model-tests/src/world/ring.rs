@@ -281,41 +281,47 @@ impl World {
     ) -> Done<Reply> {
         self.read(s, Rel::of_ring(ring))?;
         let view = self.view(s);
-        let t = &self.tables;
-        let load = |slot: Slot| {
-            let done: Vec<_> = t.done.seen(&view).filter(|d| d.at.slot == slot).collect();
-            let compact: Vec<_> = t.compact.seen(&view).filter(|c| c.at.slot == slot).collect();
-            let carried = done.iter().filter(|d| self.is_carried(d, cutoff)).count();
-            let queue = t.ready.seen(&view).filter(|r| r.at.slot == slot).count()
-                + t.tombstones.seen(&view).filter(|r| r.at.slot == slot).count()
-                + t.evidence.seen(&view).filter(|r| r.at.slot == slot).count()
-                + t.hidden.seen(&view).filter(|r| r.at.slot == slot).count()
-                + compact.iter().map(|c| c.jobs.len()).sum::<usize>();
-            let claim = t.claims.seen(&view).filter(|c| c.slot == slot).count()
-                + t.closure_batches.seen(&view).filter(|c| c.slot == slot).count()
-                + t.closures.seen(&view).filter(|c| c.slot == slot).count();
-            let (dropped, carried) = match ring {
-                Ring::Queue => (queue + done.len() - carried, carried),
-                Ring::Lease => (t.leases.seen(&view).filter(|l| l.at.slot == slot).count(), 0),
-                Ring::Claim if self.has_batch(&view, slot) => (claim, 0),
-                Ring::Claim => (0, 0),
-                Ring::DeadLetter => (0, done.len()),
-            };
-            let facts = done.iter().map(|d| d.finalized_at);
-            let facts = facts.chain(compact.iter().map(|c| c.finalized_at));
-            SlotLoad {
-                slot,
-                bytes: 100 * (dropped + carried) as i64,
-                has_droppable: dropped > 0 || (ring == Ring::DeadLetter && carried > 0),
-                droppable_hint: dropped as i64,
-                carried_hint: carried as i64,
-                // The World forgets rows that were undone.
-                dead_bytes: 0,
-                newest_fact_at: facts
-                    .max()
-                    .filter(|_| matches!(ring, Ring::Queue | Ring::DeadLetter)),
-            }
-        };
+        let load = |slot| self.load_of(&view, ring, slot, cutoff);
         Ok(Reply::LoadsObserved(self.slots_of(ring).map(load).collect()))
+    }
+
+    pub(crate) fn measure_waste(&self, s: SessionId, slot: Slot) -> Reply {
+        let SlotLoad { bytes, dead_bytes, .. } =
+            self.load_of(&self.view(s), Ring::Queue, slot, None);
+        Reply::WasteMeasured { bytes, dead_bytes }
+    }
+
+    fn load_of(&self, view: &View, ring: Ring, slot: Slot, cutoff: Option<Cutoff>) -> SlotLoad {
+        let t = &self.tables;
+        let done: Vec<_> = t.done.seen(view).filter(|d| d.at.slot == slot).collect();
+        let compact: Vec<_> = t.compact.seen(view).filter(|c| c.at.slot == slot).collect();
+        let carried = done.iter().filter(|d| self.is_carried(d, cutoff)).count();
+        let queue = t.ready.seen(view).filter(|r| r.at.slot == slot).count()
+            + t.tombstones.seen(view).filter(|r| r.at.slot == slot).count()
+            + t.evidence.seen(view).filter(|r| r.at.slot == slot).count()
+            + t.hidden.seen(view).filter(|r| r.at.slot == slot).count()
+            + compact.iter().map(|c| c.jobs.len()).sum::<usize>();
+        let claim = t.claims.seen(view).filter(|c| c.slot == slot).count()
+            + t.closure_batches.seen(view).filter(|c| c.slot == slot).count()
+            + t.closures.seen(view).filter(|c| c.slot == slot).count();
+        let (dropped, carried) = match ring {
+            Ring::Queue => (queue + done.len() - carried, carried),
+            Ring::Lease => (t.leases.seen(view).filter(|l| l.at.slot == slot).count(), 0),
+            Ring::Claim if self.has_batch(view, slot) => (claim, 0),
+            Ring::Claim => (0, 0),
+            Ring::DeadLetter => (0, done.len()),
+        };
+        let facts = done.iter().map(|d| d.finalized_at);
+        let facts = facts.chain(compact.iter().map(|c| c.finalized_at));
+        SlotLoad {
+            slot,
+            bytes: 100 * (dropped + carried) as i64,
+            has_droppable: dropped > 0 || (ring == Ring::DeadLetter && carried > 0),
+            droppable_hint: dropped as i64,
+            carried_hint: carried as i64,
+            // The World forgets rows that were undone.
+            dead_bytes: 0,
+            newest_fact_at: facts.max().filter(|_| matches!(ring, Ring::Queue | Ring::DeadLetter)),
+        }
     }
 }

@@ -2,7 +2,7 @@
 //! lists of what each statement reads, writes and truncates, so a lock that core omits shows as a race.
 
 use awa_core::locks::{LockMode, Relation, TableLock};
-use awa_core::{Reply, Step};
+use awa_core::{Reply, Ring, Slot, Step};
 
 use super::lock::{Key, Mode, Rel, SessionId};
 use super::{Done, Stop, World};
@@ -17,6 +17,13 @@ impl World {
             self.xid(s);
         }
         Ok(reply)
+    }
+
+    /// Waits, within the step's timeout, until no other session holds a child of the slot.
+    pub(super) fn await_holders(&mut self, s: SessionId, ring: Ring, slot: Slot) -> Done<Reply> {
+        let holders = |rel: &Rel| self.locks.in_way(s, &Key::Child(*rel, slot), Mode::Exclusive);
+        let holders = Rel::of_ring(ring).iter().map(holders).find(|on| !on.is_empty());
+        self.bounded(s, holders.map_or(Ok(()), |on| Err(Stop::Waits(on))))
     }
 
     pub(super) fn lock_tables(&mut self, s: SessionId, step: &Step) -> Done<()> {

@@ -17,6 +17,11 @@ pub(super) fn take(sql: &Texts, text: Text, step: &Step, timeout_ms: u32) -> Sta
     sql.script(text, &[("locks", &rows), ("timeout_ms", &timeout_ms)])
 }
 
+pub(super) fn await_holders(sql: &Texts, ring: Ring, slot: Slot, timeout_ms: u32) -> Statement {
+    let children = listed(Relation::of_ring(ring), slot);
+    sql.script(sql!(ring, "AwaitHolders"), &[("children", &children), ("timeout_ms", &timeout_ms)])
+}
+
 pub(super) fn truncate(sql: &Texts, ring: Ring, slot: Slot) -> Statement {
     let emptied = listed(Relation::of_ring(ring), slot);
     sql.script(

@@ -219,6 +219,7 @@ fn lock_timeout(step: &Step) -> Option<Duration> {
     let ms = match step {
         Step::ExcludeWriters { timeout_ms: ms, .. }
         | Step::Exclude { timeout_ms: ms, .. }
+        | Step::AwaitHolders { timeout_ms: ms, .. }
         | Step::ExcludeDeltas { timeout_ms: ms, .. }
         | Step::ExcludeCounters { timeout_ms: ms }
         | Step::LockRetention { timeout_ms: ms }

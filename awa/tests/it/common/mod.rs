@@ -13,7 +13,7 @@ pub mod wait;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use awa::engine::ask::{CarryForward, FoldRollup, SurveyTerminal};
+use awa::engine::ask::{CarryFailures, FoldRollup, SurveyTerminal};
 use awa::engine::ops::{
     Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, RollupPlan,
     RollupTick,
@@ -388,7 +388,7 @@ impl Operation for CarryAt {
         let (from, cutoff) = (Slot(0), Some(self.cutoff));
         let to = Segment { slot: Slot(1), generation: Generation(2) };
         let survey = SurveyTerminal { slot: from, cutoff };
-        let carry = CarryForward { from, to, cutoff: self.cutoff };
+        let carry = CarryFailures { from, to, cutoff: self.cutoff, lanes: vec![], except: true };
         let fold = FoldRollup { slot: from, cutoff };
         let (found, (rows, _), (_, failed)) = tx.ask((survey, carry, fold)).await?;
         Err(End::With((found.carried, rows, failed)))

@@ -279,7 +279,7 @@ async fn maintenance_takes_the_time_that_it_needs() {
     assert_eq!(setting(&rollup, "statement_timeout").await, "1h", "it ends with the transaction");
     let floor = Floor::new(Span::from_secs(3600));
     let mut prune = Stepwise::begin(&bench, Prune::slot(Ring::Queue, Slot(0), floor)).await;
-    for step in ["SurveyTerminal", "CarryForward", "Truncate"] {
+    for step in ["SurveyTerminal", "CarryFailures", "Truncate"] {
         prune.until(step).await;
         assert_eq!(setting(&prune, "statement_timeout").await, "0", "{step}");
     }

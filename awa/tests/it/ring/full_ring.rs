@@ -51,7 +51,7 @@ impl Visit for Message {
 }
 
 /// Collects the warnings of this test's thread, on which all tasks of its runtime run.
-fn warnings() -> (watch::Receiver<Vec<String>>, DefaultGuard) {
+pub(super) fn warnings() -> (watch::Receiver<Vec<String>>, DefaultGuard) {
     let (told, lines) = watch::channel(Vec::new());
     let subscriber = tracing_subscriber::registry().with(Warnings(told));
     (lines, common::log::log_to(subscriber))

@@ -82,7 +82,7 @@ async fn a_backend_killed_between_any_two_statements_leaves_the_old_state() {
             break;
         }
     }
-    assert_eq!(kills, 17, "a prune with carry is 16 statements");
+    assert_eq!(kills, 19, "a prune with carry is 18 statements");
 
     let mut living = Stepwise::begin(&bench, prune()).await;
     assert_eq!(living.finish().await.unwrap().unwrap(), pruned());
@@ -126,7 +126,7 @@ async fn a_rotation_waits_for_a_prune_at_every_statement() {
         assert_eq!(place_of_the_failure(&bench).await, to, "after {done} statements");
         assert_ne!(to.slot, victim.slot);
         if nothing_is_left {
-            assert_eq!(done, 16);
+            assert_eq!(done, 18);
             break;
         }
     }
@@ -249,7 +249,7 @@ async fn a_producer_that_waited_for_a_prune_loses_nothing() {
     snapshot.query_one("select 1", &[]).await.unwrap();
     history(&bench).await;
     let mut pruning = Stepwise::begin(&bench, prune()).await;
-    pruning.until("CarryForward").await;
+    pruning.until("CarryFailures").await;
     let (enqueued, outcome) =
         tokio::join!(bench.client.enqueue_many(vec![job(7)]).tx(&snapshot), async {
             bench.blocked_by(pruning.pid()).await;
@@ -320,10 +320,11 @@ async fn a_reader_that_stays_blocks_prune_and_not_the_claims() {
     }
     assert_eq!(bench.picture().await, before);
 
-    // A claim for each try, sent while the try waits for the reader.
+    // A claim for each try, sent while the try waits for the reader. Only a prune that copies nothing gets so far.
     for n in 0..10 {
         bench.enqueue(1).await;
-        let mut pruning = Stepwise::begin(&bench, prune()).await;
+        let drops_all = Prune::oldest(Ring::Queue, Floor::new(Span::ZERO));
+        let mut pruning = Stepwise::begin(&bench, drops_all).await;
         pruning.until("Exclude").await;
         let (waited, claimed) =
             tokio::join!(pruning.step(), tokio::time::timeout(LONG, bench.claim(1)),);
@@ -392,7 +393,14 @@ async fn locks_are_taken_in_order_late_and_bounded() {
         &gates,
         &["ExcludeWriters"],
         &gates,
-        &["SurveyTerminal", "CarryForward", "FoldRollup", "Exclude"],
+        &[
+            "SurveyTerminal",
+            "CountDeadLetters",
+            "AwaitHolders",
+            "CarryFailures",
+            "FoldRollup",
+            "Exclude",
+        ],
         &["Truncate", "MarkPruned"],
     ];
     assert_eq!(names, order.concat());
@@ -413,7 +421,7 @@ async fn contention_is_an_outcome() {
     for (statement, meets) in [
         ("delete from S.done_entries_0 where false", "ExcludeWriters"),
         ("update S.ready_entries_0 set kind = kind where false", "ExcludeWriters"),
-        ("select from S.queue_terminal_count_deltas_0", "Exclude"),
+        ("select from S.queue_terminal_count_deltas_0", "AwaitHolders"),
     ] {
         let holding = other.transaction().await.unwrap();
         holding.query(&bench.spelled(statement), &[]).await.unwrap();

@@ -1,18 +1,21 @@
 //! Explains what a prune would do now, without doing it.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::plan::PrunePlan;
+use super::plan::{NoPlan, PrunePlan};
 use super::request::Prune;
-use crate::job::{TerminalSurvey, WaitingJobs};
+use super::survey::SlotFacts;
+use super::transfer::Cargo;
+use crate::job::TerminalSurvey;
 use crate::operation::walk::walk;
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::reply::Reply;
-use crate::ring::RingView;
-use crate::ring::gates::{Gates, WholeRing};
+use crate::ring::gates::WholeRing;
 use crate::ring::retention::StoredRetention;
-use crate::step::ask::SurveyTerminal;
+use crate::ring::waste::Waste;
+use crate::ring::{Ring, RingView};
 use crate::step::{Gate, Step};
 
 /// Everything that a prune reads, observed without a lock.
@@ -30,56 +33,81 @@ pub struct Observed {
 /// answers. One step a line, a line for each flush, the outcome last.
 #[must_use]
 pub fn explain(prune: Prune, seen: &Observed) -> String {
-    explain_moving(prune, seen, None)
+    let Observed { view, held, survey } = seen.clone();
+    forecast(prune, &view, SlotFacts { held, survey, ..SlotFacts::default() }).steps
 }
 
-fn explain_moving(prune: Prune, seen: &Observed, waiting: Option<&WaitingJobs>) -> String {
-    walk(
+fn forecast(prune: Prune, view: &RingView, mut facts: SlotFacts) -> PrunePreview {
+    let decided = PrunePlan::of(&prune, view, &facts);
+    let (mut steps, mut over_budget) = (String::new(), None);
+    if let Err(NoPlan::OverBudget(_, waste)) = decided {
+        over_budget = Some(waste);
+    }
+    if let Ok(plan) = &decided
+        && let Some(kept) = plan.transfer(Cargo::Completed, Ring::DeadLetter)
+    {
+        steps = format!("first move {kept}, repeating this transaction as needed\n");
+        steps.extend(plan.preparation().iter().map(|step| format!("  {step}\n")));
+        let other = plan.rollup().completed;
+        facts.survey = TerminalSurvey { kept: 0, compact: 0, other, ..facts.survey };
+    }
+    steps += &walk(
         prune,
-        |step| seen.answer(step, waiting),
-        |ended| match ended {
-            Ok(outcome) => outcome.to_string(),
-            Err(refusal) => refusal.to_string(),
+        |step| answer(step, view, &facts),
+        |ended| match (ended, &decided) {
+            (Ok(_), Err(reason)) => reason.to_string(),
+            (Ok(outcome), Ok(_)) => outcome.to_string(),
+            (Err(refusal), _) => refusal.to_string(),
         },
-    )
+    );
+    PrunePreview { plan: decided.ok(), steps, over_budget }
 }
 
-impl Observed {
-    /// Answers a step of a prune as a database would that stays as it was seen. Any other step gets
-    /// `Locked`, which no operation takes for anything but a lock.
-    fn answer(&self, step: &Step, waiting: Option<&WaitingJobs>) -> Reply {
-        let found = &self.survey;
-        if let Step::ObserveRing { .. } = step {
-            Reply::RingObserved(self.view.clone())
-        } else if let Step::Probe { gate } = step {
-            let held = self.held.iter().find(|(held, _)| held == gate);
-            Reply::Probed { held_by: held.map(|(_, witness)| *witness) }
-        } else if let Step::CountClaims { .. } = step {
-            Reply::ClaimsCounted { claims: 0 }
-        } else if let Step::SurveyTerminal { .. } = step {
-            Reply::Surveyed(found.clone())
-        } else if let Step::CarryForward { .. } = step {
-            Reply::Carried { rows: found.carried, deltas: found.carried }
-        } else if let Step::MeasureWaiting { .. } | Step::MeasureBacklog { .. } = step {
-            Reply::WaitingMeasured(waiting.cloned())
-        } else if let Step::CountEvidence { .. } = step {
-            Reply::EvidenceCounted { rows: 0 }
-        } else if let Step::CarryWaiting { .. } = step {
-            let rows = waiting.map_or(0, |waiting| waiting.jobs);
-            Reply::WaitingCarried { rows, passed_over: None }
-        } else if let Step::FoldRollup { .. } = step {
-            let other = found.other.saturating_add(found.compact);
-            Reply::Folded { other, failed: found.failed }
-        } else if let Step::ReadRetention = step {
-            // `preview` has put it into the prune's floor.
-            Reply::RetentionRead(StoredRetention::default())
-        } else if let Step::Truncate { .. } = step {
-            Reply::Truncated
-        } else if let Step::MarkPruned { .. } = step {
-            Reply::Marked
-        } else {
-            Reply::Locked
+/// Answers a step of a prune as a database would that stays as it was seen. Any other step gets
+/// `Locked`, which no operation takes for anything but a lock.
+fn answer(step: &Step, view: &RingView, facts: &SlotFacts) -> Reply {
+    let SlotFacts { survey, waiting, dead_letters, .. } = facts;
+    let dead_lanes = dead_letters.iter().flat_map(|dead| dead.lanes.iter().copied());
+    match step {
+        Step::ObserveRing { ring } => {
+            let dead = dead_letters.as_ref().filter(|_| *ring == Ring::DeadLetter);
+            Reply::RingObserved(dead.map_or(view, |dead| &dead.ring).clone())
         }
+        Step::Probe { gate } => {
+            let held = facts.held.iter().find(|(held, _)| held == gate);
+            Reply::Probed { held_by: held.map(|(_, witness)| *witness) }
+        }
+        Step::CountClaims { .. } => Reply::ClaimsCounted { claims: facts.claims },
+        Step::CountEvidence { .. } => Reply::EvidenceCounted { rows: facts.claims },
+        Step::SurveyTerminal { .. } => Reply::Surveyed(survey.clone()),
+        Step::CountDeadLetters { .. } => Reply::FailuresCounted(dead_lanes.collect()),
+        Step::MeasureWaiting { .. } | Step::MeasureBacklog { .. } => {
+            Reply::WaitingMeasured(waiting.clone())
+        }
+        Step::MeasureWaste { .. } => {
+            let (bytes, dead_bytes) = facts.open_bytes.unwrap_or_default();
+            Reply::WasteMeasured { bytes, dead_bytes }
+        }
+        Step::CarryFailures { except, .. } => {
+            let dead = dead_lanes.map(|(_, failures)| failures).sum();
+            let rows = if *except { survey.carried - dead } else { dead };
+            Reply::Carried { rows, deltas: rows }
+        }
+        Step::CarryWaiting { .. } => {
+            let rows = waiting.as_ref().map_or(0, |waiting| waiting.jobs);
+            Reply::WaitingCarried { rows, passed_over: None }
+        }
+        Step::FenceOpenReceipts { .. } | Step::CarryReceipts { .. } => {
+            Reply::ReceiptsFound(facts.receipts.clone())
+        }
+        Step::FoldRollup { .. } => {
+            Reply::Folded { other: survey.other + survey.compact, failed: survey.failed }
+        }
+        // `preview` has put it into the prune's floor.
+        Step::ReadRetention => Reply::RetentionRead(StoredRetention::default()),
+        Step::Truncate { .. } => Reply::Truncated,
+        Step::MarkPruned { .. } => Reply::Marked,
+        _ => Reply::Locked,
     }
 }
 
@@ -111,14 +139,16 @@ pub struct PreviewPrune {
     prune: Prune,
 }
 
-/// What a prune would do now. It leaves out the carry of open receipts.
+/// What a prune would do now, if no other session holds a lock that it needs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct PrunePreview {
     /// The plan, or `None` if the slot would stay. The last line of `steps` then says why.
     pub plan: Option<PrunePlan>,
-    /// Every step of the transaction and its outcome, as [`explain`] formats them.
+    /// Every step of its transactions and the outcome, as [`explain`] formats them.
     pub steps: String,
+    /// The dead rows that would keep it from moving waiting jobs.
+    pub over_budget: Option<Waste>,
 }
 
 impl PreviewPrune {
@@ -140,17 +170,9 @@ impl Operation for PreviewPrune {
 async fn preview(mut prune: Prune, tx: &mut impl Transaction) -> Result<PrunePreview, Stop> {
     let (view, stored) = tx.ask((WholeRing(prune.ring), prune.read_stored())).await?;
     prune.adopt(&view, stored);
-    let (waiting, held, survey) = match prune.choose(&view) {
-        Ok(victim) => {
-            let (slot, cutoff) = (victim.segment.slot, victim.cutoff);
-            let survey = prune.has_history().then_some(SurveyTerminal { slot, cutoff });
-            tx.last((prune.measure(slot), Gates(prune.gates(slot)), survey)).await?
-        }
-        Err(_outcome) => (None, Vec::new(), None),
+    let facts = match prune.choose(&view) {
+        Ok(victim) => prune.observe(tx, victim).await?,
+        Err(_outcome) => SlotFacts::default(),
     };
-    let (waiting, survey) = (waiting.flatten(), survey.unwrap_or_default());
-    let plan = PrunePlan::decide(&prune, &view, &survey, waiting.as_ref());
-    let plan = plan.ok().filter(|_| held.is_empty());
-    let steps = explain_moving(prune, &Observed { view, held, survey }, waiting.as_ref());
-    Ok(PrunePreview { plan, steps })
+    Ok(forecast(prune, &view, facts))
 }

@@ -6,7 +6,6 @@ use core::fmt;
 use crate::damage::Miscount;
 use crate::fault::Fault;
 use crate::ids::Generation;
-use crate::job::WaitingJobs;
 use crate::ring::{Slot, SlotState};
 use crate::step::Gate;
 
@@ -125,22 +124,5 @@ pub(super) fn free(slot: Slot, held: &[(Gate, i64)]) -> Result<(), PruneOutcome>
     match held.first() {
         Some(&(reason, witness)) => Err(PruneOutcome::SkippedActive { slot, reason, witness }),
         None => Ok(()),
-    }
-}
-
-/// A slot's waiting jobs, and the number of its rows of evidence just before they were measured.
-pub(super) struct Unclaimed {
-    pub(super) jobs: WaitingJobs,
-    pub(super) evidence: i64,
-}
-
-impl Unclaimed {
-    /// Fails if a job of the slot has been claimed since. Its copy would run again, and the survey
-    /// and the fold may have missed its outcome.
-    pub(super) fn check(&self, slot: Slot, evidence: Option<i64>) -> Result<(), PruneOutcome> {
-        match evidence {
-            Some(rows) if rows != self.evidence => Err(held_by_waiting(slot, self.jobs.position.0)),
-            Some(_) | None => Ok(()),
-        }
     }
 }

@@ -1,38 +1,42 @@
 //! What a prune does with a slot, as a value.
 
-use alloc::vec;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use alloc::{format, vec};
 use core::fmt;
 
-use super::outcome::{PruneOutcome, held_by_waiting};
+use super::outcome::{PruneOutcome, free, held_by_waiting};
 use super::request::{Prune, Victim};
-use crate::damage::Miscount;
+use super::survey::SlotFacts;
+use super::transfer::{Cargo, Transfer};
 use crate::fault::Fault;
 use crate::job::{TerminalSurvey, WaitingJobs};
 use crate::locks::TableLock;
 use crate::operation::Ask;
-use crate::operation::books::{balance, counted, sum};
-use crate::ring::retention::StoredRetention;
+use crate::operation::books::{balance, counted, len, sum};
+use crate::ring::gates::{Gates, WholeRing};
+use crate::ring::keep::KeepCompleted;
+use crate::ring::waste::Waste;
 use crate::ring::{Ring, RingView, Segment, Slot};
 use crate::rules::Cutoff;
 use crate::step::Step;
 use crate::step::ask::{
-    CarryForward, CarryWaiting, CountEvidence, FoldRollup, LockRing, MarkPruned, ReadRetention,
-    Truncate,
+    CarryFailures, CarryReceipts, CarryWaiting, CountClaims, CountEvidence, FoldRollup, LockRing,
+    MarkPruned, ReadRetention, Truncate,
 };
 
-/// The decisions of one prune: its lock order, carry set, rollup split and re-appended deltas.
+/// The decisions of one prune: its lock order, the rows that survive and where they go, its rollup split and its
+/// re-appended deltas.
 ///
-/// A plan holds predicates and totals, so its size does not grow with the slot. [`Prune`] executes
+/// A plan holds predicates and totals, so its size does not grow with the slot's history. [`Prune`] executes
 /// its [`flushes`](Self::flushes), and commits only if the database reports the same totals.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PrunePlan {
-    prune: Prune,
+    pub(super) prune: Prune,
+    pub(super) facts: SlotFacts,
     victim: Victim,
-    carry: Option<CarrySet>,
+    transfers: Vec<Transfer>,
     rollup: RollupSplit,
-    waiting: Option<WaitingJobs>,
-    miscounts: Vec<Miscount>,
 }
 
 /// The failures that a prune copies, with their bodies, so that they stay retryable.
@@ -43,7 +47,8 @@ pub struct CarrySet {
     pub cutoff: Cutoff,
     /// The pruned slot.
     pub from: Slot,
-    /// The open segment. Failures of a queue that keeps dead letters go to the dead letters instead.
+    /// The open segment. Failures of a queue that keeps dead letters go to the dead letters instead:
+    /// [`PrunePlan::transfers`] has the number for each destination.
     pub to: Segment,
     /// The expected number of rows.
     pub rows: i64,
@@ -63,7 +68,7 @@ pub struct RollupSplit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct DeltaAppend {
-    /// The segment that receives the rows.
+    /// The open segment, as in [`CarrySet::to`]. Each delta goes where its rows go.
     pub to: Segment,
     /// The sum of the deltas.
     pub failed: i64,
@@ -89,24 +94,14 @@ pub enum NoPlan {
     Skip(PruneOutcome),
     /// The database's counts contradict each other.
     Fault(Fault),
-}
-
-/// The replies to one of a plan's flushes. A field is `None` if the flush has no such step.
-#[derive(Default)]
-pub(super) struct Reported {
-    /// The rows inserted, and the sum of their deltas.
-    pub(super) carried: Option<(i64, i64)>,
-    /// Completed or cancelled jobs, and failed jobs.
-    pub(super) folded: Option<(i64, i64)>,
-    pub(super) evidence: Option<i64>,
-    /// The waiting jobs moved, and the position of a job that prevented the move.
-    pub(super) moved: Option<(i64, Option<i64>)>,
-    pub(super) retention: Option<StoredRetention>,
+    /// Like `Skip`, because the open slot has too many dead rows to risk a move of waiting jobs.
+    OverBudget(PruneOutcome, Waste),
 }
 
 impl PrunePlan {
     /// Plans `prune`, given the ring, a survey of the chosen slot's history, and that slot's waiting
     /// jobs. No job of the slot may be running. The lease and claim rings have an empty survey.
+    /// The plan assumes that no queue keeps dead letters.
     ///
     /// # Errors
     /// No such slot is sealed, it holds jobs that can be neither dropped nor carried, or the survey
@@ -117,34 +112,39 @@ impl PrunePlan {
         survey: &TerminalSurvey,
         waiting: Option<&WaitingJobs>,
     ) -> Result<Self, NoPlan> {
+        let (survey, waiting) = (survey.clone(), waiting.cloned());
+        Self::of(prune, ring, &SlotFacts { survey, waiting, ..SlotFacts::default() })
+    }
+
+    pub(super) fn of(prune: &Prune, ring: &RingView, facts: &SlotFacts) -> Result<Self, NoPlan> {
         let mut prune = prune.clone();
         prune.adopt(ring, None);
         let victim = prune.choose(ring)?;
-        let slot = victim.segment.slot;
+        let (slot, survey, waiting) = (victim.segment.slot, &facts.survey, facts.waiting.as_ref());
         prune.may_move(slot, waiting)?;
+        if facts.receipts.is_empty() {
+            free(slot, &facts.held)?;
+        }
         check_survey(slot, survey, waiting)?;
-        let completed = sum("terminal rows of a slot", survey.other, survey.compact)?;
         let retained = match prune.ring {
+            Ring::Queue if prune.keeps_completed && facts.dead_letters.is_some() => 0,
             Ring::Queue => survey.kept,
             Ring::DeadLetter | Ring::Lease | Ring::Claim => survey.carried,
         };
         if retained > 0 {
             return Err(PruneOutcome::Retained { slot, jobs: retained }.into());
         }
-        let rows = survey.carried;
-        if victim.cutoff.is_none() {
-            balance("failures to carry without a floor", 0, rows)?;
+        let waste = facts.open_bytes.map(|(all, dead)| Waste::of(all, dead));
+        if let Some((jobs, waste)) = waiting.zip(waste.filter(|waste| waste.is_over_budget())) {
+            return Err(NoPlan::OverBudget(held_by_waiting(slot, jobs.position.0), waste));
         }
-        let carry =
-            victim.cutoff.map(|cutoff| CarrySet { cutoff, from: slot, to: victim.to, rows });
-        Ok(Self {
-            prune,
-            victim,
-            carry: carry.filter(|_| rows > 0),
-            rollup: RollupSplit { completed, failed: survey.failed },
-            waiting: waiting.cloned(),
-            miscounts: survey.miscounts.clone(),
-        })
+        if victim.cutoff.is_none() {
+            balance("failures to carry without a floor", 0, survey.carried)?;
+        }
+        let transfers = route(prune.ring, victim, facts)?;
+        let completed = survey.other + survey.compact - survey.kept;
+        let rollup = RollupSplit { completed, failed: survey.failed };
+        Ok(Self { prune, facts: facts.clone(), victim, transfers, rollup })
     }
 
     /// The ring.
@@ -159,10 +159,28 @@ impl PrunePlan {
         self.victim.segment
     }
 
+    /// Everything that survives the prune, in the order in which it is copied. No transfer is empty.
+    #[must_use]
+    pub fn transfers(&self) -> &[Transfer] {
+        &self.transfers
+    }
+
+    pub(super) fn transfer(&self, cargo: Cargo, to_ring: Ring) -> Option<Transfer> {
+        self.transfers.iter().copied().find(|of| (of.cargo, of.to_ring) == (cargo, to_ring))
+    }
+
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Transfer> {
+        self.transfers.iter().filter(|transfer| transfer.cargo == Cargo::Failed)
+    }
+
     /// The failures that are carried, if there are any.
     #[must_use]
     pub const fn carry(&self) -> Option<CarrySet> {
-        self.carry
+        let Victim { segment: Segment { slot: from, .. }, to, cutoff } = self.victim;
+        match (cutoff, self.facts.survey.carried) {
+            (Some(cutoff), rows @ 1..) => Some(CarrySet { cutoff, from, to, rows }),
+            _ => None,
+        }
     }
 
     /// What is added to the permanent counts.
@@ -174,13 +192,13 @@ impl PrunePlan {
     /// The deltas that are appended again, if any rows are carried.
     #[must_use]
     pub fn deltas(&self) -> Option<DeltaAppend> {
-        self.carry.map(|carry| DeltaAppend { to: carry.to, failed: carry.rows })
+        self.carry().map(|carry| DeltaAppend { to: carry.to, failed: carry.rows })
     }
 
     /// The number of waiting jobs that move to the open segment.
     #[must_use]
     pub fn waiting(&self) -> i64 {
-        self.waiting.as_ref().map_or(0, |waiting| waiting.jobs)
+        self.facts.waiting.as_ref().map_or(0, |waiting| waiting.jobs)
     }
 
     /// The locks on the ring, the slot and the tables, in order, including those before the survey.
@@ -194,15 +212,20 @@ impl PrunePlan {
         self.steps().into_iter().flat_map(of_step).collect()
     }
 
+    /// The steps of a transaction that is repeated before the [`steps`](Self::steps) until all [`Cargo::Completed`]
+    /// has moved. Empty if the plan has none.
+    #[must_use]
+    pub fn preparation(&self) -> Vec<Step> {
+        let piece = KeepCompleted { slot: self.segment().slot }.steps();
+        let kept = self.transfer(Cargo::Completed, Ring::DeadLetter);
+        steps(kept.map(|kept| (piece, WholeRing(kept.to_ring))))
+    }
+
     /// The steps that lock the slot for the survey, followed by those of the [`flushes`](Self::flushes).
     #[must_use]
     pub fn steps(&self) -> Vec<Step> {
         let (ring, locks) = (LockRing { ring: self.ring() }, self.prune.locks(self.segment().slot));
-        let held = if self.prune.has_history() {
-            steps((ring, locks.slot, locks.writers))
-        } else {
-            steps((ring, locks.slot, locks.everyone))
-        };
+        let held = steps((ring, locks.slot, self.prune.has_history().then_some(locks.writers)));
         held.into_iter().chain(self.flushes().into_iter().flatten()).collect()
     }
 
@@ -211,61 +234,55 @@ impl PrunePlan {
     pub fn flushes(&self) -> Vec<Vec<Step>> {
         let Victim { segment: Segment { slot, .. }, to, cutoff } = self.victim;
         let (ring, locks, mut flushes) = (self.ring(), self.prune.locks(slot), Vec::new());
-        if self.prune.has_history() {
-            let carry = self.carry.map(|CarrySet { cutoff, from, to, .. }| CarryForward {
-                from,
-                to,
-                cutoff,
-            });
-            // Claims go on until the exclusive lock. The last recount finds them all; the others
-            // avoid a futile copy, and explain totals that differ from the plan.
-            let recount = || self.waiting.as_ref().map(|_| CountEvidence { slot });
-            flushes.push(steps((carry, FoldRollup { slot, cutoff }, recount())));
-            if self.waiting.is_some() {
-                flushes.push(steps((CarryWaiting { from: slot, to }, recount())));
+        // Claims go on until the exclusive lock. The last recount finds them all; the others
+        // avoid a futile copy, and explain totals that differ from the plan.
+        let recount = || self.facts.waiting.as_ref().map(|_| CountEvidence { slot });
+        if self.transfers.iter().any(|transfer| transfer.cargo != Cargo::Completed) {
+            flushes.push(steps(locks.trial));
+        }
+        match ring {
+            Ring::Queue | Ring::DeadLetter => {
+                flushes.push(steps((self.carries(), FoldRollup { slot, cutoff }, recount())));
+                if self.facts.waiting.is_some() {
+                    flushes.push(steps((CarryWaiting { from: slot, to }, recount())));
+                }
+                if self.prune.uses_stored && self.expired() > 0 {
+                    flushes.push(steps((locks.retention, ReadRetention)));
+                }
+                flushes.push(steps((locks.everyone, recount())));
             }
-            if self.prune.uses_stored && self.expired() > 0 {
-                flushes.push(steps((locks.retention, ReadRetention)));
+            Ring::Lease => flushes.push(steps((locks.everyone, Gates(self.prune.gates(slot))))),
+            Ring::Claim => {
+                let receipts = self.facts.receipts.clone();
+                if !receipts.is_empty() {
+                    flushes.push(steps(CarryReceipts { from: slot, to: to.slot, receipts }));
+                }
+                flushes.push(steps((locks.everyone, CountClaims { slot })));
             }
-            flushes.push(steps((locks.everyone, recount())));
         }
         flushes.push(steps((Truncate { ring, slot }, MarkPruned { ring, slot })));
         flushes
     }
 
+    /// One carry for each destination of failures. The steps name the lanes, so a queue whose setting changes now cannot
+    /// change the totals.
+    fn carries(&self) -> Vec<(CarryFailures, Option<WholeRing>)> {
+        let Some(CarrySet { cutoff, from, .. }) = self.carry() else { return Vec::new() };
+        let lanes = self.facts.dead_letters.iter().flat_map(|dead| &dead.lanes);
+        let carry = |&Transfer { to_ring, to, .. }: &Transfer| {
+            let lanes = lanes.clone().map(|(lane, _)| *lane).collect();
+            let is_dead = to_ring == Ring::DeadLetter;
+            let carry = CarryFailures { from, to, cutoff, lanes, except: !is_dead };
+            (carry, is_dead.then_some(WholeRing(to_ring)))
+        };
+        self.failures().map(carry).collect()
+    }
+
     /// The jobs that a longer retention would have kept.
-    const fn expired(&self) -> i64 {
+    pub(super) const fn expired(&self) -> i64 {
         match self.ring() {
             Ring::DeadLetter => self.rollup.failed + self.rollup.completed,
             Ring::Queue | Ring::Lease | Ring::Claim => self.rollup.failed,
-        }
-    }
-
-    fn carried(&self) -> i64 {
-        self.carry.map_or(0, |carry| carry.rows)
-    }
-
-    /// Compares the replies to one flush with the plan.
-    pub(super) fn verify(&self, reported: &Reported) -> Result<(), NoPlan> {
-        let (slot, floor) = (self.segment().slot, self.prune.floor);
-        if let Some((rows, deltas)) = reported.carried {
-            balance("rows carried, of those surveyed", self.carried(), rows)?;
-            let planned = self.deltas().map_or(0, |deltas| deltas.failed);
-            balance("deltas of the rows carried", planned, deltas)?;
-        }
-        if let Some((completed, failed)) = reported.folded {
-            balance("failures folded, of those surveyed", self.rollup.failed, failed)?;
-            balance("other rows folded, of those surveyed", self.rollup.completed, completed)?;
-        }
-        if reported.retention.is_some_and(|stored| stored.floor(self.ring(), floor) != floor) {
-            return Err(PruneOutcome::Retained { slot, jobs: self.expired() }.into());
-        }
-        match reported.moved {
-            Some((_, Some(position))) => Err(held_by_waiting(slot, position).into()),
-            Some((rows, None)) => {
-                Ok(balance("waiting jobs carried, of those counted", self.waiting(), rows)?)
-            }
-            None => Ok(()),
         }
     }
 
@@ -275,13 +292,35 @@ impl PrunePlan {
         PruneOutcome::Pruned {
             slot,
             generation,
-            carried_failed_rows: self.carried(),
+            carried_failed_rows: self.facts.survey.carried,
             carried_waiting: self.waiting(),
             folded_failed: self.rollup.failed,
             folded_other: self.rollup.completed,
-            miscounts: self.miscounts,
+            miscounts: self.facts.survey.miscounts,
         }
     }
+}
+
+/// Decides where each kind of surviving row goes.
+fn route(ring: Ring, victim: Victim, facts: &SlotFacts) -> Result<Vec<Transfer>, Fault> {
+    let mut transfers = Vec::new();
+    let mut send = |cargo, rows, (to_ring, to)| {
+        let transfer = Transfer { cargo, from: victim.segment, to_ring, to, rows };
+        transfers.extend((rows > 0).then_some(transfer));
+        counted("rows to transfer", rows)
+    };
+    let (open, mut failures) = ((ring, victim.to), facts.survey.carried);
+    if let Some(dead_letters) = &facts.dead_letters {
+        let to = (Ring::DeadLetter, dead_letters.ring.current);
+        let dead = dead_letters.lanes.iter().map(|(_, failures)| failures).sum();
+        send(Cargo::Completed, facts.survey.kept, to)?;
+        send(Cargo::Failed, dead, to)?;
+        failures -= dead;
+    }
+    send(Cargo::Failed, failures, open)?;
+    send(Cargo::Waiting, facts.waiting.as_ref().map_or(0, |waiting| waiting.jobs), open)?;
+    send(Cargo::Receipts, len(&facts.receipts), open)?;
+    Ok(transfers)
 }
 
 fn steps(question: impl Ask) -> Vec<Step> {
@@ -301,6 +340,7 @@ fn check_survey(
     counted("failures past the floor", survey.failed)?;
     counted("other rows of retryable history", survey.other)?;
     counted("compact successes", survey.compact)?;
+    counted("completed jobs to keep", survey.kept)?;
     let add = |total, rows| sum("terminal rows of a slot", total, rows);
     [survey.compact, survey.failed].into_iter().try_fold(survey.other, add)?;
     let faulty = |fault| Err(PruneOutcome::Faulty { slot, fault }.into());
@@ -318,26 +358,29 @@ fn check_survey(
 impl fmt::Display for PrunePlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "prune {} of the {} ring", self.segment(), self.ring())?;
-        match self.carry {
-            Some(CarrySet { cutoff, to, rows, .. }) => {
-                writeln!(f, "  carry:   {rows} failed to {to}, {cutoff}")?
-            }
-            None => writeln!(f, "  carry:   none")?,
-        }
-        if let Some(waiting) = &self.waiting {
-            writeln!(f, "  move:    {} waiting to {}", waiting.jobs, self.victim.to)?;
-        }
+        let carried = self.transfers.iter().map(|transfer| match (transfer.cargo, self.carry()) {
+            (Cargo::Failed, Some(carry)) => format!("{transfer}, {}", carry.cutoff),
+            _ => transfer.to_string(),
+        });
+        list(f, "carry:", carried)?;
         let RollupSplit { completed, failed } = self.rollup;
         writeln!(f, "  rollup:  {completed} completed or cancelled, {failed} failed")?;
-        match self.deltas() {
-            Some(DeltaAppend { to, failed }) => writeln!(f, "  deltas:  +{failed} failed in {to}")?,
-            None => writeln!(f, "  deltas:  none")?,
-        }
-        for (index, lock) in self.locks().iter().enumerate() {
-            writeln!(f, "  {:9}{lock}", if index == 0 { "locks:" } else { "" })?;
-        }
-        Ok(())
+        let is_counted = |of: &&Transfer| matches!(of.cargo, Cargo::Completed | Cargo::Failed);
+        let delta =
+            |Transfer { cargo, to, rows, .. }: &Transfer| format!("+{rows} {cargo} in {to}");
+        list(f, "deltas:", self.transfers.iter().filter(is_counted).map(delta))?;
+        list(f, "locks:", self.locks().iter().map(ToString::to_string))
     }
+}
+
+/// Writes one item a line, with the title before the first.
+fn list(
+    f: &mut fmt::Formatter<'_>,
+    title: &str,
+    mut items: impl Iterator<Item = String>,
+) -> fmt::Result {
+    writeln!(f, "  {title:9}{}", items.next().as_deref().unwrap_or("none"))?;
+    items.try_for_each(|item| writeln!(f, "  {:9}{item}", ""))
 }
 
 impl fmt::Display for PruneLock {
@@ -372,6 +415,7 @@ impl fmt::Display for NoPlan {
         match self {
             Self::Skip(outcome) => outcome.fmt(f),
             Self::Fault(fault) => fault.fmt(f),
+            Self::OverBudget(outcome, waste) => write!(f, "{outcome}; {waste}"),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
 use crate::rules::{Cutoff, Floor};
 use crate::step::Gate;
 use crate::step::ask::{
-    CountEvidence, Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureBacklog,
+    AwaitHolders, CountEvidence, Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureBacklog,
     MeasureWaiting, ReadRetention,
 };
 
@@ -29,6 +29,9 @@ pub struct Prune {
     moves: Moves,
     pub(super) takes_receipts: bool,
     pub(super) uses_stored: bool,
+    /// Whether the plan may move completed jobs. Only a `PruneRun` can execute such a plan.
+    pub(super) keeps_completed: bool,
+    pub(super) has_budget: bool,
 }
 
 /// Which waiting jobs a prune moves to the open segment.
@@ -53,6 +56,8 @@ pub(super) struct Victim {
 pub(super) struct Locks {
     pub(super) slot: LockSlot,
     pub(super) writers: ExcludeWriters,
+    /// Takes no lock, but fails if `everyone` would fail now.
+    pub(super) trial: AwaitHolders,
     pub(super) retention: LockRetention,
     pub(super) everyone: Exclude,
 }
@@ -62,9 +67,17 @@ impl Prune {
     /// the lease and the claim ring hold none.
     #[must_use]
     pub const fn oldest(ring: Ring, floor: Floor) -> Self {
-        let timeout_ms = LOCK_TIMEOUT_DEFAULT;
-        let (moves, takes_receipts, uses_stored) = (Moves::None, false, false);
-        Self { ring, slot: None, floor, timeout_ms, moves, takes_receipts, uses_stored }
+        Self {
+            ring,
+            slot: None,
+            floor,
+            timeout_ms: LOCK_TIMEOUT_DEFAULT,
+            moves: Moves::None,
+            takes_receipts: false,
+            uses_stored: false,
+            keeps_completed: false,
+            has_budget: false,
+        }
     }
 
     /// Prunes `slot`, for when the oldest one is held (law 7).
@@ -117,7 +130,7 @@ impl Prune {
     /// [`RECEIPTS_CARRIED_MAX`](crate::limits::RECEIPTS_CARRIED_MAX). For the claim ring, when it needs the slot.
     #[must_use]
     pub const fn with_receipts(mut self) -> Self {
-        self.takes_receipts = true;
+        self.takes_receipts = matches!(self.ring, Ring::Claim);
         self
     }
 
@@ -186,6 +199,7 @@ impl Prune {
         Locks {
             slot: LockSlot { ring, slot },
             writers: ExcludeWriters { slot, timeout_ms },
+            trial: AwaitHolders { ring, slot, timeout_ms },
             retention: LockRetention { timeout_ms },
             everyone: Exclude { ring, slot, timeout_ms },
         }

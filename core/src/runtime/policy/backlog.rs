@@ -5,14 +5,13 @@
 
 use super::RingPolicyConfig;
 use crate::job::{SlotLoad, WaitingJobs};
+use crate::ring::waste::Waste;
 use crate::time::{Instant, Span};
 
 /// About what a ready row and its index entry take besides args and payload.
 const ROW_BYTES: i64 = 160;
 /// A backlog up to this size may be moved once per `carry_life`, however little that frees.
 const SMALL_BYTES: i64 = 64 << 20;
-/// The dead rows that aborted moves may leave in the open slot: these bytes, and a quarter of its size.
-const DEAD_BYTES: i64 = 64 << 20;
 /// Measuring a backlog reads all of it. Only a late producer adds to a sealed slot, so an old figure will do.
 const MEASURE_EVERY: Span = Span::from_secs(900);
 
@@ -52,7 +51,7 @@ impl Backlog {
         let is_outgrown = is_full && self.bytes <= open.bytes - open.dead_bytes;
         // A retry must fit the budget even if it aborts again, or one slot could stop all moves.
         let at_risk = if is_retry { self.bytes } else { 0 };
-        if open.dead_bytes.saturating_add(at_risk) > DEAD_BYTES + open.bytes / 4 {
+        if Waste::of(open.bytes, open.dead_bytes.saturating_add(at_risk)).is_over_budget() {
             Instant::LAST
         } else if is_cheap || is_outgrown {
             Instant::FIRST

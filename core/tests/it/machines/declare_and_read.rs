@@ -1,9 +1,9 @@
 use awa_core::ask::{DeclareQueue, FindLanes, ListJobs, LoadJob, ObserveRing};
-use awa_core::ops::{CountQueue, MeasureRing, MeasureRings, lane_of};
+use awa_core::ops::{CountQueue, MeasureRing, MeasureRings, SurveyQueues, lane_of};
 use awa_core::rules::Floor;
 use awa_core::{
-    Attempt, BelowZero, Fault, JobId, JobState, Lane, LaneId, ListFilter, Priority, QueueCounts,
-    Reply, Ring, RunLease, Shard, Slot, SlotLoad, Span, UserError, WrongCounts,
+    Attempt, BelowZero, Fault, JobId, JobState, Lane, LaneId, ListFilter, ListedQueue, Priority,
+    QueueCounts, Reply, Ring, RunLease, Shard, Slot, SlotLoad, Span, UserError, WrongCounts,
 };
 
 use super::script::{fault, observed, outcome, plan, queue, ring, withstands};
@@ -169,4 +169,29 @@ turn 2, last, with COMMIT
     let script = vec![vec![observed(view.clone())]];
     assert_eq!(outcome(observe.clone(), script.clone()), Ok(view));
     withstands(&observe, &script, Result::is_err);
+}
+
+#[test]
+fn every_waiting_job_makes_the_next_batch_of_queues_smaller() {
+    let next = |queues, available, scheduled, retryable| {
+        let counts = QueueCounts { available, scheduled, retryable, ..QueueCounts::default() };
+        SurveyQueues::next_batch(&vec![(queue("q"), counts); queues])
+    };
+    assert_eq!([next(20, 0, 0, 0), next(20, 500, 300, 200)], [160, 100]);
+}
+
+#[test]
+fn a_survey_counts_only_the_queues_that_are_not_known() {
+    let listed =
+        ["a", "b"].map(|name| ListedQueue { queue: queue(name), workers: 0, oldest: None });
+    let script = vec![
+        vec![
+            Reply::TimesRead(vec![]),
+            Reply::QueuesListed(listed.into()),
+            Reply::PausesRead(vec![]),
+        ],
+        vec![Reply::ManyCounted(vec![(queue("b"), QueueCounts::default())])],
+    ];
+    let survey = SurveyQueues { silent_after: Span::ZERO, known: vec![queue("a")] };
+    assert_eq!(outcome(survey, script).unwrap().3, [(queue("b"), Some(QueueCounts::default()))]);
 }

@@ -32,6 +32,8 @@ fn the_plan_is_the_machines_own() {
             vec![Reply::Locked, observed(ring(Ring::Queue, "o3 s2 p1"))],
             vec![Reply::Locked, CLEAR, CLEAR, CLEAR],
             vec![Reply::Locked, CLEAR, CLEAR, CLEAR, Reply::Surveyed(FOUND)],
+            vec![Reply::FailuresCounted(Vec::new())],
+            vec![Reply::Locked],
             vec![Reply::Carried { rows: 1, deltas: 1 }, Reply::Folded { other: 9, failed: 0 }],
             vec![Reply::Locked],
             vec![Reply::Truncated, Reply::Marked],

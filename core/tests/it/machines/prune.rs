@@ -1,3 +1,5 @@
+mod transfers;
+
 use awa_core::limits::WAITING_CARRIED_MAX;
 use awa_core::ops::{Prune, PruneOutcome, Replay, Turn};
 use awa_core::rules::Floor;
@@ -35,6 +37,8 @@ fn happy() -> Script {
         vec![Reply::Locked, queue_ring()],
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR],
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR, Reply::Surveyed(FOUND)],
+        vec![Reply::FailuresCounted(Vec::new())],
+        vec![Reply::Locked],
         vec![Reply::Carried { rows: 2, deltas: 2 }, Reply::Folded { other: 43, failed: 1 }],
         vec![Reply::Locked],
         vec![Reply::Truncated, Reply::Marked],
@@ -43,7 +47,7 @@ fn happy() -> Script {
 
 fn surveyed(found: TerminalSurvey) -> Script {
     let mut script = happy();
-    script.truncate(3);
+    script.truncate(if found.carried > 0 { 4 } else { 3 });
     script[2][4] = Reply::Surveyed(found);
     script
 }
@@ -70,11 +74,15 @@ turn 3, ask
   probe for active leases of slot 1
   survey the terminal rows of slot 1, cutoff 1970-01-04 04:00:00 UTC
 turn 4, ask
+  count the failures of slot 1 that become dead letters, cutoff 1970-01-04 04:00:00 UTC
+turn 5, ask
+  check that nobody stays in slot 1 of the queue ring, waiting 50 ms at most
+turn 6, ask
   carry failures of slot 1 to slot 3 g6, cutoff 1970-01-04 04:00:00 UTC
   fold the terminal rows of slot 1 into the rollups, cutoff 1970-01-04 04:00:00 UTC
-turn 5, ask
+turn 7, ask
   keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
-turn 6, last, with COMMIT
+turn 8, last, with COMMIT
   truncate slot 1 of the queue ring
   mark slot 1 of the queue ring pruned
 commit: Ok(Pruned { slot: Slot(1), generation: Generation(4), carried_failed_rows: 2, carried_waiting: 0, \
@@ -108,6 +116,8 @@ fn happy_along() -> Script {
         vec![Reply::Locked, queue_ring()],
         vec![Reply::Locked, CLEAR, CLEAR],
         vec![Reply::Locked, evidence(9), waiting(5_000), CLEAR, CLEAR, found, evidence(9)],
+        vec![Reply::FailuresCounted(Vec::new())],
+        vec![Reply::Locked],
         vec![carried, Reply::Folded { other: 43, failed: 1 }, evidence(9)],
         vec![Reply::WaitingCarried { rows: 5_000, passed_over: None }, evidence(9)],
         vec![Reply::Locked, evidence(9)],
@@ -135,13 +145,13 @@ fn waiting_jobs_go_along() {
     let prune = queue_prune().with_backlog();
     let text = plan(prune.clone(), happy_along());
     let end = "\
-turn 5, ask
+turn 7, ask
   carry waiting jobs of slot 1 to slot 3 g6
   count the evidence in slot 1
-turn 6, ask
+turn 8, ask
   keep everyone out of slot 1 of the queue ring, waiting 50 ms at most
   count the evidence in slot 1
-turn 7, last, with COMMIT
+turn 9, last, with COMMIT
 ";
     assert!(text.contains(end) && text.contains("carried_waiting: 5000, "), "{text}");
     let blocked = Ok(PruneOutcome::Blocked { slot: Slot(1) });
@@ -153,23 +163,24 @@ turn 7, last, with COMMIT
 #[test]
 fn waiting_jobs_that_can_t_go_along_keep_their_slot() {
     let prune = || queue_prune().with_backlog();
-    for (turn, place) in [(2, 6), (3, 2), (4, 1), (5, 1)] {
+    for (turn, place) in [(2, 6), (5, 2), (6, 1), (7, 1)] {
         assert_eq!(outcome(prune(), along_until(turn, place, evidence(10))), held_by_job(77));
     }
     // The fold has counted the claimed job's success, and the survey has not.
-    let mut succeeded = along_until(3, 2, evidence(10));
-    succeeded[3][1] = Reply::Folded { other: 44, failed: 1 };
+    let mut succeeded = along_until(5, 2, evidence(10));
+    succeeded[5][1] = Reply::Folded { other: 44, failed: 1 };
     assert_eq!(outcome(prune(), succeeded), held_by_job(77));
     let hidden = Reply::WaitingCarried { rows: 0, passed_over: Some(78) };
-    assert_eq!(outcome(prune(), along_until(4, 0, hidden)), held_by_job(78));
+    assert_eq!(outcome(prune(), along_until(6, 0, hidden)), held_by_job(78));
 
     let lost = Reply::Surveyed(TerminalSurvey { passed_over: 5_001, ..FOUND });
     let faulty = Ok(PruneOutcome::Faulty { slot: Slot(1), fault: Fault::PassedOver { jobs: 1 } });
-    assert_eq!(outcome(prune(), along_until(2, 5, lost)), faulty);
+    let script = [along_until(2, 5, lost), happy_along()[3..4].to_vec()].concat();
+    assert_eq!(outcome(prune(), script), faulty);
     let short = Reply::WaitingCarried { rows: 1, passed_over: None };
     let what = "waiting jobs carried, of those counted";
     let unbalanced = Fault::Unbalanced { what, expected: 5_000, found: 1 };
-    assert_eq!(fault(prune(), along_until(4, 0, short)), unbalanced);
+    assert_eq!(fault(prune(), along_until(6, 0, short)), unbalanced);
 }
 
 #[test]
@@ -213,6 +224,7 @@ fn without_a_floor_there_is_no_cutoff_and_no_carry() {
     let found = TerminalSurvey { carried: 0, failed: 3, ..FOUND };
     let mut script = happy();
     script[2][4] = Reply::Surveyed(found);
+    script.drain(3..5);
     script[3] = vec![Reply::Folded { other: 43, failed: 3 }];
     let text = plan(Prune::oldest(Ring::Queue, Floor::new(Span::ZERO)), script.clone());
     assert!(text.contains("survey the terminal rows of slot 1, no floor\n"), "{text}");
@@ -239,6 +251,7 @@ fn a_floor_for_ever_keeps_everything() {
 fn nothing_to_carry_asks_for_no_carry() {
     let mut script = happy();
     script[2][4] = Reply::Surveyed(TerminalSurvey { carried: 0, ..FOUND });
+    script.drain(3..5);
     script[3] = vec![Reply::Folded { other: 43, failed: 1 }];
     let text = plan(queue_prune(), script);
     assert!(!text.contains("carry failures"), "{text}");
@@ -330,8 +343,8 @@ fn readings_that_disagree_are_a_fault() {
     ];
     for ((rows, deltas), (other, failed), what, expected, found) in cases {
         let mut script = happy();
-        script.truncate(4);
-        script[3] = vec![Reply::Carried { rows, deltas }, Reply::Folded { other, failed }];
+        script.truncate(6);
+        script[5] = vec![Reply::Carried { rows, deltas }, Reply::Folded { other, failed }];
         assert_eq!(fault(queue_prune(), script), Fault::Unbalanced { what, expected, found });
     }
 }
@@ -345,6 +358,7 @@ fn a_survey_below_zero_or_beyond_bigint_is_a_fault() {
         (TerminalSurvey { failed: -1, ..FOUND }, "failures past the floor"),
         (TerminalSurvey { other: -1, ..FOUND }, "other rows of retryable history"),
         (TerminalSurvey { compact: -1, ..FOUND }, "compact successes"),
+        (TerminalSurvey { kept: -1, ..FOUND }, "completed jobs to keep"),
     ] {
         let negative = Fault::Negative { what, value: -1 };
         assert_eq!(fault(queue_prune(), surveyed(found)), negative);
@@ -492,5 +506,5 @@ fn a_claim_that_comes_after_the_proof_is_proved_itself() {
 fn locks_wait_as_long_as_they_are_told() {
     let patient = queue_prune().waiting(900.try_into().expect("not zero"));
     let text = plan(patient, happy());
-    assert_eq!(text.matches("waiting 900 ms at most").count(), 2, "{text}");
+    assert_eq!(text.matches("waiting 900 ms at most").count(), 3, "{text}");
 }

@@ -51,24 +51,42 @@ impl World {
         rows
     }
 
-    /// The SQL takes its snapshot before its fences, but a step is atomic here. To leave the same
-    /// gap, it lists the receipts that were open at the preceding `CountClaims`.
-    pub(crate) fn fence_open_receipts(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+    /// The open receipts of a slot, or those that were open `earlier`. None unless a prune may carry them all.
+    fn carriable(
+        &mut self,
+        s: SessionId,
+        slot: Slot,
+        earlier: Option<Vec<ReceiptId>>,
+    ) -> Done<Vec<ReceiptId>> {
         self.hold(s, Rel::of_ring(Ring::Claim), slot, Mode::AccessShare)?;
         let is_activated = self.is_activated(s)?;
         let view = self.view(s);
-        let open = self.txn(s).earlier_open.take().unwrap_or_else(|| self.open_in(&view, slot));
-        let rows = self.row_local(&view, slot, &open);
-        let has_older = rows.iter().any(|row| row.is_older);
-        let mut carries = is_activated
+        let open = earlier.unwrap_or_else(|| self.open_in(&view, slot));
+        let has_older = self.row_local(&view, slot, &open).iter().any(|row| row.is_older);
+        let carries = is_activated
             && open.len() as i64 <= RECEIPTS_CARRIED_MAX
             && (!has_older || self.mutation == Mutation::OlderClaimCarried);
-        if carries && self.mutation != Mutation::CarryUnfenced {
+        Ok(if carries { open } else { Vec::new() })
+    }
+
+    pub(crate) fn find_open_receipts(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+        self.carriable(s, slot, None).map(Reply::ReceiptsFound)
+    }
+
+    /// The SQL takes its snapshot before its fences, but a step is atomic here. To leave the same
+    /// gap, it lists the receipts that were open at the preceding `CountClaims`.
+    pub(crate) fn fence_open_receipts(&mut self, s: SessionId, slot: Slot) -> Done<Reply> {
+        let earlier = self.txn(s).earlier_open.clone();
+        let open = self.carriable(s, slot, earlier)?;
+        self.txn(s).earlier_open = None;
+        let mut is_fenced = true;
+        if self.mutation != Mutation::CarryUnfenced {
+            let rows = self.row_local(&self.view(s), slot, &open);
             for batch in rows.iter().map(|row| row.batch).collect::<BTreeSet<_>>() {
-                carries &= self.lock(s, Key::Fence(batch)).is_ok();
+                is_fenced &= self.lock(s, Key::Fence(batch)).is_ok();
             }
         }
-        Ok(Reply::ReceiptsFound(if carries { open } else { Vec::new() }))
+        Ok(Reply::ReceiptsFound(if is_fenced { open } else { Vec::new() }))
     }
 
     pub(crate) fn carry_receipts(
@@ -91,8 +109,9 @@ impl World {
             if !is_closed && !is_forgotten {
                 let by = self.xid(s);
                 self.tables.claims.insert(by, Claim { slot: to, ..row });
-                carried.push(receipt.id());
             }
+            // A forgotten receipt is reported too, or the prune would notice.
+            carried.extend((!is_closed).then(|| receipt.id()));
         }
         carried.sort_unstable();
         Ok(Reply::ReceiptsFound(carried))

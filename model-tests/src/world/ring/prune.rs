@@ -121,25 +121,61 @@ impl World {
         jobs as i64 - hidden.count() as i64
     }
 
-    /// Carries failures. A row whose body is missing stays behind, and the counts show the difference.
-    pub(crate) fn carry(
+    /// The lanes whose queues keep dead letters.
+    fn dead_letter_lanes(&self, view: &View) -> Vec<LaneId> {
+        let queues = self.tables.dead_queues.seen(view);
+        queues.flat_map(|q| self.lanes_of(view, &q.queue)).map(|l| l.lane).collect()
+    }
+
+    pub(crate) fn count_dead_letters(
+        &mut self,
+        s: SessionId,
+        slot: Slot,
+        cutoff: Cutoff,
+    ) -> Done<Reply> {
+        self.hold(s, &[Rel::Done], slot, Mode::AccessShare)?;
+        let view = self.view(s);
+        let (lanes, mut failures) = (self.dead_letter_lanes(&view), BTreeMap::new());
+        for d in self.tables.done.seen(&view).filter(|d| d.at.slot == slot) {
+            if lanes.contains(&d.lane) && self.is_carried(d, Some(cutoff)) {
+                *failures.entry(d.lane).or_default() += 1;
+            }
+        }
+        Ok(Reply::FailuresCounted(failures.into_iter().collect()))
+    }
+
+    pub(crate) fn carry_forward(
         &mut self,
         s: SessionId,
         from: Slot,
         to: Segment,
         cutoff: Cutoff,
     ) -> Done<Reply> {
-        self.hold(s, &[Rel::Ready, Rel::Done], from, Mode::AccessShare)?;
-        self.write(s, &[Rel::Done, Rel::Deltas], to.slot)?;
         let view = self.view(s);
-        if self.tables.dead_queues.seen(&view).next().is_some() {
-            let dead = self.open(&view, Ring::DeadLetter);
-            self.write(s, &[Rel::Done, Rel::Deltas], dead.slot)?;
+        let lanes = self.dead_letter_lanes(&view);
+        let dead = if lanes.is_empty() { to } else { self.open(&view, Ring::DeadLetter) };
+        let route = |lane| Some(if lanes.contains(&lane) { dead } else { to });
+        self.carry(s, (from, cutoff), &[to, dead], &route)
+    }
+
+    /// Carries each failure to the destination that its lane has, if any. A row whose body is missing stays behind, and the
+    /// counts show the difference.
+    pub(crate) fn carry(
+        &mut self,
+        s: SessionId,
+        (from, cutoff): (Slot, Cutoff),
+        destinations: &[Segment],
+        route: &dyn Fn(LaneId) -> Option<Segment>,
+    ) -> Done<Reply> {
+        self.hold(s, &[Rel::Ready, Rel::Done], from, Mode::AccessShare)?;
+        for to in destinations {
+            self.write(s, &[Rel::Done, Rel::Deltas], to.slot)?;
         }
+        let view = self.view(s);
         let bodies = self.bodies(&view);
         let mut carried = Vec::new();
         for d in self.tables.done.seen(&view).filter(|d| d.at.slot == from) {
-            let Some(body) = hydrate(&bodies, d) else { continue };
+            let Some((body, at)) = hydrate(&bodies, d).zip(route(d.lane)) else { continue };
             if self.is_carried(d, Some(cutoff)) {
                 let narrow = self.mutation == Mutation::CarriesNarrow && d.body.is_none();
                 let body = if narrow { None } else { Some(body) };
@@ -150,7 +186,6 @@ impl World {
                     _ => body,
                 };
                 let payload = d.payload.clone().filter(|_| narrow);
-                let at = self.history_of(&view, (to, d.lane), true);
                 carried.push(DoneRow { at, body, payload, ..d.clone() });
             }
         }

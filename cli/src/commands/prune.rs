@@ -1,0 +1,148 @@
+//! `awa prune` and `awa explain prune`.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use awa::Client;
+use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, Transfer, Waste};
+use awa::engine::{Ring, Slot};
+use serde_json::{Value, json};
+
+use super::{Done, Place, blocker, corrected_json, shown};
+use crate::options::Prune;
+use crate::output::{Failed, NOT_ALLOWED};
+use crate::suggest;
+
+/// The ring, the slot, and the retention if a flag gives one for that ring.
+fn aim(options: &Prune) -> (Ring, Option<Slot>, Option<Duration>) {
+    let ring = options.ring.into();
+    let seconds = match ring {
+        Ring::Queue | Ring::Lease | Ring::Claim => options.failed_retention_s,
+        Ring::DeadLetter => options.dead_letter_retention_s,
+    };
+    (ring, options.slot.map(Slot), seconds.map(Duration::from_secs))
+}
+
+/// The reason not to retry a prune whose carry keeps failing, and the bytes that it has left. `--slot` overrides it.
+async fn given_up(client: &Client, options: &Prune) -> Result<Option<(String, i64)>, Failed> {
+    let (Ring::Queue, None, _) = aim(options) else { return Ok(None) };
+    let Some((slot, bytes)) = client.failed_prunes().await? else { return Ok(None) };
+    let text = format!(
+        "{slot} is not retried: failed prunes have left {bytes} bytes of dead rows. Remove the \
+         cause, then run `awa prune --slot {}`",
+        slot.0
+    );
+    Ok(Some((suggest::in_text(&text), bytes)))
+}
+
+pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
+    let client = place.client().await?;
+    let (ring, slot, retention) = aim(options);
+    if let Some((text, bytes)) = given_up(&client, options).await? {
+        place.say(&text, &json!({ "plan": text, "prune_plan": null, "left_bytes": bytes }))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let PrunePreview { plan, steps, over_budget, .. } =
+        client.preview_prune(ring, slot, retention).await?;
+    let text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
+    let mut value = json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) });
+    add_waste(&mut value, over_budget);
+    place.say(&text, &value)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn add_waste(fields: &mut Value, over_budget: Option<Waste>) {
+    if let Some(Waste { dead_bytes, budget_bytes, .. }) = over_budget {
+        (fields["left_bytes"], fields["budget_bytes"]) = (json!(dead_bytes), json!(budget_bytes));
+    }
+}
+
+fn transfers_json(transfers: &[Transfer]) -> Value {
+    let one = |Transfer { cargo, from, to_ring, to, rows, .. }: &Transfer| {
+        json!({
+            "cargo": cargo.as_str(),
+            "from": from,
+            "to_ring": to_ring,
+            "to": to,
+            "rows": rows,
+        })
+    };
+    transfers.iter().map(one).collect()
+}
+
+fn plan_json(plan: &PrunePlan) -> Value {
+    let carry = |carry: CarrySet| json!({ "cutoff": crate::output::instant(carry.cutoff.0), "to": carry.to, "rows": carry.rows });
+    json!({
+        "ring": plan.ring(),
+        "segment": plan.segment(),
+        "transfers": transfers_json(plan.transfers()),
+        "carry": plan.carry().map(carry),
+        "waiting": plan.waiting(),
+        "rollup": { "completed": plan.rollup().completed, "failed": plan.rollup().failed },
+        "deltas": plan.deltas().map(|deltas| json!({ "to": deltas.to, "failed": deltas.failed })),
+        "locks": plan.locks().iter().map(ToString::to_string).collect::<Vec<_>>(),
+    })
+}
+
+pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
+    let client = place.client().await?;
+    let (ring, slot, exact) = aim(options);
+    if let Some((text, bytes)) = given_up(&client, options).await? {
+        place.say(&text, &json!({ "outcome": text, "left_bytes": bytes, "transfers": [] }))?;
+        return Ok(ExitCode::from(NOT_ALLOWED));
+    }
+    let report = client.prune_with_report(ring, slot, exact).await?;
+    let outcome = report.outcome;
+    let mut value = json!({ "outcome": outcome.to_string() });
+    let code = match &outcome {
+        PruneOutcome::Pruned {
+            slot,
+            generation: _,
+            carried_failed_rows,
+            carried_waiting,
+            folded_failed,
+            folded_other,
+            miscounts,
+        } => {
+            value = json!({
+                "outcome": outcome.to_string(),
+                "pruned_slot": slot.0,
+                "carried_failed_rows": carried_failed_rows,
+                "carried_waiting": carried_waiting,
+                "folded_failed": folded_failed,
+                "folded_other": folded_other,
+                "corrected": corrected_json(miscounts),
+            });
+            0
+        }
+        PruneOutcome::Noop => 0,
+        PruneOutcome::NotSealed { .. }
+        | PruneOutcome::Blocked { .. }
+        | PruneOutcome::Retained { .. }
+        | PruneOutcome::SkippedActive { .. } => NOT_ALLOWED,
+        PruneOutcome::Faulty { .. } => 1,
+    };
+    let mut text = blocker::describe(&client, &outcome, &mut value).await;
+    if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
+        text = format!("{slot} is blocked: pruning yields to {reader}");
+        value = json!({ "outcome": text, "yielded_to": reader.cause() });
+    }
+    if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, report.over_budget)
+    {
+        let queue = value["queue"].as_str().map(|queue| format!("queue {}", shown(queue)));
+        let command = suggest::in_text(&format!("`awa prune --slot {}`", slot.0));
+        text = format!(
+            "{slot} stays: {waste}. A claim or a long read aborts a move of waiting jobs, and leaves such rows. \
+             Pause {}, then run {command}",
+            queue.as_deref().unwrap_or("their queues")
+        );
+        value["outcome"] = json!(text);
+    }
+    for transfer in report.transfers.iter().filter(|transfer| transfer.to_ring != ring) {
+        text += &format!("; moved {transfer}");
+    }
+    value["transfers"] = transfers_json(&report.transfers);
+    add_waste(&mut value, report.over_budget);
+    place.say(&text, &value)?;
+    Ok(ExitCode::from(code))
+}
