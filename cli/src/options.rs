@@ -411,6 +411,7 @@ pub(crate) enum RingName {
     /// Claims.
     Claim,
     /// Dead letters and retained completed jobs.
+    #[value(alias = "dead_letter")]
     DeadLetter,
 }
 

@@ -42,8 +42,8 @@ pub struct PruneReport {
     pub transfers: Vec<Transfer>,
     /// The dead rows that kept it from moving waiting jobs. The outcome is then [`PruneOutcome::SkippedActive`].
     pub over_budget: Option<Waste>,
-    /// Whether it was rolled back after it had begun to copy rows.
-    pub(crate) left_copies: bool,
+    /// Whether it was rolled back after it had begun to copy rows. The copies take space until their slot is vacuumed or pruned.
+    pub left_copies: bool,
 }
 
 fn warn_overridden(reader: &Yield) {

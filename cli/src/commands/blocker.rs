@@ -52,6 +52,13 @@ async fn find(client: &Client, gate: Gate, witness: i64) -> Result<Option<JobRow
 
 async fn blocked_by(client: &Client, slot: Slot, row: &JobRow) -> Result<String, Error> {
     let JobRow { job, queue, state, .. } = row;
+    if state.is_terminal() {
+        // It has finished since the prune looked.
+        return Ok(format!(
+            "{slot} is in use: workers are running its jobs in queue {}",
+            shown(queue)
+        ));
+    }
     let text = format!("{slot} is in use: job {job} in queue {} is {state}", shown(queue));
     if *state != JobState::Available {
         return Ok(text);

@@ -8,7 +8,7 @@ use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, Transfer
 use awa::engine::{Ring, Slot};
 use serde_json::{Value, json};
 
-use super::{Done, Place, blocker, corrected_json, shown};
+use super::{Done, Place, blocker, corrected_json};
 use crate::options::Prune;
 use crate::output::{Failed, NOT_ALLOWED};
 use crate::suggest;
@@ -44,11 +44,19 @@ pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
     }
     let PrunePreview { plan, steps, over_budget, .. } =
         client.preview_prune(ring, slot, retention).await?;
-    let text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
+    let mut text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
+    text.extend(over_budget.map(|_| budget_advice("--slot N")));
     let mut value = json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) });
     add_waste(&mut value, over_budget);
     place.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn budget_advice(flag: &str) -> String {
+    suggest::in_text(&format!(
+        "Aborted moves leave such rows, and VACUUM removes them. Make sure that no worker claims the waiting jobs and no long \
+         query reads them. Then run `awa prune {flag}`, which ignores the budget."
+    ))
 }
 
 fn add_waste(fields: &mut Value, over_budget: Option<Waste>) {
@@ -88,7 +96,10 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
     let (ring, slot, exact) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
-        place.say(&text, &json!({ "outcome": text, "left_bytes": bytes, "transfers": [] }))?;
+        place.say(
+            &text,
+            &json!({ "outcome": text, "left_bytes": bytes, "transfers": [], "left_copies": false }),
+        )?;
         return Ok(ExitCode::from(NOT_ALLOWED));
     }
     let report = client.prune_with_report(ring, slot, exact).await?;
@@ -129,18 +140,17 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     }
     if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, report.over_budget)
     {
-        let queue = value["queue"].as_str().map(|queue| format!("queue {}", shown(queue)));
-        let command = suggest::in_text(&format!("`awa prune --slot {}`", slot.0));
-        text = format!(
-            "{slot} stays: {waste}. A claim or a long read aborts a move of waiting jobs, and leaves such rows. \
-             Pause {}, then run {command}",
-            queue.as_deref().unwrap_or("their queues")
-        );
+        let slot = format!("--slot {}", slot.0);
+        text = format!("{text}.\nThe jobs are not moved: {waste}. {}", budget_advice(&slot));
         value["outcome"] = json!(text);
     }
     for transfer in report.transfers.iter().filter(|transfer| transfer.to_ring != ring) {
         text += &format!("; moved {transfer}");
     }
+    if report.left_copies {
+        text += ".\nThe prune had begun to copy jobs, and left the copies as dead rows. Remove the cause before you repeat it.";
+    }
+    value["left_copies"] = json!(report.left_copies);
     value["transfers"] = transfers_json(&report.transfers);
     add_waste(&mut value, report.over_budget);
     place.say(&text, &value)?;

@@ -50,6 +50,7 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
         (&plan["carry"], &plan["rollup"]),
         (&Value::Null, &json!({ "completed": 0, "failed": 1 }))
     );
+    assert_eq!(json(&["prune", "--ring=dead_letter"])["left_copies"], false);
     assert!(json(&["explain", "prune", "--slot=1"])["prune_plan"].is_null(), "the slot is open");
     assert_eq!(json(&["prune", "--failed-retention-s=0"])["folded_failed"], 1);
     bench.run(&["work", "q", "--drain", "--exec", "true", "--completed-retention-s=604800"]).done();
