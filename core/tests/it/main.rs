@@ -12,5 +12,6 @@ mod json;
 mod machines;
 mod maintenance_schedule;
 mod policy;
+mod rules;
 mod scheduler;
 mod scheduler_histories;

@@ -193,7 +193,8 @@ fn a_broken_world_is_told_from_postgres() {
     for (mutation, due) in [
         (Mutation::None, None),
         (Mutation::FrontierForgotten, Some("line 3, claim a/2 1: answers: ")),
-        (Mutation::CarryForgetsDelta, Some("line 7, prune queue keep all: tables: ")),
+        (Mutation::CarryForgetsArgs, Some("line 7, prune queue keep all: tables: ")),
+        (Mutation::CarryForgetsDelta, Some("line 7, prune queue keep all: World: prune: off by")),
         (Mutation::CarriesCancelled, Some("line 7, prune queue keep all: World: Ledger: ")),
     ] {
         let (used, played) = conform(mutation, postgres, &ops);

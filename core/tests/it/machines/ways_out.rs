@@ -388,3 +388,13 @@ fn a_place_lies_within_a_batch() {
         assert_eq!(Place::new(place), Err(refused));
     }
 }
+
+#[test]
+fn a_job_that_is_out_of_turn_pauses_for_1_to_30_seconds() {
+    let job = claimed_job(receipt(4096, 1), 1, BodyTraits::default());
+    let pause = |times| match Finished::out_of_turn(&job, times).ending {
+        Ending::Snooze { delay, .. } => delay.whole_secs(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!([1, 2, 5, 6, u32::MAX].map(pause), [1, 2, 16, 30, 30]);
+}

@@ -4,8 +4,8 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use awa_core::internal::{PruneResult, PruneRun};
-use awa_core::ops::Transfer;
-use awa_core::{ReceiptId, StoredRetention};
+use awa_core::ops::{PrunePlan, Transfer};
+use awa_core::{ReceiptId, Step, StoredRetention};
 
 use super::*;
 
@@ -232,4 +232,25 @@ fn a_retention_that_is_raised_meanwhile_keeps_the_jobs_that_it_covers() {
             outcome(PruneRun::new(prune).preview(), vec![vec![view, stored(2)], survey]).unwrap();
         assert!(told.steps.ends_with(&format!("commit: {pruned}\n")), "{}", told.steps);
     }
+}
+
+#[test]
+fn a_plan_from_a_survey_alone_has_its_totals_and_no_needless_lock() {
+    let Reply::WaitingMeasured(jobs) = waiting(4) else { unreachable!() };
+    let (prune, view) =
+        (queue_prune().with_backlog().with_stored_retention(), ring(Ring::Queue, "s1 o2"));
+    let survey = TerminalSurvey { failed: 0, ..FOUND };
+    let plan = PrunePlan::decide(&prune, &view, &survey, jobs.as_ref()).unwrap();
+    assert_eq!((plan.deltas().unwrap().failed, plan.waiting()), (2, 4));
+    assert!(!plan.steps().contains(&Step::ReadRetention), "no job depends on it");
+}
+
+#[test]
+fn a_single_transaction_never_drops_kept_jobs() {
+    let mut script = split("o1 p0")[..5].to_vec();
+    script[2][4] = Reply::Surveyed(TerminalSurvey { kept: 1, ..FOUND });
+    assert_eq!(
+        outcome(queue_prune(), script),
+        Ok(PruneOutcome::Retained { slot: Slot(1), jobs: 1 })
+    );
 }
