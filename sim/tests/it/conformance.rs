@@ -195,7 +195,7 @@ fn a_broken_world_is_told_from_postgres() {
         (Mutation::FrontierForgotten, Some("line 3, claim a/2 1: answers: ")),
         (Mutation::CarryForgetsArgs, Some("line 7, prune queue keep all: tables: ")),
         (Mutation::CarryForgetsDelta, Some("line 7, prune queue keep all: World: prune: off by")),
-        (Mutation::CarriesCancelled, Some("line 7, prune queue keep all: World: Ledger: ")),
+        (Mutation::CarriesCancelled, Some("line 7, prune queue keep all: World: prune: off by")),
     ] {
         let (used, played) = conform(mutation, postgres, &ops);
         postgres = used;

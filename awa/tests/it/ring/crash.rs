@@ -108,7 +108,7 @@ async fn a_prune_that_dies_leaves_the_old_or_the_new_state() {
             }
         }
     }
-    assert_eq!(died, 5, "a prune with carry has six turns");
+    assert_eq!(died, 7, "a prune with carry has eight turns");
 }
 
 /// H23, R032-14: while prune waits to keep writers out, a producer commits into the slot: the gates are
@@ -148,7 +148,7 @@ async fn what_commits_while_prune_waits_is_seen() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_rotation_waits_for_a_carry() {
-    for at in 1..=5 {
+    for at in 1..=7 {
         let bench = Bench::new().await;
         bench.fail(1).await;
         bench.client.rotate(Ring::Queue).await.unwrap();
