@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs};
 
-use awa_core::JobState;
 use awa_core::life::{Change, Event, LIFE};
+use awa_core::{JobId, JobState};
 use awa_model_tests::history::op::How;
 use awa_model_tests::history::random::{Clock, history, mixed_history};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings};
@@ -115,6 +115,15 @@ const OTHERS: [&[&str]; 4] = [
     &["beat 1", "enqueue 2 a/2", "claim a/2 2", "start job 1", "advance 100s", "rescue silent"],
 ];
 
+/// The states as the table means them: a job that a worker holds is running, even if its lease says that it waits.
+fn states(world: &World) -> BTreeMap<JobId, JobState> {
+    let mut states = world.states();
+    let waiting = world.job_rows(|job| states.get(&job) == Some(&JobState::WaitingExternal));
+    let held = waiting.iter().filter(|row| row.worker.is_some());
+    states.extend(held.map(|row| (row.job, JobState::Running)));
+    states
+}
+
 /// Plays random histories, and collects each change of a job's state.
 fn lived() -> BTreeSet<Change> {
     let (mut runner, rings) = (TestRunner::deterministic(), Rings::SMALL);
@@ -128,9 +137,9 @@ fn lived() -> BTreeSet<Change> {
         let world = World::new(rings.queue, rings.lease, rings.claim);
         let mut player = Player::new(OnWorld::new(world)).map_err(|(_, wrong)| wrong).unwrap();
         for op in ops {
-            let before = player.storage.world.states();
+            let before = states(&player.storage.world);
             player.play(&op).unwrap();
-            let after = player.storage.world.states();
+            let after = states(&player.storage.world);
             for job in before.keys().chain(after.keys()) {
                 let (from, to) = (before.get(job).copied(), after.get(job).copied());
                 if from != to {
