@@ -3,6 +3,9 @@
 --
 -- The sequence holds microseconds since 1970, or 0 for the real time. Every snapshot sees a sequence's latest value.
 create sequence public.test_clock minvalue 0;
+-- Setting a logged sequence uses a transaction id, and later snapshots would differ from the World's. PostgreSQL 14 has no
+-- syntax for an unlogged one.
+update pg_class set relpersistence = 'u' where oid = 'public.test_clock'::regclass;
 select setval('public.test_clock', 0);
 grant select on public.test_clock to public;
 do $$

@@ -119,6 +119,16 @@ async fn a_filter_that_matches_nothing_is_an_error() {
     assert!(error.to_string().contains("wrokers"), "{error}");
 }
 
+/// No transaction ends between the producer's insert and the first claim, so that claim's snapshot doesn't list the producer.
+#[test]
+#[ignore = "slow tier"]
+fn claims_beside_the_newest_transaction_agree() {
+    let lines = "enqueue 1 a/2; begin p1; produce p1 1 a/2; claim a/2 9; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9";
+    let ops = Vec::from_iter(lines.split("; ").map(|line| line.parse().unwrap()));
+    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
+    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+}
+
 /// Handlers' pauses meet no pause, and shorter, longer, endless and expired ones; groups are listed in between.
 #[test]
 #[ignore = "slow tier"]
