@@ -146,8 +146,11 @@ mod slow {
     fn finds(mutation: Mutation, expected: &str) {
         let run = |seed| Fleet::new(seed).duration(MINUTE).mutation(mutation).run().err();
         let mut violations = (2_000_000..2_000_020).filter_map(run);
-        // A claim that ignores limits also ignores ordering keys, which a seed may notice first.
-        let is_side_effect = |what: &str| !what.contains(expected) && what.contains("out of order");
+        // A claim that ignores limits also ignores ordering keys and never clears removed limits, which a seed may notice first.
+        let side_effects = ["out of order", "still has its settings"];
+        let is_side_effect = |what: &str| {
+            !what.contains(expected) && side_effects.iter().any(|effect| what.contains(effect))
+        };
         let violation = violations.find(|it| !is_side_effect(it.summary())).expect("it is found");
         assert!(violation.summary().contains(expected), "{violation}");
     }
