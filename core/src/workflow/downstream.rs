@@ -8,10 +8,13 @@ use crate::admin::retry::{RetryFailedOutcome, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
-use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::ReadNeeds;
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::step::ask::{DescribeJobs, ReadNeeds};
 use crate::workflow::graph::{Bond, Need, Node, Waited};
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+
+/// The most jobs that one statement looks up.
+const LOOKUPS_MAX: usize = 1_000;
 
 /// How far a retry affects a job or batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +72,22 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 /// Whether the owner spawned the target and has gone on without it.
 fn has_given_up(need: &Need) -> bool {
     need.child.is_some() && need.wait == Some(Waited::Handled)
+}
+
+/// The owners that can't be retried, because they were pruned or discarded. Their children would run for nobody.
+async fn lost_owners(tx: &mut impl Transaction, needs: &[Need]) -> Result<BTreeSet<JobId>, Stop> {
+    // A dependant that its parents stopped is restored from its promise.
+    let needs_row = |owner: &Node| {
+        owner.kind == PromiseKind::Job && owner.outcome.is_some() && !owner.is_stopped
+    };
+    let owners = needs.iter().filter(|need| reaches_target(need)).map(|need| need.owner);
+    let mut lost: BTreeSet<JobId> = owners.filter(needs_row).map(|owner| owner.id).collect();
+    for page in Vec::from_iter(lost.iter().copied()).chunks(LOOKUPS_MAX) {
+        for stored in tx.ask(DescribeJobs { jobs: page.to_vec() }).await? {
+            lost.remove(&stored.id);
+        }
+    }
+    Ok(lost)
 }
 
 /// A search of the graph.
@@ -153,8 +172,10 @@ impl Operation for FindDownstream {
             for need in above.iter().filter(|need| !given_up.contains(&need.target.id)) {
                 search.follow(need, need.owner.id, reaches_owner(need));
             }
+            let lost = lost_owners(tx, &below).await?;
             for need in below.iter().filter(|need| !given_up.contains(&need.owner.id)) {
-                search.follow(need, need.target.id, reaches_target(need).then_some(Reach::Retries));
+                let is_reached = reaches_target(need) && !lost.contains(&need.owner.id);
+                search.follow(need, need.target.id, is_reached.then_some(Reach::Retries));
             }
         }
         Ok(search.order())

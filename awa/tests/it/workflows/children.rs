@@ -90,6 +90,33 @@ async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_ret
 
 #[tokio::test]
 #[ignore = "slow tier"]
+async fn a_downstream_retry_revives_no_children_of_a_job_that_is_gone() {
+    on_both(async |client| {
+        for is_pruned in [true, false] {
+            let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
+            drain_seen(client, &seen, family).await;
+            client.cancel(&[root], HOUR).await.unwrap();
+            // The children are cancelled in the next slot.
+            client.rotate(awa::engine::Ring::Queue).await.unwrap();
+            drain_seen(client, &seen, family).await;
+            if is_pruned {
+                client.prune_oldest(100 * DAY).await.unwrap();
+            } else {
+                client.discard_failed(awa::TerminalFilter::Jobs(vec![root])).await.unwrap();
+            }
+            assert!(client.load(root).await.unwrap().is_none());
+            assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, []);
+
+            let all = client.tree(root).await.unwrap();
+            let (child, leaf) = (all[0].id, all[1].id);
+            assert_eq!(client.retry_downstream(&[child]).await.unwrap().retried, [child, leaf]);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
 async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() {
     on_both(async |client| {
         let seen = Seen::default();
