@@ -43,7 +43,10 @@ async fn resolve(bench: &Bench, operator: &Operator<'_>) {
     browser.press("SMTP outage\u{e004}2h\u{e007}").await;
     operator.sees("paused", ": SMTP outage").await;
     assert!(bench.client.pauses().await.unwrap()[0].until.is_some());
+    // The page that the form leaves has the next link too.
+    browser.run("window.isBeforeResume = true").await;
     operator.click(mail, "Resume").await;
+    browser.until("!window.isBeforeResume").await;
     operator.click(mail, "Run retries").await;
     operator.sees("confirm", "30 retryable jobs match").await;
     assert!(bench.client.pauses().await.unwrap().is_empty());

@@ -110,13 +110,21 @@ impl Browser {
         wait::until(expression, async || self.run(&script).await == json!(true)).await;
     }
 
-    /// Waits for the first element that an XPath finds, and clicks it with the mouse.
+    /// Waits for the first element that an XPath finds, and clicks it with the mouse. If a navigation or a live update
+    /// replaces the element in between, looks for it again.
     pub async fn click(&self, xpath: &str) {
         let found = format!("document.evaluate({}, document).iterateNext()", json!(xpath));
-        self.until(&format!("document.readyState === 'complete' && {found}")).await;
-        let element = self.run(&format!("return {found}")).await;
-        let id = element.as_object().unwrap().values().next().unwrap().as_str().unwrap();
-        self.send("POST", &format!("/element/{id}/click"), json!({})).await;
+        let find = format!("return document.readyState === 'complete' && {found}");
+        let try_click = async || {
+            let Value::Object(element) = self.run(&find).await else { return false };
+            let id = element.values().next().unwrap().as_str().unwrap();
+            let path = format!("/session{}/element/{id}/click", self.session);
+            let answer = self.site.send("POST", &path, &[], "{}").await;
+            let is_stale = answer.body.contains("stale element reference");
+            assert!(answer.status == 200 || is_stale, "{xpath}: {}", answer.body);
+            !is_stale
+        };
+        wait::until(xpath, try_click).await;
     }
 
     /// Presses keys, as in the WebDriver protocol: `\u{e004}` is Tab, `\u{e007}` Enter.
