@@ -119,14 +119,18 @@ async fn a_filter_that_matches_nothing_is_an_error() {
     assert!(error.to_string().contains("wrokers"), "{error}");
 }
 
+fn assert_agree(lines: impl IntoIterator<Item: AsRef<str>>) {
+    let ops = Vec::from_iter(lines.into_iter().map(|line| line.as_ref().parse().unwrap()));
+    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
+    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+}
+
 /// No transaction ends between the producer's insert and the first claim, so that claim's snapshot doesn't list the producer.
 #[test]
 #[ignore = "slow tier"]
 fn claims_beside_the_newest_transaction_agree() {
     let lines = "enqueue 1 a/2; begin p1; produce p1 1 a/2; claim a/2 9; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9";
-    let ops = Vec::from_iter(lines.split("; ").map(|line| line.parse().unwrap()));
-    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
-    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+    assert_agree(lines.split("; "));
 }
 
 /// Handlers' pauses meet no pause, and shorter, longer, endless and expired ones; groups are listed in between.
@@ -143,9 +147,7 @@ fn handlers_pauses_and_lists_of_groups_agree() {
             lines.extend(["promote 20", "work", "throttle-queues", "resume a"]);
         }
     }
-    let ops = Vec::from_iter(lines.iter().map(|line| line.parse().unwrap()));
-    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
-    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+    assert_agree(lines);
 }
 
 /// Claims in place and from lines, polls and moves, with a backlog, across a rotation, and with heads in every state.
@@ -163,9 +165,7 @@ fn limited_claims_polls_and_moves_agree() {
             work; complete all; work; unlimit; unlimit queue=b; work; work; work queue=b; work queue=b; complete all";
         lines.extend(actions.split("; ").map(str::to_owned));
     }
-    let ops = Vec::from_iter(lines.iter().map(|line| line.parse().unwrap()));
-    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
-    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+    assert_agree(lines);
 }
 
 /// Batches, a chain and a tree are inspected while they wait, after failures and cancellations, and after a prune.
@@ -180,9 +180,7 @@ fn overviews_of_workflows_agree() {
         record attempt=1 kind=Step suspends=false; fail any 1; work rows=20; fail any 0; cancel any 0; complete all; \
         wake; rotate queue; prune queue keep all";
     let lines = actions.split("; ").flat_map(|action| [action, "inspect"]);
-    let ops = Vec::from_iter(lines.map(|line| line.parse().unwrap()));
-    let (_, played) = conform(Mutation::None, tokio_postgres(false).on_postgres(), &ops);
-    played.unwrap_or_else(|wrong| panic!("{wrong}"));
+    assert_agree(lines);
 }
 
 /// The comparison detects a defect: in the answers, and in the tables alone.
