@@ -107,6 +107,8 @@ pub enum UserError {
     AddressHeld { job: JobId },
     /// A job whose failure the handler has seen was retried before the handler acted on it.
     FailureRetried,
+    /// The job has stored no failure under this name.
+    UnknownFailure { job: JobId, name: String },
 }
 
 texts! {
@@ -329,6 +331,7 @@ impl fmt::Display for UserError {
                 f,
                 "job {job} has stored no step {name:?}: `awa show {job}` lists its steps, and any retry runs the others"
             ),
+            Self::UnknownFailure { job, name } => write!(f, "job {job} has stored no failure of {name:?}: `awa show {job}` lists its steps"),
             Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
             Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
             Self::Unsupported { why } => f.write_str(why),

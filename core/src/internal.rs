@@ -2,3 +2,4 @@
 
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
+pub use crate::workflow::tries::{RetractTry, TryPart};

@@ -728,7 +728,7 @@ steps! {
     FindFailedNeeds { jobs: Vec<JobId> } -> NeedsFound [reads]: "find the failed parents of {} jobs", jobs.len();
     /// Cancel each deferred job that still has its run lease, unless the given parent has been retried.
     CancelDependants { jobs: Vec<(JobId, RunLease, JobId)> } -> Moved [waits]: "cancel {} dependants", jobs.len();
-    /// Write a new cancelled row for each of these jobs that its parents stopped and a prune has dropped.
+    /// Write a new row of history for each of these jobs that a prune has dropped and whose body was kept.
     RestoreDependants { jobs: Vec<JobId> } -> Moved [waits]: "restore the pruned dependants among {} jobs", jobs.len();
     /// Read up to `limit` of the needs that these jobs and batches have, or that others have `on_them`.
     ReadNeeds { jobs: Vec<JobId>, on_them: bool, limit: i64 } -> NeedsRead [reads]:
@@ -820,4 +820,14 @@ steps! {
         "check that nobody stays in {slot} of the {ring} ring, waiting {timeout_ms} ms at most";
     /// Measure a queue slot and its dead ready rows. More exact than `ObserveLoads`, but it may read all the live ones.
     MeasureWaste { slot: Slot } -> WasteMeasured [reads]: "measure the dead rows in {slot}";
+
+    // --- The order of events, and stored failures ---
+    /// Read a job's signals, sleeps and waits, without tokens and values. A wait's `job` is the awaited job. `settled_at` is the
+    /// time of the event or the timeout that ends it, even if no attempt has stored that yet.
+    ReadWaits { job: JobId } -> PromisesRead [reads]: "read the waits of job {job}";
+    /// Read the failures that these jobs replay: those of steps, and those that a wait has copied before a later step.
+    ReadFailures { jobs: Vec<JobId> } -> PromisesRead [reads]: "read the stored failures of {} jobs", jobs.len();
+    /// Delete promises of a job that this transaction has retried, or under its attempt's lock. Returns the jobs and batches
+    /// that they waited for.
+    ForgetEntries { job: JobId, names: Vec<String> } -> JobsFound [waits]: "forget {} entries of job {job}", names.len();
 }

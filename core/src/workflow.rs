@@ -6,3 +6,4 @@ pub(crate) mod operations;
 pub mod overview;
 pub mod promise;
 pub(crate) mod rewind;
+pub(crate) mod tries;

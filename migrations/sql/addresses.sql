@@ -73,10 +73,10 @@ begin
     return null;
   end if;
   loop
-    select p.job_id, p.name, p.value into other from {schema}.promises p where p.address = wanted for update;
+    select p.job_id, p.name, p.value, p.settled_at into other from {schema}.promises p where p.address = wanted for update;
     if other.name = '' then
       delete from {schema}.promises p where p.job_id = other.job_id and p.name = '';
-      update {schema}.promises p set outcome = 'completed', value = other.value, settled_at = clock_timestamp()
+      update {schema}.promises p set outcome = 'completed', value = other.value, settled_at = clock_timestamp(), sent_at = other.settled_at
        where p.job_id = job and p.name = signal;
     elsif other.name is not null then
       if {schema}.job_state(other.job_id) not in ('completed', 'failed', 'cancelled') then

@@ -199,6 +199,9 @@ create or replace function {schema}.settle_ended_job() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
+declare
+  is_stopped boolean;
+  kept       jsonb;
 begin
   if exists (select from {schema}.promises p
               where p.job_id = new.job_id and p.name = ''
@@ -209,12 +212,19 @@ begin
     perform set_config('awa.announcing', '', true);
     -- Cancelled rows are never carried, so a dependant that its parents stopped keeps its body here. Workers of every release
     -- give this error, and a parent may have been retried since they read its outcome.
-    if new.state = 'cancelled' and new.payload ->> 'tracked' = 'after' and (
+    is_stopped := new.state = 'cancelled' and new.payload ->> 'tracked' = 'after' and (
       new.args is null and new.payload #>> '{errors,-1,error}' like 'it depends on %'
       or (select bool_and(p.outcome is not null) and bool_or(p.outcome <> 'completed')
             from {schema}.needs n
            cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
            where n.job_id = new.job_id and n.gates)
+    );
+    -- A job that needs this one may fail much later, and its repair then retries both.
+    if is_stopped or exists (
+      select from {schema}.needs n
+       where n.on_job = new.job_id
+         and (select o.outcome is distinct from 'completed' and (o.kind = 'job' or o.is_strict and o.outcome is distinct from 'cancelled')
+                from {schema}.promises o where o.job_id = n.job_id and o.name = '')
     ) then
       if new.args is null then
         select r.max_attempts, r.created_at, r.args, r.unique_key, r.unique_states
@@ -223,11 +233,12 @@ begin
          where r.ready_slot = new.ready_slot and r.ready_generation = new.ready_generation
            and r.lane_id = new.lane_id and r.lane_seq = new.lane_seq;
       end if;
+      kept := jsonb_build_object('lane_id', new.lane_id, 'max_attempts', new.max_attempts, 'kind', new.kind, 'args', new.args,
+                                 'payload', new.payload, 'unique_key', encode(new.unique_key, 'hex'), 'unique_states', new.unique_states,
+                                 'has_steps', exists (select from {schema}.promises s where s.job_id = new.job_id and s.name > ''));
       update {schema}.promises p
-         set enqueued_at = new.created_at,
-             body = jsonb_build_object('lane_id', new.lane_id, 'max_attempts', new.max_attempts, 'kind', new.kind, 'args', new.args,
-                                       'payload', new.payload, 'unique_key', encode(new.unique_key, 'hex'),
-                                       'unique_states', new.unique_states)
+         set enqueued_at = new.created_at, body = case when is_stopped then kept end,
+             kept_body = case when is_stopped is not true then kept end
        where p.job_id = new.job_id and p.name = '' and new.args is not null;
     end if;
   end if;

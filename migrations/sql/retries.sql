@@ -37,13 +37,16 @@ begin
 end
 {quote};
 
--- Drops the kept body of a dependant that any program retries or discards. A prune truncates, so it does not fire this.
+-- Drops the kept body of a job that any program retries or discards. A prune truncates, so it does not fire this, and a move to the
+-- dead letters has written a new row.
 create or replace function {schema}.forget_body() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
 begin
-  update {schema}.promises p set body = null, enqueued_at = null where p.job_id = old.job_id and p.name = '' and p.body is not null;
+  update {schema}.promises p set body = null, kept_body = null, enqueued_at = null
+   where p.job_id = old.job_id and p.name = '' and (p.body is not null or p.kept_body is not null)
+     and not exists (select from {schema}.done_entries d where d.job_id = p.job_id and d.state = 'failed' offset 0);
   return null;
 end
 {quote};
@@ -54,6 +57,13 @@ begin
                     and t.tgname = 'forget_body') then
     create trigger forget_body after delete on {schema}.done_entries for each row
       when (old.state operator(pg_catalog.=) 'cancelled' and old.payload operator(pg_catalog.?) 'tracked')
+      execute function {schema}.forget_body();
+  end if;
+  if not exists (select from pg_catalog.pg_trigger t
+                  where t.tgrelid = pg_catalog.format('%I.done_entries', {schema_name})::pg_catalog.regclass
+                    and t.tgname = 'forget_failed_body') then
+    create trigger forget_failed_body after delete on {schema}.done_entries for each row
+      when (old.state operator(pg_catalog.=) 'failed' and old.payload operator(pg_catalog.?) 'tracked')
       execute function {schema}.forget_body();
   end if;
 end

@@ -1,5 +1,13 @@
 -- v058: a table for the retention of completed jobs, because the doctors of v053 and v057 fail on its row in `retentions`.
 -- Additive: that row stays where it exists, since a leader of v057 reads nothing else. The longer of the two values applies.
+-- Also two columns of `promises`, which older programs ignore.
+
+alter table {schema}.promises
+  -- The body of a job that failed or was cancelled while another needed it. Older programs would take `body` to mean that its
+  -- parents stopped it.
+  add column if not exists kept_body jsonb,
+  -- When a signal's value was sent, if that was before the signal took its address.
+  add column if not exists sent_at timestamptz;
 
 create table if not exists {schema}.completed_retention (
   singleton    boolean primary key default true check (singleton),

@@ -440,6 +440,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(workflow, "ForgetSteps"),
             values![job.0].many(from.iter().map(String::as_str)),
         ),
+        Step::ForgetEntries { job, names } => sql.plan_and_bind(
+            sql!(workflow, "ForgetEntries"),
+            values![job.0].many(names.iter().map(String::as_str)),
+        ),
+        Step::ReadWaits { job } => sql.plan_and_bind(sql!(workflow, "ReadWaits"), values![job.0]),
+        Step::ReadFailures { jobs } => sql.plan_and_bind(sql!(workflow, "ReadFailures"), ids(jobs)),
         Step::LockWatches { on, limit } => {
             sql.plan_and_bind(sql!(workflow, "LockWatches"), ids(on).one(*limit))
         }

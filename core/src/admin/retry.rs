@@ -22,6 +22,7 @@ use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
     DiscardTerminal, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys, RetryTerminal,
 };
+use crate::workflow::promise::StoredFailure;
 
 /// The action on matching rows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -362,6 +363,9 @@ pub struct RetryFailedOutcome {
     /// The stored pruned count, if manual edits made it negative. `pruned_failed_count` is then
     /// `None`.
     pub pruned_failed_wrong: Option<BelowZero>,
+    /// The failures that the retried jobs have stored, and will get again instead of running those steps. `Client`'s retries
+    /// fill this in.
+    pub replayed: Vec<StoredFailure>,
 }
 
 impl RetryFailedOutcome {
@@ -373,6 +377,7 @@ impl RetryFailedOutcome {
             lost,
             pruned_failed_count: None,
             pruned_failed_wrong: None,
+            replayed: Vec::new(),
         }
     }
 
@@ -474,6 +479,7 @@ impl RetryFailed {
             lost: self.0.lost,
             pruned_failed_count: self.0.pruned_failed.filter(|_| wrong.is_none()),
             pruned_failed_wrong: wrong.map(BelowZero),
+            replayed: Vec::new(),
         }
     }
 }

@@ -79,7 +79,7 @@ pub enum OutcomeKind {
 /// Decides how the attempt of a job ends. In order of precedence:
 ///
 /// 1. An outcome that the handler stored itself stands.
-/// 2. A suspension replaces the handler's result, even if the handler ignored it.
+/// 2. A suspension, or an error in a call of Awa, replaces the handler's result, even if the handler ignored it.
 /// 3. A success becomes a failure if the handler's transaction may not have committed.
 /// 4. A cancellation replaces every outcome after which an admitted job would run again.
 ///

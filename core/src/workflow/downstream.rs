@@ -76,9 +76,12 @@ fn has_given_up(need: &Need) -> bool {
 
 /// The owners that can't be retried, because they were pruned or discarded. Their children would run for nobody.
 async fn lost_owners(tx: &mut impl Transaction, needs: &[Need]) -> Result<BTreeSet<JobId>, Stop> {
-    // A dependant that its parents stopped is restored from its promise.
+    // A job whose body was kept is restored from its promise.
     let needs_row = |owner: &Node| {
-        owner.kind == PromiseKind::Job && owner.outcome.is_some() && !owner.is_stopped
+        owner.kind == PromiseKind::Job
+            && owner.outcome.is_some()
+            && !owner.is_stopped
+            && !owner.is_kept
     };
     let owners = needs.iter().filter(|need| reaches_target(need)).map(|need| need.owner);
     let mut lost: BTreeSet<JobId> = owners.filter(needs_row).map(|owner| owner.id).collect();

@@ -44,13 +44,23 @@ pub struct Node {
     pub is_strict: bool,
     /// Whether it was cancelled because a parent did not succeed.
     pub is_stopped: bool,
+    /// Whether it failed or was cancelled while another job needed it, so that it can be retried after a prune.
+    pub is_kept: bool,
 }
 
 impl Node {
     /// A pending job or batch.
     #[must_use]
     pub const fn new(id: JobId, kind: PromiseKind) -> Self {
-        Self { id, kind, outcome: None, earlier_outcome: None, is_strict: false, is_stopped: false }
+        Self {
+            id,
+            kind,
+            outcome: None,
+            earlier_outcome: None,
+            is_strict: false,
+            is_stopped: false,
+            is_kept: false,
+        }
     }
 }
 

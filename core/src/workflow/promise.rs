@@ -16,6 +16,7 @@ use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::words::{texts, words};
+use crate::workflow::tries::TRY_SEPARATOR;
 
 words! {
     /// What a promise stands for.
@@ -206,20 +207,40 @@ impl Promise {
         Some(self.name.split_once(FAILURE)?.0)
     }
 
-    /// Whether this is an [`Entry::handled`], which only orders other entries.
+    /// Whether this is an [`Entry::handled`] or an [`Entry::read`], which only says something about other entries.
     #[must_use]
     pub fn is_marker(&self) -> bool {
-        self.name.ends_with(HANDLED)
+        self.name.ends_with(HANDLED) || self.name.ends_with(READ)
     }
 
-    pub(crate) fn step_name(&self) -> &str {
-        self.name.split_once('\t').map_or(&self.name, |(name, _)| name)
+    /// The name that the handler gave to the step or wait that this entry belongs to.
+    #[must_use]
+    pub fn step_name(&self) -> &str {
+        self.name.split_once(['\t', TRY_SEPARATOR]).map_or(&self.name, |(name, _)| name)
+    }
+}
+
+/// A failure that a job replays, because its handler went on after it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct StoredFailure {
+    /// The job.
+    pub job: JobId,
+    /// The name of the step that failed, or of the wait for a job that failed.
+    pub step: String,
+}
+
+impl From<&Promise> for StoredFailure {
+    fn from(failure: &Promise) -> Self {
+        Self { job: failure.job, step: failure.step_name().into() }
     }
 }
 
 /// Separates a step's name from the number of its failure. No handler can use a name with a control character.
 const FAILURE: &str = "\tfailure ";
 const HANDLED: &str = "\thandled";
+/// Begins with the [`TRY_SEPARATOR`].
+const READ: &str = "\u{1f}read";
 
 /// Checks the JSON text of a result, a signal or a step.
 ///
@@ -349,6 +370,16 @@ impl Entry {
     #[must_use]
     pub fn handled(wait: &str) -> Self {
         Self::new(&format!("{wait}{HANDLED}"), PromiseKind::Step)
+    }
+
+    /// Records that a signal's value has fitted its type. It is a sleep that is over, because a step would count as acting on
+    /// the failure of an earlier wait.
+    #[must_use]
+    pub fn read(signal: &str) -> Self {
+        Self {
+            timeout: Some(Span::ZERO),
+            ..Self::new(&format!("{signal}{READ}"), PromiseKind::Sleep)
+        }
     }
 }
 

@@ -1,5 +1,6 @@
-//! Retries a job from one of its steps, or from the start.
+//! Retries a job from one of its steps, from the start, or without its stored failures.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -11,7 +12,7 @@ use crate::json;
 use crate::operation::part::within_another;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::reply::Refusal;
-use crate::step::ask::{ForgetSteps, ReadJournal};
+use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal};
 use crate::workflow::downstream::{FindDownstream, RetryTogether};
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
 
@@ -20,9 +21,17 @@ use crate::workflow::promise::{Handle, Promise, PromiseKind};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Rewind {
     job: JobId,
-    step: Option<String>,
+    forget: Forget,
     args: Option<String>,
     is_downstream: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Forget {
+    /// This step and all that was stored after it; `None` for everything.
+    From(Option<String>),
+    /// The failures of these steps and waits; `None` for all.
+    Failures(Option<Vec<String>>),
 }
 
 /// The result of retrying a job from a step or from the start.
@@ -44,7 +53,20 @@ impl Rewind {
     /// The args are not valid `jsonb`, or are too large.
     pub fn new(job: JobId, step: Option<&str>, args: Option<String>) -> Result<Self, UserError> {
         args.as_deref().map(json::check).transpose()?;
-        Ok(Self { job, step: step.map(String::from), args, is_downstream: false })
+        Ok(Self { job, forget: Forget::From(step.map(String::from)), args, is_downstream: false })
+    }
+
+    /// Forgets only the stored failures of `steps`, or all stored failures. If a forgotten wait had copied a job's failure, that
+    /// job is retried too, with everything downstream of it.
+    ///
+    /// # Errors
+    /// See [`Rewind::new`].
+    pub fn failures(
+        job: JobId,
+        steps: Option<Vec<String>>,
+        args: Option<String>,
+    ) -> Result<Self, UserError> {
+        Ok(Self { forget: Forget::Failures(steps), ..Self::new(job, None, args)? })
     }
 
     /// Also retries everything downstream of the job, in the same transaction.
@@ -59,7 +81,7 @@ impl Operation for Rewind {
     type Outcome = Result<(Rewound, Vec<LaneId>), UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { job, step, args, is_downstream } = self;
+        let Self { job, forget, args, is_downstream } = self;
         let taken = retry_jobs(tx, [job].into_iter(), args).await?;
         let (mut lanes, mut retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
         if retry.retried.is_empty() {
@@ -71,16 +93,16 @@ impl Operation for Rewind {
         let read = ReadJournal { job, name: None };
         let (_, mut before) = tx.ask(read.clone()).await?;
         before.retain(|entry| entry.kind != PromiseKind::Job);
-        let is_first =
-            |entry: &&Promise| step.as_ref().is_none_or(|step| step == entry.step_name());
-        let from: Vec<_> = before.iter().filter(is_first).map(|entry| entry.name.clone()).collect();
-        if let (Some(name), []) = (step, &from[..]) {
-            return Err(End::With(Err(UserError::UnknownStep { job, name })));
-        }
-        let ((), (_, after)) = tx.ask((ForgetSteps { job, from }, read)).await?;
-        if is_downstream {
-            let found = within_another(tx, FindDownstream::new(alloc::vec![job])).await?;
-            for page in RetryTogether::pages(&found, &[job]) {
+        let awaited = match forget {
+            Forget::From(step) => forget_from(tx, job, &before, step).await?.map(|()| Vec::new()),
+            Forget::Failures(steps) => forget_failures(tx, job, &before, steps).await?,
+        };
+        let mut roots = awaited.map_err(|error| End::With(Err(error)))?;
+        let (_, after) = tx.ask(read).await?;
+        roots.extend(is_downstream.then_some(job));
+        if !roots.is_empty() {
+            let found = within_another(tx, FindDownstream::new(roots.clone())).await?;
+            for page in RetryTogether::pages(&found, &roots) {
                 let done = within_another(tx, page).await?;
                 let (done, woken) = done.ok_or(Stop::Refused(Refusal::Conflict))?;
                 (retry.matched, retry.lost) =
@@ -96,8 +118,69 @@ impl Operation for Rewind {
             steps.filter_map(|step| step.value.as_ref()?.trim_matches('"').parse::<Handle>().ok());
         let abandoned =
             handles.filter(|it| it.kind() != PromiseKind::Signal).map(Handle::id).collect();
-        let mut forgotten: Vec<String> = gone.map(|entry| entry.step_name().into()).collect();
+        let mut forgotten: Vec<String> = gone
+            .filter(|entry| entry.kind == PromiseKind::Step || !entry.is_marker())
+            .map(|entry| entry.step_name().into())
+            .collect();
         forgotten.dedup();
         Ok(Ok((Rewound { retry, forgotten, abandoned }, lanes)))
     }
+}
+
+/// Whether an error names this step of its own job. What follows the name of a wait is another job's error.
+fn mentions(error: &str, step: &str) -> bool {
+    let own = error.split_once("wait \"").map_or(error, |(own, _)| own);
+    own.contains(&format!("step {step:?}: "))
+}
+
+/// The entries of `step`, or else the stored failures of the outer steps that failed because of it.
+fn entries_of<'a>(entries: &'a [Promise], step: &str) -> Vec<&'a Promise> {
+    let own = Vec::from_iter(entries.iter().filter(|entry| entry.step_name() == step));
+    let is_outer = |entry: &&Promise| {
+        let json = entry.failed_step().and(entry.value.as_deref());
+        json.is_some_and(|json| mentions(&json.replace(r#"\""#, "\"").replace(r"\\", "\\"), step))
+    };
+    if own.is_empty() { entries.iter().filter(is_outer).collect() } else { own }
+}
+
+async fn forget_from(
+    tx: &mut impl Transaction,
+    job: JobId,
+    entries: &[Promise],
+    step: Option<String>,
+) -> Result<Result<(), UserError>, Stop> {
+    let first =
+        step.as_ref().map_or_else(|| entries.iter().collect(), |step| entries_of(entries, step));
+    let from = Vec::from_iter(first.into_iter().map(|entry| entry.name.clone()));
+    let (Some(name), []) = (step, &from[..]) else {
+        return tx.ask(ForgetSteps { job, from }).await.map(Ok);
+    };
+    // A step whose failure ended the job has stored nothing, and runs again anyway.
+    let error = tx.ask(LoadJob { job }).await?.and_then(|row| row.last_error);
+    let has_failed = error.is_some_and(|error| mentions(&error, &name));
+    Ok(if has_failed { Ok(()) } else { Err(UserError::UnknownStep { job, name }) })
+}
+
+/// Returns the jobs and batches whose failures were forgotten.
+async fn forget_failures(
+    tx: &mut impl Transaction,
+    job: JobId,
+    entries: &[Promise],
+    steps: Option<Vec<String>>,
+) -> Result<Result<Vec<JobId>, UserError>, Stop> {
+    let (_, mut failures) = tx.ask(ReadFailures { jobs: alloc::vec![job] }).await?;
+    if let Some(steps) = steps {
+        if let Some(name) = steps.iter().find(|step| entries_of(&failures, step).is_empty()) {
+            return Ok(Err(UserError::UnknownFailure { job, name: name.clone() }));
+        }
+        failures = steps.iter().flat_map(|step| entries_of(&failures, step)).cloned().collect();
+    }
+    // A step may have a value too: that of a later call, or the items of a fan-out.
+    let is_value =
+        |entry: &Promise| entry.kind == PromiseKind::Step && entry.name == entry.step_name();
+    let has_failed =
+        |entry: &Promise| failures.iter().any(|it| it.step_name() == entry.step_name());
+    let names = entries.iter().filter(|entry| has_failed(entry) && !is_value(entry));
+    let names = names.map(|entry| entry.name.clone()).collect();
+    tx.ask(ForgetEntries { job, names }).await.map(Ok)
 }

@@ -116,6 +116,10 @@ actions! {
         lost: bool = RARELY }
     /// Marks that a recent attempt acts on the failure that it waited for.
     Handle "handle" { attempt: u16 = RECENT }
+    /// Stores the failure of a step of a recent attempt.
+    Catch "catch" { attempt: u16 = RECENT }
+    /// Retries the job of a recent attempt without the stored failure `of` one of its promises, or without `all` of them.
+    Forgive "forgive" { attempt: u16 = RECENT, of: PromiseKind = ENTRIES, all: bool = RARELY }
     /// Writes a step of each of the last three attempts together. The oldest may be `lost`.
     Steps "steps" { name: u32 = SMALL, lost: bool = RARELY }
     /// Sends a signal.

@@ -129,10 +129,9 @@ impl<S: Storage> Player<S> {
             }
             Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
-            Verb::Handle { attempt } => {
-                let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-                return self.answer(Record::new(self.identity(&job), Entry::handled("wait")), acts);
-            }
+            Verb::Handle { attempt } => return self.handle(attempt, acts),
+            Verb::Catch { attempt } => return self.catch(attempt, acts),
+            Verb::Forgive { attempt, of, all } => return self.forgive(attempt, of, all, acts),
             Verb::Limit { .. }
             | Verb::Unlimit { .. }
             | Verb::LimitGroup { .. }
@@ -417,6 +416,24 @@ impl<S: Storage> Player<S> {
         self.answer(Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?, acts)
     }
 
+    fn handle(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        self.answer(Record::new(self.identity(&job), Entry::handled("wait")), acts)
+    }
+
+    fn catch(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut entry = Entry::failure(PromiseKind::Step.as_str(), 1);
+        entry.value = Some(r#""no stock""#.to_owned());
+        self.write(&job, |attempt| Record::new(attempt, entry), acts)
+    }
+
+    fn forgive(&mut self, attempt: u16, of: PromiseKind, all: bool, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let steps = (!all).then(|| vec![of.to_string()]);
+        self.answer(Rewind::failures(job.receipt.job, steps, None)?, acts)
+    }
+
     fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {
         let Some(root) = recent(&self.memory.handles, handle) else { return nothing() };
         let mut jobs = vec![root.id()];
@@ -551,12 +568,14 @@ impl<S: Storage> Player<S> {
             let states = awa_core::overview::WorkflowState::ALL;
             steps.extend(states.map(|state| Step::FindWorkflows { state, before, rows, limit }));
         }
+        steps.push(Step::ReadFailures { jobs: newest.clone() });
         steps.push(Step::DescribeJobs { jobs: newest });
         for job in self.jobs.iter().rev().take(3).map(|job| JobId(*job)) {
             steps.extend([
                 Step::LoadJob { job },
                 Step::ReadParked { job },
                 Step::ReadAwaited { job },
+                Step::ReadWaits { job },
                 Step::ReadRelatives { job, limit },
                 Step::ReadParents { job, limit },
                 Step::ReadDependants { job, limit },

@@ -319,7 +319,8 @@ impl World {
             check_at = set(r.check_at), deadline = set(p.deadline), settled_at = set(r.settled_at),
             earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
-            enqueued_at = set(r.body.as_ref()), address = or_null(r.address.as_ref()) }
+            kept_body = set(r.kept_body.as_ref()), sent_at = set(r.sent_at),
+            enqueued_at = set(r.body.as_ref().or(r.kept_body.as_ref())), address = or_null(r.address.as_ref()) }
         }
         for link in t.links.seen(&view) {
             match link {

@@ -125,7 +125,7 @@ impl Table {
         };
         format!(
             "select '{0}: ' || (select string_agg(key || '=' || case \
-             when value is null then 'null' when {timed} or key in ('revision', 'secret', 'body') then 'set' \
+             when value is null then 'null' when {timed} or key in ('revision', 'secret', 'body', 'kept_body') then 'set' \
              when key = 'value' and '{0}' in ('promises', 'attempt_progress') then (to_jsonb(t) -> key)::text \
              when key = 'payload' then regexp_replace(\
                  regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \

@@ -11,6 +11,10 @@ needs_gone as (
    where n.job_id = any (array(select unnest($1::bigint[]) except select k.job_id from needed k where k.kind = 'batch'))
 ),
 watches_gone as (delete from {schema}.watches w where w.job_id = any ($1::bigint[])),
+bodies_gone as (
+  update {schema}.promises p set kept_body = null, enqueued_at = null
+   where p.job_id = any (array(select k.job_id from needed k)) and p.name = '' and p.kept_body is not null
+),
 hooks_gone as (delete from {schema}.failure_hooks h where h.job_id = any ($1::bigint[]))
 delete from {schema}.promises p
  where p.job_id = any ($1::bigint[]) and (p.name <> '' or p.job_id <> all (array(select k.job_id from needed k)))

@@ -4,7 +4,7 @@ with start as materialized (
   select min(p.settled_at) as at from {schema}.promises p where p.job_id = $1 and p.name = any ($2::text[])
 ),
 reopened as (
-  update {schema}.promises p set outcome = null, value = null, settled_at = null, deadline = null
+  update {schema}.promises p set outcome = null, value = null, settled_at = null, sent_at = null, deadline = null
    where p.job_id = $1 and p.kind = 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
 ),
 forgotten as (

@@ -1,12 +1,12 @@
 -- Locks up to $1 bigint registrations that are due for review, skipping those that others have locked, and then locates the
 -- jobs that have not succeeded. A pruned dependant that its parents stopped, and a strict batch that failed, keep their outcome
 -- as their state while a retry can still reach them: an ancestor is pending, can be retried, or was settled within the last
--- $2 bigint microseconds.
+-- $2 bigint microseconds. So do they, and any job whose body is kept, while a job that is pending or can be retried needs them.
 --
 -- Columns: job_id bigint, is_batch bool, settled_at timestamptz, state text (NULL if the job is gone or has succeeded),
 -- watches bigint (the job that its watch is on), now timestamptz.
 with due as materialized (
-  select p.job_id, p.kind, p.outcome, p.settled_at, {is_stopped} as is_stopped
+  select p.job_id, p.kind, p.outcome, p.settled_at, {is_stopped} as is_stopped, p.kept_body is not null as is_kept
     from {schema}.promises p
    where p.check_at <= statement_timestamp()
    order by p.check_at
@@ -34,6 +34,20 @@ select p.job_id, p.kind = 'batch' as is_batch, p.settled_at, statement_timestamp
                 from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as q
             where a.is_stopped)
          select from above a where a.is_open
+       ) or (p.is_stopped or p.is_kept) and exists (
+         with recursive owners (job_id, is_restorable, is_open) as (
+           select p.job_id, true, false
+            union
+           select q.*
+             from owners o
+            cross join lateral (select n.job_id from {schema}.needs n where n.on_job = o.job_id offset 0) as n
+            cross join lateral (
+              select p.job_id, {is_stopped} or p.kept_body is not null,
+                     p.outcome is null
+                     or exists (select from {schema}.done_entries d where d.job_id = p.job_id and d.state in ('failed', 'cancelled') offset 0)
+                from {schema}.promises p where p.job_id = n.job_id and p.name = '' offset 0) as q
+            where o.is_restorable)
+         select from owners o where o.is_open
        ) then p.outcome end) as state
   from due p
  order by p.job_id

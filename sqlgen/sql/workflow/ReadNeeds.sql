@@ -1,7 +1,8 @@
 -- Reads up to $2 bigint needs: those on the jobs and batches $1 bigint[] if $3 bool, or else those that they have.
 --
 -- Columns, by owner and target: gates bool; child text; wait text, see core's `Waited`. For the owner: job_id bigint, kind text,
--- outcome text, earlier_outcome text, is_strict bool, is_stopped bool. For the target the same, with `on_` before each name.
+-- outcome text, earlier_outcome text, is_strict bool, is_stopped bool, is_kept bool. For the target the same, with `on_` before
+-- each name.
 select n.gates, n.child,
        case when not n.gates then (
          select case when min(w.settled_at) filter (where w.has_failed) < max(w.settled_at) filter (where w.kind = 'step') then 'handled'
@@ -14,6 +15,7 @@ select n.gates, n.child,
            from (select e.*, e.awaited = n.on_job and e.outcome in ('failed', 'cancelled') as has_failed
                    from {schema}.promises e where e.job_id = n.job_id) as w) end as wait,
        o.job_id, o.kind, o.outcome, o.earlier_outcome, o.is_strict is true as is_strict, o.body is not null as is_stopped,
+       o.kept_body is not null as is_kept, t.kept_body is not null as on_is_kept,
        t.job_id as on_job_id, t.kind as on_kind, t.outcome as on_outcome, t.earlier_outcome as on_earlier_outcome,
        t.is_strict is true as on_is_strict, t.body is not null as on_is_stopped
   from (select n.* from {schema}.needs n

@@ -1,27 +1,31 @@
--- Writes a new cancelled row for each of $1 bigint[] that its parents stopped and a prune has dropped, so that it can be
+-- Writes a new row of history for each of $1 bigint[] that a prune has dropped and whose body was kept, so that it can be
 -- retried. Of concurrent restores, only the first finds `settled_at` unchanged. An older leader may have expired a job's
--- needs, and without them it would not wait for its parents.
+-- needs or steps: it would then not wait for its parents, or repeat its effects.
 --
 -- Columns: job_id bigint, lane_id bigint.
 with pruned as materialized (
   select p.job_id, p.settled_at
     from {schema}.promises p
-   where p.job_id = any ($1::bigint[]) and p.name = '' and p.body is not null
-     and exists (select from {schema}.needs n where n.job_id = p.job_id and n.gates offset 0)
+   where p.job_id = any ($1::bigint[]) and p.name = ''
+     and (p.body is not null or p.kept_body is not null)
+     and (coalesce(p.body, p.kept_body) -> 'payload' ->> 'tracked' <> 'after'
+          or exists (select from {schema}.needs n where n.job_id = p.job_id and n.gates offset 0))
+     and (p.kept_body -> 'has_steps' is distinct from 'true'
+          or exists (select from {schema}.promises s where s.job_id = p.job_id and s.name > '' offset 0))
      and not exists (select from {schema}.done_entries d where d.job_id = p.job_id and d.state in ('failed', 'cancelled') offset 0)
 ),
 restored as (
   update {schema}.promises p set settled_at = clock_timestamp()
     from pruned g
-   where p.job_id = g.job_id and p.name = '' and p.body is not null and p.settled_at = g.settled_at
-  returning p.job_id, p.run_lease, p.body, p.enqueued_at
+   where p.job_id = g.job_id and p.name = '' and (p.body is not null or p.kept_body is not null) and p.settled_at = g.settled_at
+  returning p.job_id, p.run_lease, p.outcome, coalesce(p.body, p.kept_body) as body, p.enqueued_at
 ),
 written as (
   insert into {schema}.done_entries
          (ready_slot, attempt, max_attempts, ready_generation, lane_id, lane_seq, job_id, run_lease,
           finalized_at, run_at, created_at, state, kind, args, payload, unique_key, unique_states)
   select r.current_slot, 0, b.max_attempts, r.generation, b.lane_id, nextval({position_seq}), j.job_id, j.run_lease,
-         statement_timestamp(), statement_timestamp(), j.enqueued_at, 'cancelled', b.kind, j.body -> 'args', j.body -> 'payload',
+         statement_timestamp(), statement_timestamp(), j.enqueued_at, j.outcome, b.kind, j.body -> 'args', j.body -> 'payload',
          decode(b.unique_key, 'hex'), b.unique_states
     from (select * from restored order by job_id) as j
    cross join jsonb_to_record(j.body) as b (lane_id bigint, max_attempts smallint, kind text, unique_key text, unique_states bigint)

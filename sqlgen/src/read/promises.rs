@@ -101,6 +101,7 @@ fn node<R: Row>(row: &R, prefix: &str) -> Result<Node, Misshapen> {
     node.earlier_outcome = word(row, &column("earlier_outcome"), PromiseOutcome::from_word)?;
     node.is_strict = row.get(&column("is_strict"))?;
     node.is_stopped = row.get(&column("is_stopped"))?;
+    node.is_kept = row.get(&column("is_kept"))?;
     Ok(node)
 }
 

@@ -122,7 +122,7 @@ impl World {
             let is_wide = self.mutation != Mutation::DeadLetterNarrow;
             let body = hydrate(&self.bodies(&view), &d).filter(|_| is_wide);
             if self.mutation != Mutation::MovedFailureStays {
-                self.forget(s, &d);
+                self.remove_done(s, &d);
             }
             self.put_done(s, DoneRow { at, body, payload: None, ..d })?;
         }

@@ -323,10 +323,14 @@ impl World {
     }
 
     pub(in crate::world) fn forget(&mut self, s: SessionId, d: &DoneRow) {
+        self.remove_done(s, d);
+        self.forget_body(s, d.job);
+    }
+
+    pub(in crate::world) fn remove_done(&mut self, s: SessionId, d: &DoneRow) {
         let (by, view) = (self.xid(s), self.view(s));
         self.tables.done.take(&view, by, |row| row == d);
         self.delta(by, d, -1);
-        self.forget_body(s, d.job);
         if self.mutation == Mutation::RemovalReopensReceipt {
             self.tables.closures.take(&view, by, |c| c.ready == d.at);
         }

@@ -2,7 +2,7 @@
 
 use awa_core::limits::PROMISES_KEPT_FOR;
 use awa_core::promise::{PromiseKind, PromiseOutcome, SignalOutcome};
-use awa_core::{JobId, JobState, Reply};
+use awa_core::{Instant, JobId, JobState, Reply, Span};
 
 use crate::world::job::PLACES;
 use crate::world::lane::stored;
@@ -24,6 +24,15 @@ impl World {
         Ok(row)
     }
 
+    /// The time of a value that arrives before its signal. A real clock advances between two of them.
+    fn sending_time(&self, s: SessionId) -> Instant {
+        let view = self.view(s);
+        let early = self.tables.promises.seen(&view).filter(|row| row.promise.job.0 < 0);
+        early
+            .filter_map(|row| Some(row.settled_at?.after(Span::from_us(1))))
+            .fold(self.now, Instant::max)
+    }
+
     pub(in crate::world) fn signal_address(
         &mut self,
         s: SessionId,
@@ -36,7 +45,7 @@ impl World {
         let mut row = match held {
             None => PromiseRow {
                 address: Some(address.into()),
-                settled_at: Some(self.now),
+                settled_at: Some(self.sending_time(s)),
                 check_at: Some(self.now.after(PROMISES_KEPT_FOR)),
                 ..self.new_promise(s, (early, ""), PromiseKind::Signal, false)
             },
@@ -90,7 +99,8 @@ impl World {
                 self.tables.promises.take(&view, by, |row| *row == early);
                 (own.promise.outcome, own.promise.value) =
                     (early.promise.outcome, early.promise.value);
-                own.settled_at = Some(self.settling_time(s, job));
+                (own.settled_at, own.sent_at) =
+                    (Some(self.settling_time(s, job)), early.settled_at);
             }
             Some(other) => {
                 self.read(s, PLACES)?;

@@ -79,6 +79,7 @@ impl World {
         let mut node = Node::new(id, row.promise.kind);
         (node.outcome, node.earlier_outcome) = (row.promise.outcome, row.earlier);
         (node.is_strict, node.is_stopped) = (row.is_strict, row.body.is_some());
+        node.is_kept = row.kept_body.is_some();
         Some(node)
     }
 
@@ -99,9 +100,7 @@ impl World {
             });
         }
         let spawned_at = naming(PromiseKind::Step).filter_map(|row| row.settled_at).min();
-        let mut caught = entries
-            .iter()
-            .filter(|row| row.promise.failed_step().is_some() || row.promise.is_marker());
+        let mut caught = entries.iter().filter(|row| row.promise.name.contains('\t'));
         let has_caught = spawned_at.is_some() && caught.any(|row| row.settled_at > spawned_at);
         if has_caught || waits().any(|row| row.promise.outcome == Some(PromiseOutcome::TimedOut)) {
             return Some(Waited::Handled);

@@ -81,6 +81,8 @@ impl World {
             is_strict,
             body,
             address,
+            kept_body: None,
+            sent_at: None,
         }
     }
 
@@ -201,7 +203,7 @@ impl World {
             }
             if row.promise.kind == PromiseKind::Signal {
                 (row.promise.outcome, row.promise.value, row.promise.deadline) = (None, None, None);
-                self.put_promise(s, PromiseRow { settled_at: None, ..row });
+                self.put_promise(s, PromiseRow { settled_at: None, sent_at: None, ..row });
             }
         }
         Ok(Reply::Executed)
@@ -510,9 +512,7 @@ impl World {
         let mut settlement = Settlement::completed(done.job, done.run_lease, error);
         settlement.outcome = outcome;
         self.settle_jobs(s, &[settlement])?;
-        if outcome == PromiseOutcome::Cancelled {
-            self.keep_body(s, done);
-        }
+        self.keep_body(s, done);
         Ok(())
     }
 
@@ -567,7 +567,7 @@ impl World {
         members.into_iter().map(|row| if is_over { reported(&row) } else { row.promise }).collect()
     }
 
-    fn promises_read(&self, promises: impl IntoIterator<Item = Promise>) -> Reply {
+    pub(super) fn promises_read(&self, promises: impl IntoIterator<Item = Promise>) -> Reply {
         let promises: Vec<_> = promises.into_iter().collect();
         let now: Option<Instant> = (!promises.is_empty()).then_some(self.now);
         Reply::PromisesRead { now, promises }
@@ -622,6 +622,25 @@ impl World {
                 promise
             })),
         }
+    }
+
+    pub(in crate::world) fn read_waits(&self, s: SessionId, job: JobId) -> Reply {
+        let view = self.view(s);
+        let kinds = [PromiseKind::Signal, PromiseKind::Sleep, PromiseKind::Wait];
+        let waits =
+            self.entries(&view, job).into_iter().filter(|row| kinds.contains(&row.promise.kind));
+        self.promises_read(waits.map(|row| {
+            let mut wait = row.promise;
+            let finished_at = row.awaited.and_then(|job| self.promise(&view, job, "")?.settled_at);
+            let event = [finished_at, row.sent_at, row.settled_at].into_iter().flatten().min();
+            wait.settled_at = if wait.outcome == Some(PromiseOutcome::TimedOut) {
+                wait.deadline
+            } else {
+                event.or(wait.deadline.filter(|at| *at <= self.now))
+            };
+            (wait.job, wait.handle, wait.value) = (row.awaited.unwrap_or(job), None, None);
+            wait
+        }))
     }
 
     pub(in crate::world) fn read_related(

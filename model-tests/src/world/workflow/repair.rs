@@ -10,7 +10,7 @@ use awa_core::{Asked, Attempt, Instant, JobId, JobState, Reply, Ring, RunLease};
 use crate::world::job::{PLACES, hydrate};
 use crate::world::json;
 use crate::world::lock::{Key, Mode, Rel, SessionId};
-use crate::world::rows::{Body, Deferred, Done as DoneRow, PromiseRow};
+use crate::world::rows::{Body, Deferred, Done as DoneRow, Link, PromiseRow};
 use crate::world::table::View;
 use crate::world::{Done, Mutation, Stop, World};
 
@@ -20,6 +20,16 @@ pub(super) fn is_failure(outcome: Option<PromiseOutcome>) -> bool {
 
 fn is_stopped(row: &PromiseRow) -> bool {
     row.body.is_some() || row.is_strict && row.promise.outcome == Some(PromiseOutcome::Failed)
+}
+
+fn is_restorable(row: &PromiseRow) -> bool {
+    is_stopped(row) || row.kept_body.is_some()
+}
+
+/// The state of a job or batch that did not succeed.
+fn ended_state(row: &PromiseRow) -> JobState {
+    let has_failed = row.promise.outcome == Some(PromiseOutcome::Failed);
+    if has_failed { JobState::Failed } else { JobState::Cancelled }
 }
 
 impl World {
@@ -72,7 +82,7 @@ impl World {
         Ok(Reply::Moved(moved))
     }
 
-    /// Keeps the body of a cancelled job if its parents stopped it.
+    /// Keeps the body of a job that did not succeed, if its parents stopped it or another job needs it.
     pub(super) fn keep_body(&mut self, s: SessionId, done: &DoneRow) {
         let view = self.view(s);
         let parents = self.parents(&view, done.job);
@@ -81,18 +91,38 @@ impl World {
             done.body.is_none() && error.is_some_and(|it| it.starts_with("it depends on "));
         let is_blocked = parents.iter().all(|p| p.outcome.is_some())
             && parents.iter().any(|p| is_failure(p.outcome));
-        if (is_blocked || was_denied && !parents.is_empty())
+        let is_stopped =
+            done.state == JobState::Cancelled && (is_blocked || was_denied && !parents.is_empty());
+        let is_needed = self.owners(&view, done.job).iter().any(|owner| {
+            let is_open_batch =
+                owner.is_strict && owner.promise.outcome != Some(PromiseOutcome::Cancelled);
+            owner.promise.outcome != Some(PromiseOutcome::Completed)
+                && (owner.promise.kind == PromiseKind::Job || is_open_batch)
+        });
+        if (is_stopped || is_needed)
             && let Some(body) = hydrate(&self.bodies(&view), done)
             && let Some(row) = self.promise(&view, done.job, "")
         {
-            self.put_promise(s, PromiseRow { body: Some((done.lane, body)), ..row });
+            let kept = Some((done.lane, body));
+            let (body, kept_body) = if is_stopped { (kept, None) } else { (None, kept) };
+            self.put_promise(s, PromiseRow { body, kept_body, ..row });
         }
+    }
+
+    /// The registrations of the jobs and batches that need this one.
+    fn owners(&self, view: &View, target: JobId) -> Vec<PromiseRow> {
+        let owners = self.tables.links.seen(view).filter_map(|link| match link {
+            Link::Need { job, on, .. } if *on == target => self.promise(view, *job, ""),
+            _ => None,
+        });
+        owners.collect()
     }
 
     /// The trigger on deletions from `done_entries`.
     pub(in crate::world) fn forget_body(&mut self, s: SessionId, job: JobId) {
-        if let Some(row) = self.promise(&self.view(s), job, "").filter(|row| row.body.is_some()) {
-            self.put_promise(s, PromiseRow { body: None, ..row });
+        let has_body = |row: &PromiseRow| row.body.is_some() || row.kept_body.is_some();
+        if let Some(row) = self.promise(&self.view(s), job, "").filter(has_body) {
+            self.put_promise(s, PromiseRow { body: None, kept_body: None, ..row });
         }
     }
 
@@ -111,18 +141,20 @@ impl World {
         for job in BTreeSet::from_iter(jobs.iter().copied()) {
             let view = self.view(s);
             let Some(row) = self.promise(&view, job, "") else { continue };
-            let Some((lane, body)) = row.body.clone() else { continue };
-            if self.is_retryable(&view, job) || self.parents(&view, job).is_empty() {
+            let Some((lane, body)) = row.body.clone().or(row.kept_body.clone()) else { continue };
+            if self.is_retryable(&view, job)
+                || row.body.is_some() && self.parents(&view, job).is_empty()
+            {
                 continue;
             }
             self.lock(s, Key::Promise(job, String::new()))?;
             self.write(s, &[Rel::Done, Rel::Deltas], at.slot)?;
-            let (run_lease, seq) = (row.run_lease, self.draw_position());
+            let (run_lease, state, seq) = (row.run_lease, ended_state(&row), self.draw_position());
             self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
-            let done = DoneRow::new((at, lane, seq), (JobState::Cancelled, self.now), job);
+            let done = DoneRow::new((at, lane, seq), (state, self.now), job);
             let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });
             self.put_done(s, DoneRow { run_lease, kind, body: Some(Arc::new(body)), ..done })?;
-            // Its pruned cancellation stays counted.
+            // Its pruned outcome stays counted.
             self.txn(s).enqueued += 1;
             moved.push((job, lane));
         }
@@ -241,16 +273,60 @@ impl World {
                         && !is_stopped(&above)
                         && self.is_retryable(view, id)
                 {
-                    return Some(if row.is_strict {
-                        JobState::Failed
-                    } else {
-                        JobState::Cancelled
-                    });
+                    return Some(ended_state(row));
                 }
                 stopped.extend((is_stopped(&above) && seen.insert(id)).then_some(id));
             }
         }
-        None
+        self.is_needed(view, row).then(|| ended_state(row))
+    }
+
+    /// Whether the repair of a job that is pending or can be retried would restore this one.
+    fn is_needed(&self, view: &View, row: &PromiseRow) -> bool {
+        let (mut targets, mut seen) =
+            (Vec::from_iter(is_restorable(row).then_some(row.promise.job)), BTreeSet::new());
+        while let Some(target) = targets.pop() {
+            for owner in self.owners(view, target) {
+                let id = owner.promise.job;
+                if owner.promise.outcome.is_none() || self.is_retryable(view, id) {
+                    return true;
+                }
+                targets.extend((is_restorable(&owner) && seen.insert(id)).then_some(id));
+            }
+        }
+        false
+    }
+
+    pub(in crate::world) fn read_failures(&self, s: SessionId, jobs: &[JobId]) -> Reply {
+        let view = self.view(s);
+        let failures = BTreeSet::from_iter(jobs).into_iter().flat_map(|job| {
+            let entries = self.entries(&view, *job);
+            let last_step = last_step(&entries);
+            entries.into_iter().filter(move |PromiseRow { promise, settled_at, .. }| {
+                promise.failed_step().is_some()
+                    || promise.kind == PromiseKind::Wait
+                        && is_failure(promise.outcome)
+                        && *settled_at < last_step
+            })
+        });
+        self.promises_read(failures.map(|row| row.promise))
+    }
+
+    pub(in crate::world) fn forget_entries(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        names: &[String],
+    ) -> Done<Reply> {
+        for name in names {
+            self.lock(s, Key::Promise(job, name.clone()))?;
+        }
+        let (by, view) = (self.xid(s), self.view(s));
+        let is_named =
+            |row: &PromiseRow| row.promise.job == job && names.contains(&row.promise.name);
+        let forgotten = self.tables.promises.take(&view, by, is_named);
+        let awaited = BTreeSet::from_iter(forgotten.iter().filter_map(|row| row.awaited));
+        Ok(Reply::JobsFound(Vec::from_iter(awaited)))
     }
 
     pub(in crate::world) fn move_sleeps(

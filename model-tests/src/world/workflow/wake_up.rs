@@ -237,6 +237,12 @@ impl World {
         self.tables.promises.take(&view, by, |PromiseRow { promise: p, .. }| {
             jobs.contains(&p.job) && !(p.name.is_empty() && needed.contains(&p.job))
         });
+        for job in jobs {
+            let row = self.promise(&self.view(s), *job, "");
+            if let Some(row) = row.filter(|row| row.kept_body.is_some()) {
+                self.put_promise(s, PromiseRow { kept_body: None, ..row });
+            }
+        }
         Reply::Executed
     }
 
