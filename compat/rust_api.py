@@ -106,6 +106,17 @@ class Crates:
                 self._visit(child, f"{path}::{name}", (*ancestors, ref))
 
 
+def stricter_forms(signature: Any, is_async: bool) -> Iterator[tuple[Any, bool]]:
+    """Yield signatures that borrow more than this one, so that their callers can call it too."""
+    match signature["output"]:
+        case {"impl_trait": [{"trait_bound": {"trait": {"path": "Future", "args": {"angle_bracketed": future}}}}, *_]} if not is_async:
+            for output in future["constraints"]:
+                yield signature | {"output": output["binding"]["equality"]["type"]}, True
+    match signature["inputs"]:
+        case [["self", {"borrowed_ref": {"lifetime": str(own)}}] as receiver, [name, {"borrowed_ref": {"lifetime": None} as first}], *rest]:
+            yield signature | {"inputs": [receiver, [name, {"borrowed_ref": first | {"lifetime": own}}], *rest]}, is_async
+
+
 class Describer:
     """Lists the facts of an API, naming each item by its shortest path that the baseline also has."""
 
@@ -174,6 +185,8 @@ class Describer:
             case "function":
                 header = inner["header"]
                 parts = [inner["generics"], inner["sig"], "async" * header["is_async"], "unsafe" * header["is_unsafe"]]
+                for signature, is_async in stricter_forms(inner["sig"], header["is_async"]):
+                    self._add(ref, kind, name, [parts[0], signature, "async" * is_async, parts[3]])
                 if header["is_const"]:
                     self.api.facts.add(f"const fn {name}")
             case "struct" | "variant":
@@ -204,6 +217,9 @@ class Describer:
                 pass
             case _:
                 raise Failed(f"{name}: the comparison does not support items of kind {kind}")
+        self._add(ref, kind, name, parts)
+
+    def _add(self, ref: Ref, kind: str, name: str, parts: list[Any]) -> None:
         self.api.facts.add(" ".join(filter(None, [kind, name, *(self._render(ref.crate, part) for part in parts)])))
 
     def _describe_members(self, parent: Ref, name: str, ids: Iterable[int]) -> list[str]:

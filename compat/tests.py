@@ -37,6 +37,9 @@ BREAKING = [
     ("pub fn f<T>(_: T) {}", "pub fn f<T: Send>(_: T) {}", "::f"),
     ("pub fn f(_: impl Send) {}", "pub fn f(_: impl Sync) {}", "Send"),
     ("pub fn f() {}", "pub async fn f() {}", "::f"),
+    ("pub async fn f() -> u8 { 0 }", "pub fn f() -> impl Future<Output = u16> { async { 0 } }", "::f"),
+    ("pub fn f(_: &str) -> impl Future<Output = u8> + use<> { async { 0 } }", "pub async fn f(_: &str) -> u8 { 0 }", "::f"),
+    ("pub struct S; impl S { pub fn m<'a>(&'a self, _: &str) {} }", "pub struct S; impl S { pub fn m<'a>(&'a self, _: &'a str) {} }", "S::m"),
     ("pub const fn f() {}", "pub fn f() {}", "const fn"),
     ("pub const C: u8 = 0;", "pub const C: u16 = 0;", "C u8"),
     ("pub enum E { A }", "pub enum E { A, B }", "gained B"),
@@ -56,6 +59,8 @@ BREAKING = [
     ("pub struct S(u8);", "pub struct S(std::rc::Rc<u8>);", "Send"),
 ]
 COMPATIBLE = [
+    ("pub async fn f(_: &str) -> u8 { 0 }", "pub fn f(_: &str) -> impl Future<Output = u8> + use<> { async { 0 } }"),
+    ("pub struct S; impl S { pub fn m<'a>(&'a self, _: &'a str) {} }", "pub struct S; impl S { pub fn m<'a>(&'a self, _: &str) {} }"),
     ("pub fn f(a: u8) {}", "/// Docs.\n#[deprecated] #[doc(hidden)] pub const fn f(b: u8) {} pub fn g() {}"),
     ("pub struct S; pub fn f(_: S) {}", "mod inner { pub struct S; } pub use inner::*; pub fn f(_: S) {}"),
     ("pub struct S; pub fn f(_: S) {}", "pub struct A; pub use A as S; pub fn f(_: A) {}"),

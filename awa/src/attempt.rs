@@ -16,5 +16,5 @@ pub use log::AttemptLog;
 #[cfg(feature = "logs")]
 pub use log::layer::LogLayer;
 pub use stop::StopReason;
-pub(crate) use stop::StopSignal;
+pub(crate) use stop::{Deadline, Renewal, StopSignal};
 pub use transaction::{AttemptTransaction, CommitError};

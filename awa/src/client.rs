@@ -241,8 +241,12 @@ impl Client {
         handle: Handle,
         timeout: Duration,
     ) -> Result<Promise, Error> {
-        let read = |handles| async { Ok(self.run_settled(ReadHandles { handles }).await?.1) };
-        self.shared.polls.wait(read, handle, timeout).await
+        let client = self.clone();
+        let wait = async move {
+            let read = |handles| async { Ok(client.run_settled(ReadHandles { handles }).await?.1) };
+            client.shared.polls.wait(read, handle, timeout).await
+        };
+        self.process.aside(Box::pin(wait)).await
     }
 
     fn commits(&self) -> &commits::Commits {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 use awa_driver::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinError, JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
@@ -42,6 +42,24 @@ pub async fn gated<T>(mut gate: Box<dyn TaskGate>, mut task: BoxFuture<'_, T>) -
     match output {
         Some(output) => output,
         None => std::future::pending().await,
+    }
+}
+
+/// The output of a task, as if its work had been awaited in place.
+pub(crate) async fn joined<T>(ended: Result<T, JoinError>) -> T {
+    match ended.map_err(JoinError::try_into_panic) {
+        Ok(output) => output,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down, and drops the caller too.
+        Err(Err(_)) => std::future::pending().await,
+    }
+}
+
+struct AbortOnDrop<T>(JoinHandle<T>);
+
+impl<T> Drop for AbortOnDrop<T> {
+    fn drop(&mut self) {
+        self.0.abort();
     }
 }
 
@@ -153,6 +171,13 @@ impl Process {
         let mut set = JoinSet::new();
         self.spawn_in(&mut set, task);
         set
+    }
+
+    /// Runs `work` on a task of its own, so that it holds no connection or lock while its caller is not polled. Dropping the
+    /// caller stops it.
+    pub(crate) async fn aside<T: Send + 'static>(&self, work: BoxFuture<'static, T>) -> T {
+        let mut task = AbortOnDrop(self.spawn(work.in_current_span()));
+        joined((&mut task.0).await).await
     }
 
     /// Spawns `task`, or drops it outside a runtime. Returns whether it was spawned.

@@ -232,7 +232,6 @@ impl Worker {
     }
 
     async fn launch(mut self, batching: BatcherSettings) -> Result<RunningWorker, Error> {
-        let (drain, draining) = watch::channel(None);
         let stats = Arc::new(watch::channel(WorkerStats::default()).0);
         let (events, inbox) = mpsc::unbounded_channel();
         let (wake, wakes) = mpsc::channel(WAKES_KEPT);
@@ -275,7 +274,7 @@ impl Worker {
             stats: Arc::clone(&stats),
         };
         let queues: Vec<_> = plan.queues.keys().cloned().collect();
-        let claimer = match claims::start(plan, inbox, wakes, draining).await {
+        let claimer = match claims::start(plan, inbox, wakes, context.drain.subscribe()).await {
             Ok(claimer) => claimer,
             Err(error) => return Err(heartbeats.not_started(error).await),
         };
@@ -292,7 +291,7 @@ impl Worker {
         Ok(RunningWorker {
             client,
             queues,
-            drain,
+            drain: context.drain.clone(),
             stats,
             claimer,
             flusher,

@@ -13,6 +13,15 @@ pub fn job_args(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     expand(&input).unwrap_or_else(|error| error.to_compile_error()).into()
 }
 
+/// Expands to `impl BOUNDS` under the rules of Rust 2021, so that a returned future borrows only what its bounds name. Rust 2024
+/// needs `use<..>` for that, which a function with an `impl Trait` argument cannot have.
+#[doc(hidden)]
+#[proc_macro]
+pub fn opaque(bounds: proc_macro::TokenStream) -> proc_macro::TokenStream {
+    let bounds = TokenStream::from(bounds);
+    quote!(impl #bounds).into()
+}
+
 /// The settings of a type's `job` attributes.
 #[derive(Default)]
 struct Settings {

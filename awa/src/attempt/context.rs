@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::{Instant, JobId, QueueName, WorkerId};
+use tokio::sync::watch;
 
 use super::cancels::Cancels;
 use super::log::Log;
@@ -24,6 +25,8 @@ pub(crate) struct WorkerContext {
     pub(crate) progress: Arc<ProgressStore>,
     pub(crate) wake_ups: Arc<WakeUps>,
     pub(crate) step_writes: Arc<StepWrites>,
+    /// Holds the end of the handlers' grace period, once a shutdown has begun.
+    pub(crate) drain: watch::Sender<Option<tokio::time::Instant>>,
     states: States,
 }
 
@@ -36,6 +39,7 @@ impl WorkerContext {
             progress,
             wake_ups: Arc::default(),
             step_writes: Arc::default(),
+            drain: watch::Sender::default(),
             states,
         })
     }
@@ -81,12 +85,11 @@ impl Attempt {
         claimed: Arc<HeldJob>,
         worker: Arc<WorkerContext>,
         queue: (Arc<[QueueName]>, usize),
-        deadline: Option<tokio::time::Instant>,
+        deadline: Deadline,
         signal: Option<StopSignal>,
     ) -> Self {
         let (own_end, journal, progress, log) = Default::default();
-        let (stopping, deadline) =
-            (Stopping { signal, ..Stopping::default() }, Deadline::new(deadline));
+        let stopping = Stopping { signal, ..Stopping::default() };
         Self {
             claimed,
             shared: Arc::new(Shared {
@@ -112,6 +115,14 @@ impl Attempt {
 
     pub(crate) fn journal(&self) -> &Journal {
         &self.shared.journal
+    }
+
+    /// See [`Process::aside`](crate::process::Process::aside).
+    pub(crate) async fn aside<T: Send + 'static, Fut>(&self, work: impl FnOnce(Self) -> Fut) -> T
+    where
+        Fut: Future<Output = T> + Send + 'static,
+    {
+        self.client().process().aside(Box::pin(work(self.clone()))).await
     }
 
     pub(crate) fn claimed(&self) -> &Arc<HeldJob> {

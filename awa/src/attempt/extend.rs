@@ -54,6 +54,14 @@ impl Attempt {
         duration: Duration,
         state: Option<LeaseState>,
     ) -> Result<(), ExtendError> {
+        self.aside(|attempt| async move { attempt.move_deadline(duration, state).await }).await
+    }
+
+    async fn move_deadline(
+        &self,
+        duration: Duration,
+        state: Option<LeaseState>,
+    ) -> Result<(), ExtendError> {
         let extend = ExtendAttempt::new(self.claimed().attempt_id(), duration);
         let extend = extend.map_err(|error| ExtendError::Failed(error.into()))?;
         let extend = state.into_iter().fold(extend, ExtendAttempt::with_state);

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
@@ -47,15 +48,26 @@ pub(super) struct Stopping {
 
 /// An attempt's deadline. It only grows, and is final once it has passed.
 #[derive(Debug, Default)]
-pub(crate) struct Deadline(Mutex<Option<Instant>>);
+pub(crate) struct Deadline {
+    at: Mutex<Option<Instant>>,
+    pub(crate) renewal: Option<Renewal>,
+}
+
+/// The worker's limit, which each step of a workflow gets anew.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Renewal {
+    pub(crate) span: Duration,
+    /// When the attempt began. The job's own deadline counts from there, and is never renewed.
+    pub(crate) began: Instant,
+}
 
 impl Deadline {
-    pub(crate) fn new(at: Option<Instant>) -> Self {
-        Self(Mutex::new(at))
+    pub(crate) fn new(at: Option<Instant>, renewal: Option<Renewal>) -> Self {
+        Self { at: Mutex::new(at), renewal }
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn get(&self) -> Option<Instant> {

@@ -173,7 +173,8 @@ impl Client {
         let ended = run.await;
         self.wake(scan.lanes());
         ended?;
-        let done = scan.outcome();
+        let mut done = scan.outcome();
+        self.name_replayed(&mut done).await;
         if let Some(BelowZero(count)) = done.pruned_failed_wrong {
             tracing::error!(
                 count,

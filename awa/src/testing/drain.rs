@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::attempt::cancels::Cancels;
-use crate::attempt::{Attempt, WorkerContext};
+use crate::attempt::{Attempt, Deadline, WorkerContext};
 use crate::client::Client;
 use crate::handler::states::States;
 use crate::job::held::HeldJob;
@@ -243,7 +243,13 @@ impl Attempt {
             let worker = WorkerId(0);
             if let Some(job) = claim(&client, lane, worker).await? {
                 let context = WorkerContext::new(client, Cancels::new(worker), States::default());
-                return Ok(Self::new(Arc::new(job), context, (Arc::new([queue]), 0), None, None));
+                return Ok(Self::new(
+                    Arc::new(job),
+                    context,
+                    (Arc::new([queue]), 0),
+                    Deadline::default(),
+                    None,
+                ));
             }
         }
         Err(UserError::Empty { field: Field::Jobs }.into())

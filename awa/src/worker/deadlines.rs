@@ -7,6 +7,7 @@ use awa_driver::core::{Field, UserError, limits, span_in_range};
 use tokio::time::Instant;
 
 use super::Worker;
+use crate::attempt::{Deadline, Renewal};
 use crate::payload::Payload;
 
 /// Default deadline of an attempt.
@@ -27,7 +28,7 @@ impl Default for Deadlines {
 
 impl Worker {
     /// Sets the time limit per attempt, measured from the claim. Default: 15 minutes. `None`
-    /// disables it.
+    /// disables it. In a [workflow](Worker::workflow), it applies to each step.
     ///
     /// At the deadline, the handler is aborted within half a second and the attempt fails. Jobs of
     /// a dead worker are rescued without waiting for the deadline. [`Worker::start`] rejects values
@@ -67,8 +68,22 @@ impl Deadlines {
         all.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
-    /// When an attempt must be over that was claimed at `claimed_at` and begins `now`.
-    pub(crate) fn end(
+    /// The deadline of an attempt that was claimed at `claimed_at` and begins `now`.
+    pub(crate) fn of_attempt(
+        &self,
+        kind: &str,
+        payload: &Payload<'_>,
+        claimed_at: Instant,
+        now: Instant,
+    ) -> Deadline {
+        let renewed = self.usual.filter(|_| !self.by_kind.contains_key(kind));
+        Deadline::new(
+            self.end(kind, payload, claimed_at, now),
+            renewed.map(|span| Renewal { span, began: now }),
+        )
+    }
+
+    fn end(
         &self,
         kind: &str,
         payload: &Payload<'_>,

@@ -57,6 +57,8 @@ impl Worker {
     /// - A handler that [commits its own success](Attempt::begin) must call [`Attempt::set_result`] before that.
     /// - **Attempts count per step.** An attempt that stores a new step counts as the first, for `max_attempts` and for the
     ///   backoff, unless its worker dies.
+    /// - **[`Worker::deadline`] applies to each step.** The deadline of a job or a kind still limits the whole attempt.
+    /// - **A shutdown lets running steps finish**, and suspends the job before its next step.
     /// - **No step begins once the attempt is [stopping](Attempt::stopping)**, except a
     ///   [cleanup step](Attempt::cleanup_step). The call returns [`Failure::stopped`] instead.
     #[must_use]

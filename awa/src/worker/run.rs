@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::attempt::stopping::StopOnDrop;
-use crate::attempt::{Attempt, StopReason, StopSignal, WorkerContext};
+use crate::attempt::{Attempt, Deadline, StopReason, StopSignal, WorkerContext};
 use crate::catch_panic::{attempted, caught};
 use crate::failure::Failure;
 use crate::handler::Handlers;
@@ -33,6 +33,8 @@ use crate::worker::{WorkerStats, blocking};
 /// without the handler having been polled since: the worker was frozen, or the timer fired before
 /// the event had passed from task to task.
 const RETURN_WITHIN: Duration = Duration::from_millis(500);
+/// How long an outcome waits for its attempt's last steps to be stored.
+const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
 /// What attempts report to the claimer.
 #[derive(Debug)]
@@ -94,12 +96,17 @@ impl Runner {
         };
 
         let now = Instant::now();
-        let (deadline, signal) = match admitted {
-            Ok(_) => (self.deadlines.end(&job.kind, &payload, claimed_at, now), Some(stop.clone())),
-            Err(_) => (None, None),
+        let attempt = {
+            let (deadline, signal) = match admitted {
+                Ok(_) => (
+                    self.deadlines.of_attempt(&job.kind, &payload, claimed_at, now),
+                    Some(stop.clone()),
+                ),
+                Err(_) => (Deadline::default(), None),
+            };
+            let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
+            Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal)
         };
-        let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
-        let attempt = Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -111,6 +118,9 @@ impl Runner {
             }
         };
 
+        if attempt.journal().is_writing() {
+            Box::pin(await_writes(&attempt)).await;
+        }
         if began.is_none() {
             self.holdings.note_unused(job.attempt_id());
         }
@@ -229,6 +239,22 @@ impl Runner {
             Err(Failure::retry(format!("the handler panicked: {said}")).by(By::Panic))
         })
     }
+}
+
+/// Waits for the writes of calls that the handler has dropped, which the attempt's outcome would make stale.
+async fn await_writes(attempt: &Attempt) {
+    let mut drain = attempt.worker().drain.subscribe();
+    let grace_over = async {
+        let end = drain.wait_for(Option::is_some).await.ok().and_then(|end| *end);
+        tokio::time::sleep_until(end.unwrap_or_else(Instant::now) + RETURN_WITHIN).await;
+    };
+    tokio::select! {
+        biased;
+        () = attempt.journal().written(None) => return,
+        () = tokio::time::sleep(WRITE_WITHIN) => {}
+        () = grace_over => {}
+    }
+    tracing::debug!(job = attempt.job().0, "an attempt ends before all its steps are stored");
 }
 
 /// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.

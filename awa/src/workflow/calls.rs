@@ -3,16 +3,30 @@
 //! A suspension is an error, so `try_join!` and `select!` drop the wait's siblings. A wait therefore stays pending until
 //! all other calls have finished or are waiting too.
 
+mod turns;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::Duration;
 
 use awa_driver::core::promise::Watch;
 use awa_driver::core::{JobId, Receipt};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::journal::Journal;
+use super::pulse::Pulse;
+use crate::failure::Failure;
+
+/// How long a call that was woken may take to be polled.
+const POLLED_WITHIN: Duration = Duration::from_millis(500);
+/// How long a suspension waits for a call that is not polled, or for a step's transaction.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// A suspension that drops a running step is this short at most, because the wait may depend on the step's effect.
+const RESUME_DROPPED_AFTER: Duration = Duration::from_secs(10);
+/// The same for a call that is not polled. Most likely the handler returns to it only after the wait.
+const RESUME_NEGLECTED_AFTER: Duration = Duration::from_secs(3_600);
 
 tokio::task_local! {
     /// The steps and races inside which the current future runs.
@@ -29,54 +43,131 @@ pub(super) type Awaited = (JobId, String);
 pub(super) struct Calls {
     begun: u64,
     open: BTreeMap<CallId, Open>,
+    /// Notified when the job can be suspended.
+    idle: Arc<Notify>,
+    /// Notified when a call ends or changes its phase.
     changed: Arc<Notify>,
+    /// When the check of the calls' pulses that is under way began.
+    probed_at: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct Open {
     enclosing: Vec<CallId>,
-    /// Set once the call has nothing to do but wait.
-    parked: Option<Parked>,
-    /// When the call stops holding up a suspension.
-    yields_at: Option<Instant>,
+    phase: Phase,
+    /// The name of the wait that the call is in.
+    wait: Option<String>,
+    /// The failure whose backoff that wait is.
+    backs_off: Option<Failure>,
+    pulse: Pulse,
 }
 
-#[derive(Debug)]
-struct Parked {
-    remaining: Duration,
-    on: Option<Awaited>,
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// Reading or writing the journal.
+    Busy,
+    /// Doing what a suspension would cut off: a step's body, or a wait in place.
+    Running,
+    /// Running a try of `try_step`.
+    Trying,
+    /// A step's transaction is open. The handler may wait meanwhile, which cannot be told from a wait beside it.
+    InTransaction {
+        since: Instant,
+    },
+    /// Waiting for the steps of a fan-out.
+    Mapping,
+    Racing {
+        has_given_turn: bool,
+    },
+    /// Waiting for its turn in a race.
+    Held,
+    /// Waiting for a time or a promise.
+    Parked {
+        remaining: Duration,
+        on: Option<Awaited>,
+    },
+}
+
+impl Open {
+    const fn is_parked(&self) -> bool {
+        matches!(self.phase, Phase::Parked { .. })
+    }
+
+    const fn is_running(&self) -> bool {
+        matches!(self.phase, Phase::Running | Phase::Trying)
+    }
+
+    fn is_neglected(&self) -> bool {
+        self.pulse.neglected_since().is_some()
+    }
+
+    fn has_yielded(&self) -> bool {
+        let since = if let Phase::InTransaction { since } = self.phase {
+            Some(since)
+        } else {
+            self.pulse.neglected_since()
+        };
+        since.is_some_and(|since| since.elapsed() >= PATIENCE)
+    }
 }
 
 impl Calls {
-    pub(super) fn count(&self) -> usize {
-        self.open.len()
-    }
-
     pub(super) const fn last(&self) -> CallId {
         CallId(self.begun)
     }
 
-    /// Whether every call is parked, contains one that is, or has yielded.
-    pub(super) fn may_suspend(&self) -> bool {
-        let parked = self.open.values().filter(|call| call.parked.is_some());
-        let enclosing: BTreeSet<_> = parked.flat_map(|call| &call.enclosing).collect();
-        self.open.iter().all(|(id, call)| {
-            call.parked.is_some()
-                || enclosing.contains(id)
-                || call.yields_at.is_some_and(|at| at <= Instant::now())
-        })
+    /// Changes whenever a call begins or ends.
+    fn census(&self) -> (u64, usize) {
+        (self.begun, self.open.len())
     }
 
-    /// The time until the first parked call is due, and a watch on all that they wait for.
-    pub(super) fn suspension(&self, receipt: Receipt) -> (Duration, Option<Watch>) {
-        let parked = || self.open.values().filter_map(|call| call.parked.as_ref());
-        let mut awaited = parked().filter_map(|call| call.on.clone());
-        let watch = awaited.next().map(|(job, name)| {
-            let mut watch = Watch::new(receipt.job, Some(receipt.run_lease), job, &name);
-            watch.others.extend(awaited);
+    pub(super) fn is_trying(&self) -> bool {
+        self.open.values().any(|call| call.phase == Phase::Trying)
+    }
+
+    /// The calls that are not parked, and contain none that is.
+    fn active(&self) -> impl Iterator<Item = &Open> {
+        let parked = self.open.values().filter(|call| call.is_parked());
+        let enclosing: BTreeSet<_> = parked.flat_map(|call| &call.enclosing).collect();
+        let active =
+            self.open.iter().filter(move |(id, call)| !call.is_parked() && !enclosing.contains(id));
+        active.map(|(_, call)| call)
+    }
+
+    /// A snooze until the first parked call is due, and a watch on all that they wait for.
+    pub(super) fn suspension(&self, receipt: Receipt) -> (Failure, Option<Watch>) {
+        let (mut delays, mut awaited, mut causes) = (Vec::new(), Vec::new(), Vec::new());
+        for call in self.open.values() {
+            if let Phase::Parked { remaining, on } = &call.phase {
+                delays.push(*remaining);
+                awaited.extend(on.clone());
+                causes.extend(&call.backs_off);
+            }
+        }
+        for dropped in self.active() {
+            delays.extend((!dropped.has_yielded()).then_some(RESUME_DROPPED_AFTER));
+            delays.extend(dropped.is_neglected().then_some(RESUME_NEGLECTED_AFTER));
+        }
+        let watch = awaited.split_first().map(|((job, name), others)| {
+            let mut watch = Watch::new(receipt.job, Some(receipt.run_lease), *job, name);
+            watch.others.extend_from_slice(others);
             watch
         });
-        (parked().map(|call| call.remaining).min().unwrap_or_default(), watch)
+        let snooze = Failure {
+            pauses_group: causes.iter().any(|cause| cause.pauses_group),
+            pauses_queue: causes.iter().any(|cause| cause.pauses_queue),
+            ..Failure::snooze(delays.into_iter().min().unwrap_or_default())
+        };
+        (snooze, watch)
+    }
+
+    /// Begins a check of all pulses, unless one is under way.
+    fn probe(&mut self) -> (Instant, Vec<Waker>) {
+        if let Some(at) = self.probed_at {
+            return (at, Vec::new());
+        }
+        let wakers = self.open.values().filter_map(|call| call.pulse.probe()).collect();
+        (*self.probed_at.insert(Instant::now()), wakers)
     }
 }
 
@@ -91,62 +182,123 @@ impl<'a> Call<'a> {
     pub(super) fn begin(journal: &'a Journal) -> Self {
         // Outside a step, the variable is not set.
         let enclosing = ENCLOSING.try_with(Vec::clone).unwrap_or_default();
+        let (phase, pulse) = (Phase::Busy, Pulse::current());
+        let open = Open { enclosing: enclosing.clone(), phase, wait: None, backs_off: None, pulse };
         let id = journal.with(|state| {
             state.calls.begun += 1;
-            let id = CallId(state.calls.begun);
-            state
-                .calls
-                .open
-                .insert(id, Open { enclosing: enclosing.clone(), parked: None, yields_at: None });
-            id
+            state.calls.open.insert(state.calls.last(), open);
+            state.calls.last()
         });
         Self { journal, id, enclosing }
     }
 
+    fn calls<T>(&self, with: impl FnOnce(&mut Calls) -> T) -> T {
+        self.journal.with(|state| with(&mut state.calls))
+    }
+
+    fn change(&self, id: CallId, change: impl FnOnce(&mut Open)) {
+        let changed = self.calls(|calls| {
+            calls.open.entry(id).and_modify(change);
+            Arc::clone(&calls.changed)
+        });
+        changed.notify_waiters();
+    }
+
+    pub(super) fn enter(&self, phase: Phase) {
+        self.change(self.id, |call| call.phase = phase);
+    }
+
+    pub(super) fn begin_wait(&self, name: &str) {
+        self.change(self.id, |call| call.wait = Some(name.to_owned()));
+    }
+
+    /// Makes a suspension for the next wait pause what this failure pauses.
+    pub(super) fn back_off_for(&self, failure: Failure) {
+        self.change(self.id, |call| call.backs_off = Some(failure));
+    }
+
     /// Runs `body` as a part of this call.
-    pub(super) fn enclose<F: Future>(&self, body: F) -> impl Future<Output = F::Output> + use<F> {
+    pub(super) fn enclose<F: Future>(
+        &self,
+        phase: Phase,
+        body: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        self.enter(phase);
         ENCLOSING.scope([&self.enclosing[..], &[self.id]].concat(), body)
     }
 
-    /// Lets a suspension drop this call after `patience`.
-    pub(super) fn yield_after(&self, patience: Duration) {
-        self.change(|call| call.yields_at = Some(Instant::now() + patience));
+    pub(super) fn is_inside(&self, phase: &Phase) -> bool {
+        self.calls(|calls| {
+            self.enclosing
+                .iter()
+                .filter_map(|id| calls.open.get(id))
+                .any(|call| call.phase == *phase)
+        })
     }
 
     /// Marks the call as waiting for a time or a promise. Resolves once the job can be suspended, or has been.
     pub(super) async fn park(&self, remaining: Duration, on: Option<Awaited>) {
-        self.change(|call| call.parked = Some(Parked { remaining, on }));
-        let changed = self.journal.with(|state| Arc::clone(&state.calls.changed));
-        // Siblings that have not been polled yet get to begin.
-        tokio::task::yield_now().await;
+        self.enter(Phase::Parked { remaining, on });
+        let idle = self.calls(|calls| Arc::clone(&calls.idle));
         loop {
+            // Siblings that have not been polled yet get to begin, such as a stream's next item.
+            let before = self.calls(|calls| calls.census());
+            tokio::task::yield_now().await;
             // Created before the check, so that a change in between wakes it.
-            let notified = changed.notified();
-            if self.is_wait_over() {
-                return;
+            let notified = idle.notified();
+            match (self.is_wait_over(), self.calls(|calls| calls.census()) == before) {
+                (true, true) => return,
+                (true, false) if self.journal.ending().is_some() => return,
+                (true, false) => continue,
+                (false, _) => {}
             }
-            notified.await;
+            tokio::select! {
+                biased;
+                () = notified => {}
+                () = self.check_pulses() => {}
+            }
         }
     }
 
-    fn is_wait_over(&self) -> bool {
-        self.journal.snooze().is_some() || self.journal.with(|state| state.calls.may_suspend())
+    /// Resolves if a running step cannot finish before this call does: it contains this call, or is no longer polled.
+    pub(super) async fn holds_up_a_step(&self) {
+        let is_stuck = |call: &Open| call.is_running() && call.is_neglected();
+        while !self.is_inside(&Phase::Running)
+            && !self.calls(|calls| calls.open.values().any(is_stuck))
+        {
+            self.check_pulses().await;
+        }
     }
 
-    fn change(&self, change: impl FnOnce(&mut Open)) {
-        self.journal.with(|state| state.calls.open.get_mut(&self.id).map(change));
+    /// Finds out which calls the handler has stopped polling.
+    async fn check_pulses(&self) {
+        let (at, wakers) = self.calls(Calls::probe);
+        wakers.into_iter().for_each(Waker::wake);
+        sleep_until(at + POLLED_WITHIN).await;
+        // If the thread was blocked meanwhile, the others have not had their chance.
+        tokio::task::yield_now().await;
+        self.calls(|calls| {
+            if calls.probed_at.take_if(|probed_at| *probed_at == at).is_some() {
+                calls.open.values().for_each(|call| call.pulse.judge());
+            }
+        });
+    }
+
+    fn is_wait_over(&self) -> bool {
+        self.journal.ending().is_some() || self.calls(|calls| calls.active().all(Open::has_yielded))
     }
 }
 
 /// The last call to park sees for itself that the job can be suspended, and wakes the others when it is dropped.
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        let changed = self.journal.with(|state| {
-            state.calls.open.remove(&self.id);
-            Arc::clone(&state.calls.changed)
+        let (idle, changed) = self.calls(|calls| {
+            calls.open.remove(&self.id);
+            (Arc::clone(&calls.idle), Arc::clone(&calls.changed))
         });
+        changed.notify_waiters();
         if self.is_wait_over() {
-            changed.notify_waiters();
+            idle.notify_waiters();
         }
     }
 }

@@ -4,14 +4,17 @@ use std::fmt;
 use std::future::IntoFuture;
 use std::marker::PhantomData;
 
-use awa_driver::BoxFuture;
+use awa_driver::core::ask::CountMembers;
 use awa_driver::core::graph::Bond;
-use awa_driver::core::promise::{Entry, Handle, PromiseKind, PromiseOutcome};
+use awa_driver::core::promise::{Entry, Handle, PromiseKind, PromiseOutcome, Tracking};
 use awa_driver::core::{Field, JobId, UserError, check_name, limits};
+use awa_driver::{BoxFuture, Error};
 use serde::de::DeserializeOwned;
 
-use super::steps::named;
-use super::{JobOutput, StepError, decode};
+use super::admit::Rules;
+use super::error::named;
+use super::pulse::monitored;
+use super::{JobOutput, JobResult, StepError, Tried, decode};
 use crate::attempt::Attempt;
 use crate::enqueue::request::TrackRequest;
 use crate::enqueue::send::{Sender, woken_lanes};
@@ -41,20 +44,20 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`Attempt::step`] and [`Client::track`](crate::Client::track).
-    pub fn spawn<'a, A: JobOutput>(&'a self, name: &'a str, args: A) -> Spawn<'a, A::Output> {
+    pub fn spawn<'a, A: JobOutput>(&'a self, name: &str, args: A) -> Spawn<'a, A::Output> {
         self.spawn_job(name, args)
     }
 
     /// Like [`Attempt::spawn`], for a [`Job`] with its own settings. Its result is read as `T`.
-    pub fn spawn_job<'a, T>(&'a self, name: &'a str, job: impl Into<Job>) -> Spawn<'a, T> {
+    pub fn spawn_job<'a, T>(&'a self, name: &str, job: impl Into<Job>) -> Spawn<'a, T> {
         Spawn::new(self, name, TrackRequest::single(self.client(), job.into()))
     }
 
     /// Like [`Attempt::spawn`], for a [batch](crate::Client::batch). It finishes once all its members have, and fails unless
-    /// they all succeeded. [`Client::tracked_batch`](crate::Client::tracked_batch) reads their results.
+    /// they all succeeded. For typed results, use [`Attempt::spawn_all`].
     pub fn spawn_batch<'a, J: Into<Job>>(
         &'a self,
-        name: &'a str,
+        name: &str,
         members: impl IntoIterator<Item = J>,
     ) -> Spawn<'a, ()> {
         let mut request = TrackRequest::members(self.client(), members);
@@ -69,21 +72,38 @@ impl Attempt {
         name: &str,
         request: Result<TrackRequest, UserError>,
         bond: Bond,
+        keeps_order: bool,
     ) -> Result<Handle, StepError> {
         let longest = limits::NAME_BYTES_MAX - RESULT.len();
-        check_name(name, Field::Step, longest).map_err(named(PromiseKind::Step, name))?;
-        let mut reserved = self.reserve(name, PromiseKind::Step).await?;
+        let checked =
+            check_name(name, Field::Step, longest).map_err(named(PromiseKind::Step, name));
+        checked.map_err(|error| self.journal().halt(error))?;
+        let mut reserved = self.reserve(name, PromiseKind::Step, Rules::Usual).await?;
         self.journal().with(|state| state.has_children = true);
         if let Some(stored) = reserved.stored.take() {
             return reserved.finish(&stored);
         }
-        let request = request.map_err(named(PromiseKind::Step, name))?;
-        let child = Sender::alone(self.client()).place_tracked(request).await;
-        let child = child.map_err(named(PromiseKind::Step, name))?;
+        let request = request.map_err(|error| reserved.halt(error))?;
+        let mut child = self.place(request).await.map_err(named(PromiseKind::Step, name))?;
+        // Jobs without a run time get their ids first.
+        if keeps_order && child.jobs.iter().any(|job| job.run_at.is_some()) {
+            for job in &mut child.jobs {
+                job.run_at.get_or_insert(self.claimed().claimed_at);
+            }
+        }
         let (lanes, entry) = (woken_lanes(&child), Entry::new(name, PromiseKind::Step));
-        let stored = self.record(self.record_of(entry).spawning(child, bond)).await?.promise;
-        self.client().wake(lanes);
-        reserved.finish(&stored)
+        match self.record_waking(self.record_of(entry).spawning(child, bond), lanes).await {
+            Ok(stored) => reserved.finish(&stored),
+            Err(error) => Err(reserved.fail(error)),
+        }
+    }
+
+    /// Finds the lanes and the run times of jobs.
+    pub(super) async fn place(&self, request: TrackRequest) -> Result<Tracking, Error> {
+        self.aside(
+            |attempt| async move { Sender::alone(attempt.client()).place_tracked(request).await },
+        )
+        .await
     }
 }
 
@@ -92,19 +112,28 @@ impl Attempt {
 #[must_use = "nothing is enqueued until this is awaited"]
 pub struct Spawn<'a, T> {
     attempt: &'a Attempt,
-    name: &'a str,
+    name: String,
     request: Result<TrackRequest, UserError>,
     bond: Bond,
+    keeps_order: bool,
     result: PhantomData<fn() -> T>,
 }
 
 impl<'a, T> Spawn<'a, T> {
-    const fn new(
-        attempt: &'a Attempt,
-        name: &'a str,
-        request: Result<TrackRequest, UserError>,
-    ) -> Self {
-        Self { attempt, name, request, bond: Bond::Attached, result: PhantomData }
+    fn new(attempt: &'a Attempt, name: &str, request: Result<TrackRequest, UserError>) -> Self {
+        Self {
+            attempt,
+            name: name.to_owned(),
+            request,
+            bond: Bond::Attached,
+            keeps_order: false,
+            result: PhantomData,
+        }
+    }
+
+    /// Gives the members of a batch their ids in the order in which they were listed.
+    pub(super) fn in_order(self) -> Self {
+        Self { keeps_order: true, ..self }
     }
 
     /// Lets the child run on if its parent is cancelled.
@@ -118,9 +147,9 @@ impl<'a, T: 'a> IntoFuture for Spawn<'a, T> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { attempt, name, request, bond, result } = self;
+        let Self { attempt, name, request, bond, keeps_order, result } = self;
         Box::pin(async move {
-            let handle = attempt.start_child(name, request, bond).await?;
+            let handle = monitored(attempt.start_child(&name, request, bond, keeps_order)).await?;
             Ok(Child { attempt: attempt.clone(), wait: format!("{name}{RESULT}"), handle, result })
         })
     }
@@ -128,7 +157,7 @@ impl<'a, T: 'a> IntoFuture for Spawn<'a, T> {
 
 /// A job or batch that this job has spawned. See [`Attempt::spawn`].
 pub struct Child<T> {
-    attempt: Attempt,
+    pub(super) attempt: Attempt,
     wait: String,
     handle: Handle,
     result: PhantomData<fn() -> T>,
@@ -151,27 +180,83 @@ impl<T> Child<T> {
     /// a timeout, pass the child to [`Attempt::wait_for`] instead.
     ///
     /// # Errors
-    /// The suspension, or a permanent failure if the child failed or was cancelled, or its result does not fit `T`.
+    /// The suspension, or a permanent failure if the child failed or was cancelled. See also [`StepError`].
     pub async fn result(self) -> Result<T, StepError>
     where
         T: DeserializeOwned,
     {
-        let Self { attempt, wait, handle, result: _ } = self;
-        let ended = attempt.wait_for(&wait, handle, limits::DELAY_MAX).await?;
-        let child = format!("{} {}", handle.kind(), handle.id());
-        let failure = match ended.as_ref().map(|ended| (ended.outcome(), ended)) {
-            Some((Some(PromiseOutcome::Completed), ended)) => {
-                return decode(Field::Result, ended.json())
-                    .map_err(named(PromiseKind::Wait, &wait));
-            }
-            Some((Some(PromiseOutcome::Failed), _)) => format!("{child} failed"),
-            Some((Some(PromiseOutcome::Cancelled), _)) => format!("{child} was cancelled"),
-            Some(_) | None => format!("{child} has not finished"),
-        };
-        let error = ended.and_then(|ended| ended.error());
-        let failure = error.map_or(failure.clone(), |error| format!("{failure}: {error}"));
-        Err(named(PromiseKind::Wait, &wait)(Failure::permanent(failure).into_step()))
+        let ended = self.ended().await?;
+        if has_completed(&ended) { self.read(&ended) } else { Err(self.failure(&ended)) }
     }
+
+    /// Like [`Child::result`], but the child's failure is a value. It is stored first, so the handler can compensate: no replay
+    /// sees another outcome, and a [downstream retry](crate::Client::retry_downstream) leaves the child alone.
+    ///
+    /// # Errors
+    /// The suspension, or see [`StepError`].
+    pub async fn try_result(self) -> Result<Tried<T>, StepError>
+    where
+        T: DeserializeOwned,
+    {
+        let ended = self.ended().await?;
+        if has_completed(&ended) {
+            return self.read(&ended).map(Tried::Done);
+        }
+        self.give_up(&ended).await
+    }
+
+    pub(super) async fn ended(&self) -> Result<JobResult, StepError> {
+        let ended = self.attempt.wait_for(&self.wait, self.handle, limits::DELAY_MAX).await?;
+        ended.ok_or_else(|| self.error(Failure::permanent("it has not finished")))
+    }
+
+    pub(super) async fn give_up<U>(&self, ended: &JobResult) -> Result<Tried<U>, StepError> {
+        // The child may have been cancelled together with this job, and is then retried with it.
+        self.attempt.check_may_begin(Rules::Strict(None))?;
+        let is_unknown = self.attempt.as_call(self.store_verdict(ended)).await?;
+        let error = self.failure(ended);
+        Ok(if is_unknown { Tried::Unknown(error) } else { Tried::Failed(error) })
+    }
+
+    /// Marks the failure as handled. Returns whether the child, or a member of it, had been cancelled by then.
+    async fn store_verdict(&self, ended: &JobResult) -> Result<bool, StepError> {
+        let (batch, mut is_cancelled) =
+            (self.handle, ended.outcome() == Some(PromiseOutcome::Cancelled));
+        if batch.kind() == PromiseKind::Batch {
+            let members = self.attempt.aside(|attempt| async move {
+                attempt.reconnecting(|| attempt.client().run_settled(CountMembers { batch })).await
+            });
+            is_cancelled |= members.await?.cancelled > 0;
+        }
+        let mut marker = Entry::handled(&self.wait);
+        marker.value = Some(is_cancelled.to_string());
+        Ok(self.attempt.record(marker).await?.value.map_or(is_cancelled, |stored| stored == "true"))
+    }
+
+    /// If a deploy has changed the result's type, another worker may still read it.
+    pub(super) fn read<U: DeserializeOwned>(&self, ended: &JobResult) -> Result<U, StepError> {
+        let value = decode(Field::Result, ended.json());
+        value.map_err(|error| self.attempt.journal().halt(self.error(Failure::unsupported(error))))
+    }
+
+    /// The error for a child that did not succeed.
+    pub(super) fn failure(&self, ended: &JobResult) -> StepError {
+        let how = if ended.outcome() == Some(PromiseOutcome::Failed) {
+            "failed"
+        } else {
+            "was cancelled"
+        };
+        let why = ended.error().map(|error| format!(": {error}")).unwrap_or_default();
+        self.error(Failure::permanent(format!("{} {} {how}{why}", self.handle.kind(), self.id())))
+    }
+
+    fn error(&self, failure: Failure) -> StepError {
+        named(PromiseKind::Wait, &self.wait)(failure.into_step())
+    }
+}
+
+pub(super) fn has_completed(job: &JobResult) -> bool {
+    job.outcome() == Some(PromiseOutcome::Completed)
 }
 
 impl<T> From<&Child<T>> for Handle {

@@ -38,6 +38,7 @@ impl Client {
             }
             if tried.len() == before {
                 all.matched = tried.len() as i64 + all.lost;
+                self.name_replayed(&mut all).await;
                 return Ok(all);
             }
         }

@@ -43,6 +43,16 @@ impl Failures {
         Ok(Some(Failure::permanent(decode::<String>(Field::Value, failure.value.as_deref())?)))
     }
 
+    /// Counts a new failure of a step, and returns the entry that replays it.
+    pub(super) fn count(&mut self, step: &str, error: &str) -> Result<Entry, UserError> {
+        let value = Some(encode(Field::Value, error)?);
+        let count = self.counts.entry(step.to_owned()).or_default();
+        *count += 1;
+        let mut entry = Entry::failure(step, *count);
+        entry.value = value;
+        Ok(entry)
+    }
+
     pub(super) fn add(
         &mut self,
         step: &str,
@@ -50,11 +60,7 @@ impl Failures {
         after: CallId,
         error: &str,
     ) -> Result<(), UserError> {
-        let value = Some(encode(Field::Value, error)?);
-        let count = self.counts.entry(step.to_owned()).or_default();
-        *count += 1;
-        let mut entry = Entry::failure(step, *count);
-        entry.value = value;
+        let entry = self.count(step, error)?;
         self.unstored.push(Unstored {
             step: step.to_owned(),
             enclosing: call.enclosing.clone(),

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::Error;
-use awa_driver::core::JobId;
 use awa_driver::core::ask::{CountMembers, DescribeJobs, ReadAwaited, ReadJournal, ReadRelatives};
+use awa_driver::core::internal::TryPart;
 use awa_driver::core::overview::{JobSummary, Relation, Relative};
 use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::{JobId, JobState};
 
 use super::relations::first_batch;
-use super::{Descendant, JobResult};
+use super::{Descendant, JobResult, StoredFailure, tries};
 use crate::client::Client;
 
 /// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`](crate::Client::workflow).
@@ -23,8 +24,8 @@ use crate::client::Client;
 pub struct Workflow {
     /// The job's own outcome, if it is tracked, has used a step, or has set a result.
     pub own: Option<Promise>,
-    /// Its steps, signals, waits and sleeps, by name. Each failure of a step that is replayed has an entry of its own, with
-    /// the error as its value.
+    /// Its steps, signals, waits and sleeps, by name. Each failure of a step that is replayed, and each failed
+    /// [try](crate::Attempt::try_step), has an entry of its own, with the error as its value.
     pub steps: Vec<Promise>,
     /// What it is suspended for: one of its signals, another job or a batch.
     pub awaited: Option<Promise>,
@@ -40,6 +41,11 @@ pub struct Workflow {
     pub children: Vec<Descendant>,
     /// The kinds and states of the job and of the jobs listed above, unless they are pruned or discarded.
     pub jobs: BTreeMap<JobId, JobSummary>,
+    /// The failures that a retry would replay, if the job has failed or was cancelled.
+    pub stored_failures: Vec<StoredFailure>,
+    /// Its attached descendants that [continue to run](crate::Client::left_running), if it has failed or was cancelled. Only
+    /// the first 1,000 of each level are checked.
+    pub left_running: Vec<JobId>,
 }
 
 impl Workflow {
@@ -66,12 +72,8 @@ impl Client {
         }
         let own =
             steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
-        steps.retain(|entry| !entry.is_marker());
-        for entry in &mut steps {
-            if let Some(step) = entry.failed_step() {
-                (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
-            }
-        }
+        tries::hide_final_tries(&mut steps);
+        let steps = steps.into_iter().filter_map(shown).collect();
         let limit = Workflow::NEIGHBOURS_MAX as i64;
         let reads = (ReadAwaited { job }, ReadRelatives { job, limit });
         let ((_, mut awaited), relatives) = self.run_settled(reads).await?;
@@ -92,7 +94,26 @@ impl Client {
         let named = relatives.iter().map(|relative| &relative.promise).chain(&own);
         let ids: Vec<_> = named.filter(|it| it.kind == PromiseKind::Job).map(|it| it.job).collect();
         let (awaited, jobs) = (awaited.pop(), self.describe(ids).await?);
-        Ok(Workflow { own, steps, awaited, parents, dependants, batch, spawner, children, jobs })
+        let has_ended = jobs
+            .get(&job)
+            .is_some_and(|it| matches!(it.state, JobState::Failed | JobState::Cancelled));
+        let ended = has_ended.then_some(job);
+        let stored_failures = self.stored_failures(ended.as_slice()).await?;
+        let left_running =
+            self.left_among(ended.as_slice(), 1_000).await?.remove(&job).unwrap_or_default();
+        Ok(Workflow {
+            own,
+            steps,
+            awaited,
+            parents,
+            dependants,
+            batch,
+            spawner,
+            children,
+            jobs,
+            stored_failures,
+            left_running,
+        })
     }
 
     /// The kinds and states of those of these jobs that are stored.
@@ -104,6 +125,17 @@ impl Client {
         let described = self.run_settled(DescribeJobs { jobs }).await?;
         Ok(described.into_iter().map(|job| (job.id, job)).collect())
     }
+}
+
+/// An entry under the name that the handler gave it, unless it is only Awa's bookkeeping.
+fn shown(mut entry: Promise) -> Option<Promise> {
+    if let Some(part) = TryPart::of(&entry.name) {
+        return tries::shown(part, entry);
+    }
+    if let Some(step) = entry.failed_step() {
+        (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
+    }
+    (!entry.is_marker()).then_some(entry)
 }
 
 fn child(parent: JobId, Relative { promise, is_detached, .. }: &Relative) -> Descendant {

@@ -1,20 +1,21 @@
 //! What an attempt remembers about its promises.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::Receipt;
 use awa_driver::core::attempt::Suspension;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
+use awa_driver::core::{Field, Receipt, UserError, in_range, limits};
+use tokio::sync::OwnedMutexGuard;
 
+use super::StepError;
 use super::calls::Calls;
 use super::failures::Failures;
+use super::outlook::Outlook;
 use super::overlap::InFlight;
+use super::record::Unfinished;
 use crate::failure::Failure;
-
-/// A suspension that drops a running step is this short at most, because the wait may depend on the step's effect.
-const RESUME_DROPPED_AFTER: Duration = Duration::from_secs(10);
 
 /// An attempt's promises. Empty, and one pointer wide, for a job that uses none.
 #[derive(Debug, Default)]
@@ -22,10 +23,13 @@ pub(crate) struct Journal(Mutex<Option<Box<State>>>);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    /// What earlier attempts stored; `None` until the job is registered.
-    pub(super) stored: Option<BTreeMap<String, Promise>>,
+    pub(super) is_registered: bool,
+    /// The job's entries, as far as this attempt has read or written them.
+    pub(super) stored: BTreeMap<String, Promise>,
     /// The names that this run has used.
     pub(super) used: BTreeSet<String>,
+    /// The steps that this run has begun, even if they failed.
+    pub(super) begun: BTreeSet<String>,
     pub(super) result: Option<String>,
     /// Whether the handler was registered with `Worker::workflow`.
     pub(super) is_workflow: bool,
@@ -34,10 +38,28 @@ pub(super) struct State {
     pub(super) calls: Calls,
     pub(super) failures: Failures,
     pub(super) in_flight: InFlight,
+    pub(super) unfinished: Unfinished,
+    pub(super) outlook: Option<Arc<Outlook>>,
+    turn: Arc<tokio::sync::Mutex<()>>,
     #[cfg(feature = "testing")]
     pub(super) trace: Option<super::trace::Trace>,
     waits_in_place: i32,
-    suspension: Option<(Duration, Option<Watch>)>,
+    /// The attempt's outcome, whatever the handler returns.
+    ending: Option<(Failure, Option<Watch>)>,
+}
+
+impl State {
+    pub(super) fn settled(&self, name: &str) -> Option<&Promise> {
+        self.stored.get(name).filter(|entry| entry.outcome.is_some())
+    }
+
+    /// Checks that the job can store `more` entries, besides those whose names are taken.
+    pub(super) fn check_room(&self, more: usize) -> Result<(), UserError> {
+        let taken = self.used.iter().filter(|name| !self.stored.contains_key(*name)).count();
+        let markers = self.stored.values().filter(|entry| entry.is_marker()).count();
+        let all = self.stored.len() - markers + taken + more;
+        in_range(Field::Steps, all as i64, 0, limits::JOURNAL_ENTRIES_MAX as i64).map(drop)
+    }
 }
 
 impl Journal {
@@ -49,31 +71,42 @@ impl Journal {
         change(self.lock().get_or_insert_default())
     }
 
-    /// Suspends the job for its parked waits, unless it is suspended. This decides the attempt's outcome.
-    pub(super) fn suspend(&self, receipt: Receipt) -> Failure {
-        Failure::snooze(self.with(|State { calls, suspension, .. }| {
-            let suspend = || match calls.suspension(receipt) {
-                parked if calls.may_suspend() => parked,
-                (delay, watch) => (delay.min(RESUME_DROPPED_AFTER), watch),
-            };
-            suspension.get_or_insert_with(suspend).0
-        }))
+    /// The server runs an attempt's writes one at a time. Waiting here instead leaves the pool to others. Only a task that the
+    /// handler does not poll may hold the turn.
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+        self.with(|state| Arc::clone(&state.turn)).lock_owned().await
+    }
+
+    pub(crate) fn is_writing(&self) -> bool {
+        self.lock().as_ref().is_some_and(|state| !state.unfinished.borrow().is_empty())
+    }
+
+    /// Suspends the job for its parked waits, unless the attempt's outcome is decided.
+    pub(super) fn suspend(&self, receipt: Receipt) -> StepError {
+        self.with(|State { calls, ending, .. }| {
+            ending.get_or_insert_with(|| calls.suspension(receipt)).0.clone().into_step()
+        })
+    }
+
+    /// Ends the attempt with one of Awa's own errors, so that a handler that catches it cannot compensate for it.
+    pub(super) fn halt(&self, error: StepError) -> StepError {
+        self.with(|state| state.ending.get_or_insert((error.into(), None)).0.clone().into_step())
     }
 
     /// Ends the attempt so that the handler runs again, and sees the new state of what it waited for.
-    pub(super) fn restart(&self) -> Failure {
-        self.with(|state| state.suspension = Some((Duration::ZERO, None)));
-        Failure::snooze(Duration::ZERO)
+    pub(super) fn restart(&self) -> StepError {
+        self.with(|state| state.ending.take_if(|(ending, _)| ending.is_snooze()));
+        self.halt(Failure::snooze(Duration::ZERO).into_step())
     }
 
-    /// The error that ends a suspended attempt's further steps.
-    pub(super) fn snooze(&self) -> Option<Failure> {
-        Some(Failure::snooze(self.lock().as_ref()?.suspension.as_ref()?.0))
+    /// The error of all further calls, once the attempt's outcome is decided.
+    pub(super) fn ending(&self) -> Option<StepError> {
+        Some(self.lock().as_ref()?.ending.as_ref()?.0.clone().into_step())
     }
 
     pub(crate) fn suspension(&self) -> Option<Suspension> {
-        let (delay, watch) = self.lock().as_ref()?.suspension.clone()?;
-        Some(Suspension { snooze: Failure::snooze(delay).into_handler_error(), watch })
+        let (ending, watch) = self.lock().as_ref()?.ending.clone()?;
+        Some(Suspension { snooze: ending.into_handler_error(), watch })
     }
 
     /// Opts into the rules of `Worker::workflow`.
@@ -98,7 +131,7 @@ impl Journal {
     pub(crate) fn settlement(&self, receipt: Receipt, is_tracked: bool) -> Option<Settlement> {
         let state = self.lock();
         let result = state.as_ref().and_then(|state| state.result.clone());
-        let is_registered = state.as_ref().is_some_and(|state| state.stored.is_some());
+        let is_registered = state.as_ref().is_some_and(|state| state.is_registered);
         (result.is_some() || is_registered || is_tracked)
             .then(|| Settlement::completed(receipt.job, receipt.run_lease, result))
     }

@@ -43,7 +43,10 @@ impl Writing {
             }
         };
         if timeout(WAIT_MAX, wait).await.is_err() {
-            in_flight.send_modify(|writes| writes[own] += 1);
+            // Later writes don't wait for the same ones again.
+            let fresh = InFlight::new([0, 1].map(|side| u32::from(side == own)));
+            journal.with(|state| state.in_flight = fresh.clone());
+            return Self(fresh, own);
         }
         Self(in_flight, own)
     }

@@ -1,10 +1,14 @@
 //! A durable race, whose winner every replay repeats.
 
 use awa_driver::core::promise::{Entry, PromiseKind};
+use awa_macros::opaque;
+use futures_util::future::Either;
 use serde::{Deserialize, Serialize};
 
 use super::StepError;
-use super::steps::step_entry;
+use super::admit::Rules;
+use super::calls::{Call, Phase};
+use super::pulse::{Borrows, monitored};
 use crate::attempt::Attempt;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -33,41 +37,91 @@ impl Attempt {
     /// }
     /// ```
     ///
-    /// Build the futures from waits and steps, and nest races for more than two. If both can finish by the time the
-    /// job runs, either may win. A permanent failure wins too, and is replayed if the handler goes on after it.
+    /// Build the futures from waits and steps, and nest races for more than two. Waits end in the order of their
+    /// events, even if no worker ran at the time. A permanent failure wins too, and is replayed if the handler goes on after it.
     ///
     /// # Errors
     /// The error of either future, or see [`Attempt::step`].
-    pub async fn race<T>(
+    pub fn race<T>(
+        &self,
+        name: &str,
+        first: impl Future<Output = Result<T, StepError>>,
+        second: impl Future<Output = Result<T, StepError>>,
+    ) -> opaque!(Future<Output = Result<T, StepError>> + Borrows<'_>) {
+        let name = name.to_owned();
+        monitored(async move { self.run_race(&name, first, second).await })
+    }
+
+    /// Like [`Attempt::race`], for futures with different outputs, such as a signal and a sleep.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # const DAY: Duration = Duration::from_secs(86_400);
+    /// use awa::workflow::Either;
+    ///
+    /// async fn is_paid_soon(attempt: awa::Attempt) -> Result<bool, awa::Failure> {
+    ///     let paid = attempt.signal("paid").await?;
+    ///     let first = attempt.race_either("soon", paid.wait::<u64>(30 * DAY), attempt.sleep("day", DAY));
+    ///     Ok(matches!(first.await?, Either::Left(Some(_))))
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Attempt::race`].
+    pub fn race_either<A, B>(
+        &self,
+        name: &str,
+        left: impl Future<Output = Result<A, StepError>>,
+        right: impl Future<Output = Result<B, StepError>>,
+    ) -> opaque!(Future<Output = Result<Either<A, B>, StepError>> + Borrows<'_>) {
+        self.race(name, async { left.await.map(Either::Left) }, async {
+            right.await.map(Either::Right)
+        })
+    }
+
+    async fn run_race<T>(
         &self,
         name: &str,
         first: impl Future<Output = Result<T, StepError>>,
         second: impl Future<Output = Result<T, StepError>>,
     ) -> Result<T, StepError> {
-        let mut reserved = self.reserve(name, PromiseKind::Step).await?;
+        let mut reserved = self.reserve(name, PromiseKind::Step, Rules::Race).await?;
         if let Some(stored) = reserved.stored.take() {
             return match reserved.finish(&stored)? {
                 Winner::First => first.await,
                 Winner::Second => second.await,
             };
         }
+        let second = async {
+            let output = second.await;
+            // A future that has not waited finishes only now, after a wait that was over already.
+            let finish = Call::begin(self.journal());
+            if finish.precedes_all_turns() {
+                finish.give_way().await;
+            }
+            output
+        };
         let both = async {
             tokio::select! {
                 biased;
-                output = first => (Winner::First, output),
-                output = second => (Winner::Second, output),
+                output = first => Ok((Winner::First, output)),
+                output = second => Ok((Winner::Second, output)),
+                Err(error) = reserved.call.give_turns(self) => Err(error),
             }
         };
-        let (winner, output) = reserved.call.enclose(both).await;
-        let entry = step_entry(name, &winner)?;
+        let (winner, output) =
+            reserved.call.enclose(Phase::Racing { has_given_turn: false }, both).await?;
+        reserved.call.enter(Phase::Busy);
+        self.check_running()?;
+        let entry = reserved.entry(&winner)?;
         match &output {
             Ok(_) => {
                 self.store_failures(None).await?;
                 // A child may have lost, and a downstream retry must not run it again.
                 if self.journal().with(|state| state.has_children) {
-                    self.record(self.record_of(Entry::handled(name))).await?;
+                    self.record(Entry::handled(name)).await?;
                 }
-                self.record(self.record_of(entry)).await?;
+                self.record(entry).await?;
                 reserved.keep();
             }
             Err(error) if error.failure().is_permanent() => {

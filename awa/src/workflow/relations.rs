@@ -5,12 +5,13 @@ use awa_driver::core::ask::{ReadDependants, ReadParents};
 use awa_driver::core::promise::{Handle, Promise, PromiseKind};
 use awa_driver::core::{JobId, UserError, limits};
 
-use super::steps::step_entry;
+use super::admit::Rules;
+use super::pulse::monitored;
 use super::{Batch, StepError, Tracked};
 use crate::attempt::Attempt;
 use crate::client::Client;
 use crate::enqueue::request::TrackRequest;
-use crate::enqueue::send::{Sender, woken_lanes};
+use crate::enqueue::send::woken_lanes;
 use crate::job::Job;
 use crate::payload::FailedJob;
 
@@ -30,7 +31,7 @@ impl Attempt {
     /// # Errors
     /// Fails on a database error.
     pub async fn parents(&self) -> Result<Vec<Tracked>, Error> {
-        let parents = parents(self.client(), self.job()).await?;
+        let parents = self.own_parents().await?;
         Ok(parents
             .iter()
             .filter_map(|parent| Some(self.client().tracked(parent.handle?)))
@@ -45,14 +46,21 @@ impl Attempt {
     pub async fn batch(&self) -> Result<Option<Batch>, Error> {
         let batch = match self.own_batch().await? {
             Some(batch) => Some(batch),
-            None => first_batch(&parents(self.client(), self.job()).await?),
+            None => first_batch(&self.own_parents().await?),
         };
         Ok(batch.map(|batch| self.client().tracked_batch(batch)))
     }
 
+    async fn own_parents(&self) -> Result<Vec<Promise>, Error> {
+        self.aside(|attempt| async move { parents(attempt.client(), attempt.job()).await }).await
+    }
+
     async fn own_batch(&self) -> Result<Option<Handle>, Error> {
         let read = ReadDependants { job: self.job(), limit: 1 };
-        Ok(first_batch(&self.client().run_settled(read).await?.1))
+        self.aside(|attempt| async move {
+            Ok(first_batch(&attempt.client().run_settled(read).await?.1))
+        })
+        .await
     }
 
     /// Adds jobs to the batch that this job is a member of, exactly once: this is a
@@ -66,17 +74,18 @@ impl Attempt {
         name: &str,
         members: impl IntoIterator<Item = J>,
     ) -> Result<(), StepError> {
-        let mut request = TrackRequest::members(self.client(), members)?;
-        let reserved = self.reserve(name, PromiseKind::Step).await?;
+        monitored(self.join_batch(name, TrackRequest::members(self.client(), members)?)).await
+    }
+
+    async fn join_batch(&self, name: &str, mut request: TrackRequest) -> Result<(), StepError> {
+        let reserved = self.reserve(name, PromiseKind::Step, Rules::Usual).await?;
         if reserved.stored.is_none() {
             let why = "only a member of a batch can add members";
             request.tracking.joins =
                 Some(self.own_batch().await?.ok_or(UserError::Unsupported { why })?);
-            let members = Sender::alone(self.client()).place_tracked(request).await?;
-            let lanes = woken_lanes(&members);
-            let entry = step_entry(name, &members.jobs.len())?;
-            self.record(self.record_of(entry).adding(members)).await?;
-            self.client().wake(lanes);
+            let members = self.place(request).await?;
+            let (lanes, entry) = (woken_lanes(&members), reserved.entry(&members.jobs.len())?);
+            self.record_waking(self.record_of(entry).adding(members), lanes).await?;
         }
         reserved.complete();
         Ok(())

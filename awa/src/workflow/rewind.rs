@@ -1,9 +1,11 @@
-//! Retries a job from one of its steps, or from the start.
+//! Retries a job from one of its steps, from the start, or without its stored failures.
 
 use std::future::IntoFuture;
 
-use awa_driver::core::ops::{self, Rewound};
-use awa_driver::core::{Field, JobId, UserError};
+use awa_driver::core::ask::ReadFailures;
+use awa_driver::core::ops::{self, RetryFailedOutcome, Rewound};
+use awa_driver::core::promise::StoredFailure;
+use awa_driver::core::{Field, JobId, UserError, limits};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
@@ -18,26 +20,81 @@ impl Client {
     /// sent again. Jobs that a forgotten step enqueued are not cancelled.
     ///
     /// # Errors
-    /// Fails, changing nothing, if the job has stored nothing under this name.
+    /// Fails, changing nothing, if the job has stored nothing under this name, and its last error names no such step.
     pub fn retry_from_step<'a>(&'a self, job: JobId, step: &'a str) -> Rewind<'a> {
-        Rewind { client: self, job, step: Some(step), args: Ok(None), is_downstream: false }
+        Rewind::new(self, job, Forget::From(Some(step)))
     }
 
     /// Like [`Client::retry_from_step`], but forgets all the job's steps, waits and signals.
     pub fn retry_fresh(&self, job: JobId) -> Rewind<'_> {
-        Rewind { client: self, job, step: None, args: Ok(None), is_downstream: false }
+        Rewind::new(self, job, Forget::From(None))
+    }
+
+    /// Retries a failed or cancelled job, and forgets only the [stored failures](Client::stored_failures) of these steps or
+    /// waits. The steps run again, and a job whose failure a wait had seen is [retried](Client::retry_downstream) too.
+    ///
+    /// This does not undo a compensation: if the handler has refunded an order, the order may now ship as well.
+    ///
+    /// # Errors
+    /// Fails, changing nothing, if the job has stored no failure under one of the names.
+    pub fn retry_forgetting(
+        &self,
+        job: JobId,
+        steps: impl IntoIterator<Item: Into<String>>,
+    ) -> Rewind<'_> {
+        Rewind::new(self, job, Forget::Failures(Some(steps.into_iter().map(Into::into).collect())))
+    }
+
+    /// Like [`Client::retry_forgetting`], for all of the job's stored failures.
+    pub fn retry_forgetting_failures(&self, job: JobId) -> Rewind<'_> {
+        Rewind::new(self, job, Forget::Failures(None))
+    }
+
+    /// The failures that these jobs get again in every run, because their handlers went on after them. This needs `reader`
+    /// privileges.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn stored_failures(&self, jobs: &[JobId]) -> Result<Vec<StoredFailure>, Error> {
+        let mut failures = Vec::new();
+        for page in jobs.chunks(limits::MOVE_ROWS_MAX as usize) {
+            let (_, found) = self.run_settled(ReadFailures { jobs: page.to_vec() }).await?;
+            failures.extend(found.iter().map(StoredFailure::from));
+        }
+        failures.dedup();
+        Ok(failures)
+    }
+
+    /// The retry is committed, so an error here must not make it look as if it had failed.
+    pub(crate) async fn name_replayed(&self, done: &mut RetryFailedOutcome) {
+        match self.stored_failures(&done.retried).await {
+            Ok(failures) => done.replayed = failures,
+            Err(error) => self.log_failed("reading the stored failures of retried jobs", &error),
+        }
     }
 }
 
-/// A pending [`Client::retry_from_step`] or [`Client::retry_fresh`]. Await it, optionally after giving new args.
+#[derive(Debug)]
+enum Forget<'a> {
+    From(Option<&'a str>),
+    Failures(Option<Vec<String>>),
+}
+
+/// A pending retry that forgets something, such as [`Client::retry_from_step`]. Await it, optionally after giving new args.
 #[derive(Debug)]
 #[must_use = "nothing is retried until this is awaited"]
 pub struct Rewind<'a> {
     client: &'a Client,
     job: JobId,
-    step: Option<&'a str>,
+    forget: Forget<'a>,
     args: Result<Option<String>, UserError>,
     is_downstream: bool,
+}
+
+impl<'a> Rewind<'a> {
+    const fn new(client: &'a Client, job: JobId, forget: Forget<'a>) -> Self {
+        Self { client, job, forget, args: Ok(None), is_downstream: false }
+    }
 }
 
 impl Rewind<'_> {
@@ -60,12 +117,16 @@ impl<'a> IntoFuture for Rewind<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { client, job, step, args, is_downstream } = self;
+        let Self { client, job, forget, args, is_downstream } = self;
         Box::pin(async move {
-            let rewind = ops::Rewind::new(job, step, args?)?;
+            let rewind = match forget {
+                Forget::From(step) => ops::Rewind::new(job, step, args?)?,
+                Forget::Failures(steps) => ops::Rewind::failures(job, steps, args?)?,
+            };
             let rewind = if is_downstream { rewind.downstream() } else { rewind };
-            let (rewound, lanes) = client.run_settled(rewind).await??;
+            let (mut rewound, lanes) = client.run_settled(rewind).await??;
             client.wake(lanes);
+            client.name_replayed(&mut rewound.retry).await;
             Ok(rewound)
         })
     }

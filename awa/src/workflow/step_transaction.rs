@@ -2,20 +2,21 @@
 
 use std::fmt;
 use std::ops::{ControlFlow, Deref, DerefMut};
-use std::time::Duration;
 
 use awa_driver::core::ops::Recorded;
 use awa_driver::core::promise::{Entry, PromiseKind};
 use awa_driver::{Begin, Begun, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 use super::StepError;
-use super::steps::{Reserved, named, step_entry};
+use super::admit::Rules;
+use super::calls::Phase;
+use super::error::named;
+use super::pulse::monitored;
+use super::reserve::Reserved;
 use crate::attempt::Attempt;
-
-/// A handler may wait with the transaction open, which cannot be told from a wait beside it. Rolling it back is safe.
-const HOLDS_UP_WAITS_FOR: Duration = Duration::from_secs(5);
 
 impl Attempt {
     /// Begins a [step](Attempt::step) whose writes take effect exactly once, because they commit
@@ -44,14 +45,22 @@ impl Attempt {
         name: &'a str,
         connection: C,
     ) -> Result<ControlFlow<T, StepTransaction<'a, C::Transaction>>, StepError> {
-        let mut reserved = self.reserve(name, PromiseKind::Step).await?;
-        if let Some(stored) = reserved.stored.take() {
-            return reserved.finish(&stored).map(ControlFlow::Break);
-        }
-        let mut transaction = connection.begin().await?;
-        self.client().embedded().admit(&mut transaction.executor())?;
-        reserved.call.yield_after(HOLDS_UP_WAITS_FOR);
-        Ok(ControlFlow::Continue(StepTransaction { attempt: self, name, reserved, transaction }))
+        monitored(async move {
+            let mut reserved = self.reserve(name, PromiseKind::Step, Rules::Usual).await?;
+            if let Some(stored) = reserved.stored.take() {
+                return reserved.finish(&stored).map(ControlFlow::Break);
+            }
+            let mut transaction = connection.begin().await?;
+            self.client().embedded().admit(&mut transaction.executor())?;
+            reserved.call.enter(Phase::InTransaction { since: Instant::now() });
+            Ok(ControlFlow::Continue(StepTransaction {
+                attempt: self,
+                name,
+                reserved,
+                transaction,
+            }))
+        })
+        .await
     }
 }
 
@@ -76,7 +85,7 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
         mut self,
         value: T,
     ) -> Result<T, StepError> {
-        let entry = step_entry(self.name, &value);
+        let entry = self.reserved.entry(&value);
         drop(value);
         let recorded = match entry {
             Ok(entry) => self.record(entry).await.map_err(named(PromiseKind::Step, self.name)),

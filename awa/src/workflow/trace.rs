@@ -31,7 +31,7 @@ impl Journal {
     /// One of the `earlier` steps that this run has left out, if it has run another in its place.
     pub(crate) fn skipped_step(&self, earlier: &BTreeSet<String>) -> Option<String> {
         self.with(|state| {
-            let (trace, stored) = (state.trace.as_ref()?, state.stored.as_ref()?);
+            let (trace, stored) = (state.trace.as_ref()?, &state.stored);
             let mut skipped = earlier.difference(&trace.visited);
             skipped.find(|name| trace.has_run_step && stored.contains_key(*name)).cloned()
         })

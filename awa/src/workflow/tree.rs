@@ -28,7 +28,7 @@ pub struct Descendant {
     pub outcome: Option<PromiseOutcome>,
 }
 
-fn descendant(Need { owner, target, child, .. }: &Need) -> Option<Descendant> {
+pub(super) fn descendant(Need { owner, target, child, .. }: &Need) -> Option<Descendant> {
     (child.is_some() || owner.kind == PromiseKind::Batch).then_some(Descendant {
         id: target.id,
         is_batch: target.kind == PromiseKind::Batch,
@@ -46,6 +46,14 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn tree(&self, root: JobId) -> Result<Vec<Descendant>, Error> {
+        self.descendants(root, true).await
+    }
+
+    pub(super) async fn descendants(
+        &self,
+        root: JobId,
+        with_detached: bool,
+    ) -> Result<Vec<Descendant>, Error> {
         let (mut jobs, mut seen) = (vec![root], BTreeSet::from([root]));
         let mut children = BTreeMap::<JobId, Vec<Descendant>>::new();
         while !jobs.is_empty() {
@@ -53,7 +61,11 @@ impl Client {
                 self.run_settled(ReadNeeds { jobs, on_them: false, limit: i64::MAX }).await?;
             jobs = Vec::new();
             // The holder of a unique key can be the child of several jobs.
-            for child in needs.iter().filter_map(descendant).filter(|child| seen.insert(child.id)) {
+            let found = needs
+                .iter()
+                .filter_map(descendant)
+                .filter(|child| with_detached || !child.is_detached);
+            for child in found.filter(|child| seen.insert(child.id)) {
                 jobs.push(child.id);
                 children.entry(child.parent).or_default().push(child);
             }

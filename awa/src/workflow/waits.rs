@@ -6,12 +6,14 @@ use awa_driver::core::promise::{
     Entry, Handle, Promise, PromiseKind, PromiseOutcome, check_address,
 };
 use awa_driver::core::{Field, LeaseState, UserError, limits, span_in_range};
+use awa_macros::opaque;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::calls::{Awaited, Call};
-use super::overlap::{Side, Writing};
-use super::steps::named;
+use super::admit::Rules;
+use super::calls::{Awaited, Call, Phase};
+use super::error::named;
+use super::pulse::{Borrows, monitored};
 use super::{JobResult, StepError, decode};
 use crate::attempt::Attempt;
 use crate::failure::Failure;
@@ -23,9 +25,8 @@ const AFTER_WAIT: Duration = Duration::from_secs(10);
 
 /// How often a wait that is held up by a running step asks whether it is over.
 const POLL_BESIDE_STEPS: Duration = Duration::from_secs(1);
-/// Hundreds of waits ask less often, because a job's writes run one at a time.
-const POLL_PER_CALL: Duration = Duration::from_millis(50);
-/// How long steps hold up a suspension if the attempt has no earlier deadline. A step may depend on the wait, or no longer be polled.
+/// How long one step holds up a suspension if the attempt has no earlier deadline. A step may depend on the wait. A try has
+/// its own timeout instead.
 const BESIDE_STEPS_MAX: Duration = Duration::from_secs(3_600);
 
 enum Wait {
@@ -67,8 +68,11 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`Attempt::step`], whose rules for names apply.
-    pub async fn signal(&self, name: &str) -> Result<Signal, StepError> {
-        self.create_signal(name, None).await
+    pub fn signal(
+        &self,
+        name: &str,
+    ) -> opaque!(Future<Output = Result<Signal, StepError>> + Borrows<'_>) {
+        monitored(self.create_signal(name.to_owned(), None))
     }
 
     /// Like [`Attempt::signal`], and the signal can also be sent to `address`, such as `order/123`, with
@@ -76,21 +80,33 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`Attempt::signal`]. The job fails permanently if another unfinished job holds the address.
-    pub async fn signal_at(&self, name: &str, address: &str) -> Result<Signal, StepError> {
-        check_address(address).map_err(named(PromiseKind::Signal, name))?;
-        self.create_signal(name, Some(address)).await
+    pub fn signal_at(
+        &self,
+        name: &str,
+        address: &str,
+    ) -> opaque!(Future<Output = Result<Signal, StepError>> + Borrows<'_>) {
+        monitored(self.create_signal(name.to_owned(), Some(address.to_owned())))
     }
 
-    async fn create_signal(&self, name: &str, address: Option<&str>) -> Result<Signal, StepError> {
-        let mut reserved = self.reserve(name, PromiseKind::Signal).await?;
+    async fn create_signal(
+        &self,
+        name: String,
+        address: Option<String>,
+    ) -> Result<Signal, StepError> {
+        address
+            .as_deref()
+            .map(check_address)
+            .transpose()
+            .map_err(named(PromiseKind::Signal, &name))?;
+        let mut reserved = self.reserve(&name, PromiseKind::Signal, Rules::Usual).await?;
         // While a job is failed or cancelled, another can take its address.
         let is_final = |stored: &Promise| address.is_none() || stored.outcome.is_some();
         let promise = match reserved.stored.take().filter(is_final) {
             Some(stored) => stored,
             None => {
-                let mut entry = Entry::new(name, PromiseKind::Signal);
-                entry.address = address.map(str::to_owned);
-                self.record(self.record_of(entry)).await?.promise
+                let mut entry = Entry::new(&name, PromiseKind::Signal);
+                entry.address = address;
+                self.record(entry).await?
             }
         };
         reserved.keep();
@@ -103,8 +119,13 @@ impl Attempt {
     ///
     /// # Errors
     /// The suspension, or see [`Attempt::step`].
-    pub async fn sleep(&self, name: &str, duration: Duration) -> Result<(), StepError> {
-        self.named_wait(Entry::new(name, PromiseKind::Sleep), duration, None).await.map(drop)
+    pub fn sleep(
+        &self,
+        name: &str,
+        duration: Duration,
+    ) -> opaque!(Future<Output = Result<(), StepError>> + Borrows<'_>) {
+        let entry = Entry::new(name, PromiseKind::Sleep);
+        monitored(async move { self.named_wait(entry, duration, None).await.map(drop) })
     }
 
     /// Suspends the job until a tracked job or a batch has finished, and returns its outcome, or
@@ -115,20 +136,24 @@ impl Attempt {
     ///
     /// # Errors
     /// The suspension, or see [`Attempt::step`].
-    pub async fn wait_for(
+    pub fn wait_for(
         &self,
         name: &str,
         job: impl Into<Handle>,
         timeout: Duration,
-    ) -> Result<Option<JobResult>, StepError> {
+    ) -> opaque!(Future<Output = Result<Option<JobResult>, StepError>> + Borrows<'_>) {
         let (mut entry, handle) = (Entry::new(name, PromiseKind::Wait), job.into());
         entry.awaits = Some(handle);
-        let promise = self.named_wait(entry, timeout, Some((handle.id(), String::new()))).await?;
-        if matches!(promise.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled)) {
-            self.journal().with(|state| state.failures.failed_wait = Some(name.to_owned()));
-        }
-        let has_finished = promise.outcome != Some(PromiseOutcome::TimedOut);
-        Ok(has_finished.then(|| JobResult::of(promise).about(handle.id())))
+        monitored(async move {
+            let promise =
+                self.named_wait(entry, timeout, Some((handle.id(), String::new()))).await?;
+            if matches!(promise.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled)) {
+                self.journal()
+                    .with(|state| state.failures.failed_wait = Some(promise.name.clone()));
+            }
+            let has_finished = promise.outcome != Some(PromiseOutcome::TimedOut);
+            Ok(has_finished.then(|| JobResult::of(promise).about(handle.id())))
+        })
     }
 
     async fn named_wait(
@@ -138,60 +163,66 @@ impl Attempt {
         on: Option<Awaited>,
     ) -> Result<Promise, StepError> {
         let name = entry.name.clone();
-        let mut reserved = self.reserve(&name, entry.kind).await?;
-        let promise = match reserved.stored.take().filter(|stored| stored.outcome.is_some()) {
-            Some(stored) => stored,
-            None => self.suspend_for(&reserved.call, entry, timeout, on).await?,
-        };
+        let reserved = self.reserve(&name, entry.kind, Rules::Usual).await?;
+        let promise = self.suspend_for(&reserved.call, entry, timeout, on).await?;
         reserved.keep();
         Ok(promise)
     }
 
     /// Returns the settled promise, or suspends the job until its deadline or until `on` is settled. The suspension waits
     /// for the handler's other calls.
-    async fn suspend_for(
+    pub(super) async fn suspend_for(
         &self,
         call: &Call<'_>,
         entry: Entry,
         timeout: Duration,
         on: Option<Awaited>,
     ) -> Result<Promise, StepError> {
-        let give_up_at = Instant::now() + BESIDE_STEPS_MAX;
+        let last_call = || self.journal().with(|state| state.calls.last());
+        let (mut newest, mut since) = (last_call(), Instant::now());
+        call.begin_wait(&entry.name);
         loop {
-            let remaining = match self.poll_wait(entry.clone(), timeout).await? {
-                Wait::Settled(settled) => return Ok(settled),
-                Wait::Pending { remaining } => remaining,
+            let remaining = match self.still_pending(&entry).await? {
+                Some(remaining) => remaining,
+                None => match self.poll_wait(entry.clone(), timeout).await? {
+                    Wait::Pending { remaining } => remaining,
+                    Wait::Settled(settled) => {
+                        call.end_wait().await;
+                        return Ok(settled);
+                    }
+                },
             };
-            let calls = self.journal().with(|state| state.calls.count());
-            let pause = POLL_BESIDE_STEPS.max(POLL_PER_CALL * calls as u32);
+            if newest != last_call() || self.journal().with(|state| state.calls.is_trying()) {
+                (newest, since) = (last_call(), Instant::now());
+            }
             tokio::select! {
                 biased;
                 () = call.park(remaining, on.clone()) => break,
                 _ = self.stopping() => break,
-                () = sleep_until(give_up_at) => break,
-                () = sleep(remaining.min(pause)) => {}
+                () = sleep_until(since + BESIDE_STEPS_MAX) => break,
+                () = sleep(remaining.min(POLL_BESIDE_STEPS)) => {}
             }
         }
-        Err(self.journal().suspend(self.claimed().receipt).into_step())
+        Err(self.journal().suspend(self.claimed().receipt))
     }
 
     /// Begins a wait or times it out. Returns the settled promise, or else when to ask again.
     async fn poll_wait(&self, mut entry: Entry, timeout: Duration) -> Result<Wait, StepError> {
+        if let Some(settled) = self.journal().with(|state| state.settled(&entry.name).cloned()) {
+            return Ok(Wait::Settled(settled));
+        }
         self.check_running()?;
         let checked = span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX);
-        entry.timeout = Some(checked.map_err(named(entry.kind, &entry.name))?.into());
-        let _writing = match entry.awaits {
-            Some(_) => Some(Writing::begin(self.journal(), Side::Wait).await),
-            None => None,
-        };
-        let Ok(recorded) = self.try_record(&self.record_of(entry)).await? else {
+        let checked = checked.map_err(named(entry.kind, &entry.name));
+        entry.timeout = Some(checked.map_err(|error| self.journal().halt(error))?.into());
+        let Ok((promise, now)) = self.try_record(self.record_of(entry), Vec::new()).await? else {
             return Ok(Wait::Pending { remaining: BEHIND_SENDER });
         };
-        Ok(match (recorded.promise.outcome, recorded.promise.deadline) {
-            (Some(_), _) => Wait::Settled(recorded.promise),
-            (None, deadline) => Wait::Pending {
-                remaining: deadline.map_or(timeout, |at| at.since(recorded.now).into()),
-            },
+        let remaining = promise.deadline.zip(now).map_or(timeout, |(at, now)| at.since(now).into());
+        Ok(if promise.outcome.is_some() {
+            Wait::Settled(promise)
+        } else {
+            Wait::Pending { remaining }
         })
     }
 }
@@ -220,13 +251,15 @@ impl Signal {
         &self,
         timeout: Duration,
     ) -> Result<Option<T>, StepError> {
-        if self.promise.outcome.is_some() {
-            return received(&self.promise);
-        }
-        let call = Call::begin(self.attempt.journal());
-        self.attempt.proceed(&call).await?;
-        let on = Some((self.promise.job, self.promise.name.clone()));
-        received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?)
+        let wait = async {
+            let call = Call::begin(self.attempt.journal());
+            if self.promise.outcome.is_none() {
+                self.attempt.proceed(&call).await?;
+            }
+            let on = Some((self.promise.job, self.promise.name.clone()));
+            self.received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?).await
+        };
+        monitored(wait).await
     }
 
     /// Like [`Signal::wait`], but the handler keeps running, for example to hold a connection or a
@@ -243,6 +276,13 @@ impl Signal {
         &self,
         timeout: Duration,
     ) -> Result<Option<T>, StepError> {
+        monitored(self.poll_in_place(timeout)).await
+    }
+
+    async fn poll_in_place<T: DeserializeOwned>(
+        &self,
+        timeout: Duration,
+    ) -> Result<Option<T>, StepError> {
         let (attempt, client) = (&self.attempt, self.attempt.client());
         let token = self.promise.handle.ok_or(UserError::NotAHandle)?;
         let call = Call::begin(attempt.journal());
@@ -251,11 +291,13 @@ impl Signal {
             .deadline()
             .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
         let mut waiting = None;
+        call.begin_wait(&self.promise.name);
         let signal = loop {
             let remaining = match attempt.poll_wait(self.entry(), timeout).await? {
                 Wait::Settled(settled) => break settled,
                 Wait::Pending { remaining } => remaining,
             };
+            call.enter(Phase::Running);
             waiting.get_or_insert_with(|| InPlace::begin(attempt));
             lease(attempt, remaining + left + AFTER_WAIT, LeaseState::WaitingExternal).await?;
             let polled = tokio::select! {
@@ -270,7 +312,28 @@ impl Signal {
         if waiting.is_some_and(|mut waiting| waiting.end().is_some()) {
             lease(attempt, left, LeaseState::Running).await?;
         }
-        received(&signal)
+        call.end_wait().await;
+        self.received(&signal).await
+    }
+
+    /// A value that doesn't fit is its sender's mistake, which the handler may catch, unless an earlier attempt could read it.
+    async fn received<T: DeserializeOwned>(
+        &self,
+        signal: &Promise,
+    ) -> Result<Option<T>, StepError> {
+        if signal.outcome != Some(PromiseOutcome::Completed) {
+            return Ok(None);
+        }
+        let (journal, marker) = (self.attempt.journal(), Entry::read(&signal.name));
+        let read = || decode::<T>(Field::Value, signal.value.as_deref());
+        if journal.with(|state| !state.stored.contains_key(&marker.name)) {
+            read().map_err(named(PromiseKind::Signal, &signal.name))?;
+            self.attempt.record(marker).await?;
+        }
+        let value = read().map_err(|error| Failure::unsupported(error).into_step());
+        value
+            .map(Some)
+            .map_err(|error| journal.halt(named(PromiseKind::Signal, &signal.name)(error)))
     }
 
     fn entry(&self) -> Entry {
@@ -310,10 +373,4 @@ impl Drop for InPlace {
             }
         });
     }
-}
-
-fn received<T: DeserializeOwned>(signal: &Promise) -> Result<Option<T>, StepError> {
-    let has_arrived = signal.outcome == Some(PromiseOutcome::Completed);
-    let value = has_arrived.then(|| decode(Field::Value, signal.value.as_deref())).transpose();
-    value.map_err(named(PromiseKind::Signal, &signal.name))
 }

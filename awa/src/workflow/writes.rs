@@ -1,7 +1,7 @@
 //! Groups the steps that a worker's handlers store at the same time into one transaction.
 //!
-//! A lone step is written at once. Steps that arrive meanwhile go to a task of their own, so a handler that is dropped or
-//! blocks holds up no other. A step that its group does not store is written alone, which also reports why.
+//! A lone step is written at once. Steps that arrive meanwhile form a group, which doesn't wait for it.
+//! A step that its group does not store is written alone, which also reports why.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -36,7 +36,7 @@ struct Waiting {
 
 /// How a step is written.
 pub(super) enum Turn<'a> {
-    /// By its handler, which holds this meanwhile.
+    /// By its own task, which holds this meanwhile.
     Alone(Alone<'a>),
     /// By a group. The channel is closed if that does not store it.
     Grouped(oneshot::Receiver<Promise>),
@@ -127,7 +127,7 @@ impl Task {
                     (promise.job, &promise.name) == (attempt.receipt.job, &entry.name)
                 };
                 if let Some(place) = promises.iter().position(is_own) {
-                    // The handler may have been dropped.
+                    // The receiver is gone if the runtime is shutting down.
                     drop(stored.send(promises.swap_remove(place)));
                 }
             }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use awa::{Job, JobArgs, JobId, JobRow, JobState};
 pub(super) use course::play;
 use serde::{Deserialize, Serialize};
-use syntax::{Id, Program};
+use syntax::{Action, Id, Operation, Program, Step};
 
 use super::oracle::Oracle;
 use super::stage::QUEUES;
@@ -22,18 +22,18 @@ use super::trace::Subject;
 
 /// The failed retention, which outlasts a run.
 pub(super) const RETENTION: Duration = Duration::from_secs(7_200);
-/// Two flaky steps in each arm of a join can fail three times before a step counts as stored.
-const MAX_ATTEMPTS: i64 = 4;
+/// How often a step with its own tries is tried.
+const TRIES: u32 = 2;
 
-/// The args of a job, which name its program.
+/// The args of a job, which name its program. Four concurrent flaky steps can each fail before a step counts as stored.
 #[derive(Clone, Copy, Serialize, Deserialize, JobArgs)]
-#[job(kind = "program", output = u64)]
+#[job(kind = "program", queue = QUEUES[0], max_attempts = 5, output = u64)]
 pub(super) struct Args {
     program: Id,
 }
 
 fn job(program: Id) -> Job {
-    Job::from(Args { program }).queue(QUEUES[program as usize % 2]).max_attempts(MAX_ATTEMPTS)
+    Job::from(Args { program }).queue(QUEUES[program as usize % 2])
 }
 
 /// Where the signal of a race or an approval is sent. Its value is its id.
@@ -52,6 +52,7 @@ struct Calls {
     /// The value of its effect. The service is idempotent, so every later call returns that.
     effect: Option<u64>,
     has_failed: bool,
+    count: u32,
     /// Whether a handler has seen the step stored.
     is_stored: bool,
 }
@@ -75,6 +76,10 @@ pub(super) struct Ledger {
     enqueued: Vec<Id>,
     jobs: BTreeMap<Id, Found>,
     calls: BTreeMap<Id, Calls>,
+    /// The steps whose last run has begun and not failed.
+    healthy: BTreeSet<Id>,
+    /// The graphs in which a deploy has changed the type of a stored value.
+    mistyped: BTreeSet<Id>,
     /// The signals that a sender has tried to send.
     sent: BTreeSet<Id>,
     /// The approvals for which jobs have asked since they were last sent.
@@ -121,6 +126,18 @@ impl Ledger {
         let above =
             program.origin.map(|origin| origin.spawner).or(program.parents.first().copied());
         above.map_or(job, |above| self.root_of(above))
+    }
+
+    /// Whether a program compensates for a failure of the step or wait with this name.
+    fn is_caught(&self, name: &str) -> bool {
+        self.programs.values().flat_map(|program| &program.operations).any(|operation| {
+            match operation {
+                Operation::Catch { risky: Action::Step(Step(id, _)), .. }
+                | Operation::Try { risky: Step(id, _), .. } => name == id.to_string(),
+                Operation::Catch { risky: Action::Await(id), .. } => name == format!("{id} result"),
+                _ => false,
+            }
+        })
     }
 
     /// The job whose cancellation must cancel this job.

@@ -137,9 +137,18 @@ mod slow {
             "steps after a cancellation, children of cancelled jobs, jobs that stay unsuccessful",
             "repaired jobs, repaired children, repaired members",
             "repaired cancelled children, repaired jobs that were pruned",
+            "compensated tries, tries with an unknown outcome, changed value types",
+            "forgotten failures, repaired failures that were pruned",
         ] {
             assert_checked(&reports, checks);
         }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn graceful_deploys_repeat_no_healthy_step() {
+        let reports = all_pass(200..210, |seed| Fleet::programs(seed).faults([Fault::Deploy]));
+        assert!(reports.iter().any(|report| report.faults.contains_key(&Fault::Deploy)));
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.

@@ -105,6 +105,7 @@ impl Client {
             let done = self.run_retry(scan, &mut |_| ()).await?;
             all.retried.extend(done.retried);
             all.conflicts.extend(done.conflicts);
+            all.replayed.extend(done.replayed);
             all.lost += done.lost;
             all.matched += page.len() as i64;
             on_progress(all.matched.unsigned_abs());

@@ -60,6 +60,8 @@ const PROMISES: &[Case] = cases! { |s|
     "Client::batch", Promises, Atomic => s.client.batch([job(1), job(2)]).then(job(3));
     "Client::signal Client::signal_json", Promises, Atomic => s.client.signal(&s.token, &1);
     "Client::signal_at Client::signal_json_at", Promises, Atomic => s.client.signal_at(&s.fresh(), &1);
+    "Client::left_running", Promises, Nothing => s.client.left_running(&[s.batch().handle().id()]);
+    "Client::stored_failures", Failed, Nothing => s.client.stored_failures(&[s.job]);
     "Client::tree", Promises, Nothing => s.client.tree(s.batch().handle().id());
     "Client::downstream", Promises, Nothing => s.client.downstream(&[s.batch().handle().id()]);
     "Client::workflow", Promises, Nothing => s.client.workflow(s.batch().handle().id());
@@ -116,6 +118,7 @@ const READS: &[Case] = cases! { |s|
 
 const REPAIRS: &[Case] = cases! { |s|
     "Client::cancel", Waiting, Atomic => s.client.cancel(&[s.job], HOUR);
+    "Client::cancel_tree", Waiting, Stepwise => s.client.cancel_tree(s.job, HOUR);
     "Client::cancel_waiting", Waiting, Atomic => s.client.cancel_waiting(s.job);
     "Client::cancel_all", Waiting, Stepwise => s.client.cancel_all(None, of_queue(), HOUR);
     "Client::move_job", Waiting, Atomic => s.client.move_job(s.job, Some("other"), None);
@@ -125,7 +128,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::run_scheduled_now Client::run_retryable_now", Scheduled, Stepwise => s.client.run_scheduled_now(of_queue());
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
     "Client::retry", Failed, Atomic => s.client.retry(s.job);
-    "Client::retry_fresh Client::retry_from_step", Failed, Atomic => s.client.retry_fresh(s.job);
+    "Client::retry_fresh Client::retry_from_step Client::retry_forgetting Client::retry_forgetting_failures", Failed, Atomic => s.client.retry_fresh(s.job);
     "Client::retry_downstream", Failed, Atomic => s.client.retry_downstream(&[s.job]);
     "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
     "Client::retry_failed Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic

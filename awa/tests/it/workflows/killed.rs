@@ -237,7 +237,8 @@ mod slow {
         let paid = crew::texts(&crew.work_until("completed", jobs).await, "paid");
         assert_eq!(paid, (0..jobs).map(|number| (number, format!("Some({number})"))).collect());
 
-        assert_eq!(bench.rows("promises").await, 2 * jobs as i64);
+        // Each job has its registration, its signal, and the marker that it has read the value.
+        assert_eq!(bench.rows("promises").await, 3 * jobs as i64);
         testing::advance(&bench.client, 7 * DAY).await.unwrap();
         let leader = MaintenanceService::start(bench.client.clone(), Maintenance::default());
         for table in ["promises", "needs", "watches", "wake_ups", "failure_hooks"] {

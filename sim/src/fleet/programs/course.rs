@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::reference::{Reference, may_be_left};
 use super::syntax::Id;
 use super::users::User;
-use super::{Found, Ledger, RETENTION, address};
+use super::{Found, Ledger, address};
 use crate::fleet::faults::Nemesis;
 use crate::fleet::network::Network;
 use crate::fleet::operator::rotate_and_prune;
@@ -20,6 +20,8 @@ use crate::fleet::stage::Stage;
 const SETTLE_WITHIN: Duration = Duration::from_secs(400);
 /// Enough rotations to prune every slot of the queue ring.
 const ROTATIONS: usize = 7;
+/// Each round forgets the stored failures of one job of each graph.
+const FORGETTING_ROUNDS: usize = 6;
 
 pub(in crate::fleet) async fn play(stage: &Arc<Stage>, admin: &Client) -> Result<(), Error> {
     let (mut nemesis, process) = (Nemesis::new(stage), stage.scheduler.start_process());
@@ -129,10 +131,21 @@ impl Course<'_> {
             (ledger.jobs.clone(), ledger.roots().into_iter().partition(is_cancelled))
         });
         let mut repaired = self.retry(cancelled).await?;
+        self.settle(Ledger::is_unfinished, Approvals::Granted, "never finished").await?;
+        // Only the roots and their dependants are retained, as if they had failed days after their children.
+        let roots = self
+            .ledger(|ledger| Vec::from_iter(ledger.enqueued.iter().map(|job| ledger.jobs[job].id)));
+        self.admin.dead_letter(&roots).await?;
         for _ in 0..ROTATIONS {
-            rotate_and_prune(self.stage, self.admin, RETENTION).await?;
+            rotate_and_prune(self.stage, self.admin, Duration::ZERO).await?;
         }
         repaired.extend(self.retry(others).await?);
+        for _ in 0..FORGETTING_ROUNDS {
+            self.settle(Ledger::is_unfinished, Approvals::Granted, "never finished").await?;
+            if !self.forget_uncaught_failures().await? {
+                break;
+            }
+        }
         self.finish(&repaired).await?;
         self.cover(&before);
         Ok(())
@@ -158,6 +171,27 @@ impl Course<'_> {
         Ok(repaired)
     }
 
+    /// Forgets failures that were stored only because a sibling went on. Returns whether there were any.
+    async fn forget_uncaught_failures(&self) -> Result<bool, Error> {
+        let mut has_retried = false;
+        for (root, id) in self.ledger(|ledger| ledger.roots()) {
+            let mut failures =
+                self.admin.stored_failures(&self.admin.downstream(&[id]).await?).await?;
+            self.ledger(|ledger| failures.retain(|failure| !ledger.is_caught(&failure.step)));
+            // The newest job comes first, since its parent would otherwise see it fail again.
+            let Some(of_job) = failures.chunk_by(|a, b| a.job == b.job).next_back() else {
+                continue;
+            };
+            let steps = of_job.iter().map(|failure| &failure.step);
+            let done = self.admin.retry_forgetting(of_job[0].job, steps).downstream().await?;
+            has_retried = true;
+            let mut oracle = self.stage.oracle.lock();
+            oracle.workflows.cover("forgotten failures");
+            oracle.note_program(root, &format!("is repaired: {done:?}"));
+        }
+        Ok(has_retried)
+    }
+
     /// Counts what the repair has made of the jobs.
     fn cover(&self, before: &BTreeMap<Id, Found>) {
         let mut oracle = self.stage.oracle.lock();
@@ -169,6 +203,7 @@ impl Course<'_> {
             let what = match (found.state, ledger.programs[&job].origin) {
                 _ if ledger.is_unsuccessful(job) => "jobs that stay unsuccessful",
                 (JobState::Completed, _) => "jobs that need no repair",
+                (JobState::Failed, _) if is_pruned => "repaired failures that were pruned",
                 (JobState::Cancelled, _) if is_pruned => "repaired jobs that were pruned",
                 (JobState::Cancelled, _) if spawner.is_some() => "repaired cancelled children",
                 (_, Some(origin)) if origin.spawn != job => "repaired members",

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa::JobState::{self, Cancelled, Completed, Failed};
 
 use super::syntax::{Action, Defect, Id, Operation, Step};
-use super::{Ledger, mix};
+use super::{Ledger, TRIES, mix};
 
 /// A job, and what is wrong with it.
 pub(super) type Wrong = (Id, String);
@@ -115,6 +115,21 @@ impl<'a> Reference<'a> {
                 both(self.sequence(left, of), self.sequence(right, of))
             }
             Operation::Join(left, right) => both(self.action(left, of), self.action(right, of)),
+            Operation::All { ref actions, .. } => {
+                mixed(actions.iter().map(|action| self.action(*action, of)).collect())
+            }
+            Operation::Map(_, ref steps) => {
+                mixed(steps.iter().map(|step| self.step(*step, of)).collect())
+            }
+            Operation::Stream(ref pairs) => {
+                let values = Vec::from_iter(
+                    pairs.iter().map(|&(first, then)| self.sequence(&[first, then], of)),
+                );
+                values.into_iter().sum()
+            }
+            Operation::Try { risky, branches, .. } => self
+                .tried(risky, branches, of)
+                .map_err(|wrong| (job, format!("{wrong} {risky:?}")))?,
             Operation::Catch { risky, compensation, rethrows, .. }
                 if self.was_called(compensation) =>
             {
@@ -148,6 +163,29 @@ impl<'a> Reference<'a> {
         })
     }
 
+    fn tried(
+        &mut self,
+        risky: Step,
+        [done, failed, unknown]: [Step; 3],
+        of: &mut Evaluation,
+    ) -> Result<Option<u64>, &'static str> {
+        let mut tries = Evaluation::default();
+        let effect = self.step(risky, &mut tries);
+        if self.ledger.calls.get(&risky.0).is_some_and(|calls| calls.count > TRIES) {
+            Err("exceeded the tries of")
+        } else if self.was_called(unknown) {
+            self.coverage.push("tries with an unknown outcome");
+            Ok(self.step(unknown, of))
+        } else if !self.was_called(failed) {
+            Ok(effect.and_then(|value| Some(mix(value, self.step(done, of)?))))
+        } else if effect.is_none() && tries.may_fail {
+            self.coverage.push("compensated tries");
+            Ok(self.step(failed, of))
+        } else {
+            Err("compensated without the failure of")
+        }
+    }
+
     fn spawn(&mut self, jobs: &[Id]) -> Result<Option<u64>, Wrong> {
         jobs.iter().try_for_each(|job| self.run(*job))?;
         Ok(jobs.iter().all(|job| self.ledger.jobs.contains_key(job)).then_some(0))
@@ -169,9 +207,8 @@ impl<'a> Reference<'a> {
                 let jobs = ledger.select(is_awaited);
                 of.may_fail |= jobs.iter().any(|job| ledger.jobs[job].was_unsuccessful);
                 of.is_doomed |= jobs.iter().any(|job| ledger.is_unsuccessful(*job));
-                // A batch has no result.
-                let have_completed = jobs.iter().all(|job| self.result(*job).is_some());
-                have_completed.then(|| self.result(spawn).unwrap_or(0))
+                let all = mixed(jobs.iter().map(|job| self.result(*job)).collect())?;
+                Some(self.result(spawn).unwrap_or(if spawn.is_multiple_of(2) { all } else { 0 }))
             }
         }
     }
@@ -193,12 +230,23 @@ impl<'a> Reference<'a> {
     }
 }
 
+/// The value of concurrent actions, if all have one.
+fn mixed(values: Vec<Option<u64>>) -> Option<u64> {
+    values.into_iter().try_fold(0, |result, value| Some(mix(result, value?)))
+}
+
 fn steps_of(operation: &Operation) -> Vec<Step> {
     let (actions, branches) = match *operation {
         Operation::Do(action) => (vec![action], None),
         Operation::Spawn(_) | Operation::SpawnBatch(..) => (Vec::new(), None),
         Operation::TryJoin(ref left, ref right) => ([&left[..], right].concat(), None),
         Operation::Join(left, right) => (vec![left, right], None),
+        Operation::All { ref actions, .. } => (actions.clone(), None),
+        Operation::Stream(ref pairs) => {
+            (pairs.iter().flat_map(|pair| [pair.0, pair.1]).collect(), None)
+        }
+        Operation::Map(_, ref steps) => return steps.clone(),
+        Operation::Try { risky, branches, .. } => return [&[risky][..], &branches].concat(),
         Operation::Catch { risky, then, compensation, .. } => {
             (vec![risky], Some([then, compensation]))
         }

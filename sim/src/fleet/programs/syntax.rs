@@ -33,11 +33,27 @@ pub(super) struct Origin {
 pub(super) enum Operation {
     Do(Action),
     Spawn(Id),
+    /// A batch with an even id has typed results.
     SpawnBatch(Id, Vec<Id>),
     /// Two sequences under `try_join!`.
     TryJoin(Vec<Action>, Vec<Action>),
-    /// Two actions under `join!`, neither of which fails permanently.
+    /// Two actions under `join!`.
     Join(Action, Action),
+    /// Actions under `try_join_all` or, two at a time, in an ordered stream.
+    All {
+        actions: Vec<Action>,
+        is_buffered: bool,
+    },
+    /// An unordered stream of the first actions, whose consumer does the second of each pair.
+    Stream(Vec<(Action, Action)>),
+    /// A fan-out, two steps at a time.
+    Map(Id, Vec<Step>),
+    /// Gives `risky` its own tries, and runs the branch for its outcome: done, failed or unknown.
+    Try {
+        risky: Step,
+        times_out: bool,
+        branches: [Step; 3],
+    },
     /// Runs `then` if `risky` succeeds, and `compensation` if it fails permanently.
     Catch {
         risky: Action,
@@ -116,9 +132,10 @@ impl<'a> Generator<'a> {
         let (mut operations, mut open, mut siblings) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..random.within(1..=[5, 3, 2][depth as usize]) {
             let operation = match random.within(1..=[15, 11, 9][depth as usize]) {
+                _ if random.percent(25) => self.fan_out_or_try(&mut open),
                 1..=3 => Operation::Do(self.action(&mut open)),
                 4 => Operation::TryJoin(self.sequence(&mut open), self.sequence(&mut open)),
-                5 => Operation::Join(self.harmless(), self.harmless()),
+                5 => Operation::Join(self.action(&mut open), self.action(&mut open)),
                 6..=7 => self.catch(&mut open),
                 8 => self.race(),
                 9 if depth > 0 => Operation::Do(Action::Approval(self.id())),
@@ -174,13 +191,23 @@ impl<'a> Generator<'a> {
         (0..self.random.within(1..=2)).map(|_| self.action(open)).collect()
     }
 
-    /// Under `join!`, a sibling's step would make a permanent failure final, although nothing compensates for it.
-    fn harmless(&mut self) -> Action {
-        let defects = [Defect::Sound, Defect::Sound, Defect::Flaky, Defect::Unavailable];
-        if self.random.percent(30) {
-            return self.sleep();
+    fn fan_out_or_try(&mut self, open: &mut Vec<Id>) -> Operation {
+        let (random, items) = (self.random, 0..self.random.within(2..=4));
+        match random.within(1..=4) {
+            1 => Operation::All {
+                actions: items.map(|_| self.action(open)).collect(),
+                is_buffered: random.percent(50),
+            },
+            2 => Operation::Stream(items.map(|_| (self.action(open), self.action(open))).collect()),
+            3 => Operation::Map(self.id(), items.map(|_| self.step()).collect()),
+            _ => {
+                let defects =
+                    [Defect::Sound, Defect::Flaky, Defect::Unavailable, Defect::RejectedOnce];
+                let (risky, times_out) =
+                    (Step(self.id(), random.pick(&defects)), random.percent(50));
+                Operation::Try { risky, times_out, branches: [(); 3].map(|()| self.step()) }
+            }
         }
-        Action::Step(Step(self.id(), self.random.pick(&defects)))
     }
 
     fn catch(&mut self, open: &mut Vec<Id>) -> Operation {

@@ -24,6 +24,8 @@ pub(super) struct Conduct {
     pub(super) verdict: Option<Verdict>,
     pub(super) stop: Option<StopReason>,
     pub(super) suspension: Option<Suspension>,
+    /// Whether the handler has used a name twice, which fails the job whatever it does next.
+    pub(super) has_reused_name: bool,
     pub(super) own_end: OwnEnd,
     /// Whether its worker was shutting down, and may leave wake-ups to the leader.
     pub(super) is_draining: bool,
@@ -141,6 +143,9 @@ impl Reference {
                 delay: Some(SECOND.max(*delay.start())..=SECOND.max(*delay.end())),
                 ..Prediction::plain(OutcomeKind::Snoozed, *state)
             },
+            (_, None) if conduct.has_reused_name => {
+                Prediction::last(OutcomeKind::FailedPermanently, JobState::Failed, "is given twice")
+            }
             (_, None) => self.of_handler(conduct, unsupported),
         };
         let is_cancelled = conduct.stop == Some(StopReason::Cancelled);

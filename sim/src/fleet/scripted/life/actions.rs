@@ -104,6 +104,8 @@ impl Run<'_> {
     async fn outlast_outage(&mut self) -> Checked {
         let site = self.site();
         let lasts = site.settings.heartbeat_timeout - 10 * SECOND;
+        // The response to another job's outcome may be on its way.
+        sleep(PROMPT).await;
         self.ensure_time(lasts + RECOVERY).await?;
         self.probe.note(format_args!("its worker is disconnected for {lasts:?}"));
         site.disconnect().await?;

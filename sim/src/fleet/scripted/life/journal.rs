@@ -61,10 +61,12 @@ impl Run<'_> {
         if self.conduct.suspension.is_some() {
             return Some(Refusal::Suspended);
         }
-        (is_other_kind || self.used.contains(name)).then_some(Refusal::NameTaken)
+        (self.conduct.has_reused_name || is_other_kind || self.used.contains(name))
+            .then_some(Refusal::NameTaken)
     }
 
-    pub(super) fn check_refusal(&self, error: Option<StepError>, expected: Refusal) -> Checked {
+    pub(super) fn check_refusal(&mut self, error: Option<StepError>, expected: Refusal) -> Checked {
+        self.conduct.has_reused_name |= expected == Refusal::NameTaken;
         let found = error.as_ref().map(StepError::failure).and_then(|failure| {
             let suspended = failure.is_snooze().then_some(Refusal::Suspended);
             suspended.or(failure.is_permanent().then_some(Refusal::NameTaken))

@@ -48,8 +48,11 @@ impl Run<'_> {
     pub(super) async fn step_in_transaction(&mut self) -> Checked {
         let name = self.name(&NAMES);
         if let Some(refusal) = self.refusal(name, None) {
-            let begun =
-                self.attempt.begin_step::<u64, _>(name, &self.probe.site.stage.memory).await;
+            let begun = self
+                .attempt
+                .begin_step::<u64, _>(name, &self.probe.site.stage.memory)
+                .await
+                .map(drop);
             return self.check_refusal(begun.err(), refusal);
         }
         let loses = self.random().pick(&[None, Some(Loss::Request), Some(Loss::Response)]);

@@ -52,7 +52,9 @@ impl Run<'_> {
         self.conduct.own_end = match close {
             Close::Drop => OwnEnd::Dropped,
             Close::Rollback => transaction.rollback().await.map(|()| OwnEnd::Nothing)?,
-            Close::Commit(_) if self.conduct.suspension.is_some() => {
+            Close::Commit(_)
+                if self.conduct.suspension.is_some() || self.conduct.has_reused_name =>
+            {
                 let found = transaction.commit().await;
                 let is_rejected = matches!(found, Err(CommitError::Ended));
                 self.probe.holds("commit after a suspension", is_rejected, &found)?;
@@ -102,6 +104,6 @@ impl Run<'_> {
         probe.holds("commit of an ended attempt", is_rejected, &committed)?;
         let step = attempt.step("too late", || std::future::ready(Ok::<_, awa::Failure>(0))).await;
         let is_permanent = step.map_err(|error| error.failure().is_permanent());
-        probe.same("step of an ended attempt", is_permanent, Err(false))
+        probe.same("step of an ended attempt", is_permanent, Err(self.conduct.has_reused_name))
     }
 }

@@ -48,7 +48,12 @@ async fn keyed_steps(probe: &Probe) -> Checked {
         let found = step(&handler.attempt).await.map_err(|error| error.failure().is_permanent());
         probe.same("step of a keyed job", found, expected)?;
         let id = handler.attempt.job();
-        probe.complete(handler).await?;
+        if found.is_ok() {
+            probe.complete(handler).await?;
+        } else {
+            let observed = probe.conclude(handler, Verdict::Succeed).await?;
+            probe.reaches(id, JobState::Failed, probe.site.promptly_since(observed.at)).await?;
+        }
         let outcome = probe.site.client.workflow(id).await?.result().and_then(|r| r.outcome());
         probe.same(
             "outcome of a journal",

@@ -1,0 +1,256 @@
+//! A step with its own attempts, whose final failure is a value.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use awa_driver::core::Field;
+use awa_driver::core::attempt::By;
+use awa_driver::core::internal::TryPart;
+use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
+use awa_macros::opaque;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::admit::Rules;
+use super::calls::Phase;
+use super::pulse::{Borrows, monitored};
+use super::reserve::Reserved;
+use super::{StepError, StepPolicy, decode, encode};
+use crate::attempt::Attempt;
+use crate::failure::{Failure, IntoFailure};
+
+/// The final outcome of a step or a child. It is stored, so every replay gets the same.
+///
+/// Returned from a handler, either error fails the job permanently. Treat `_` like `Unknown`.
+#[derive(Debug)]
+#[must_use = "the step may have failed"]
+#[non_exhaustive]
+pub enum Tried<T> {
+    /// It succeeded.
+    Done(T),
+    /// Every try returned an error, or the child failed.
+    Failed(StepError),
+    /// It did not succeed, but may have had its effect: a try timed out or was interrupted, or the child was cancelled. Find out
+    /// before you compensate.
+    Unknown(StepError),
+}
+
+/// How a try ended that did not succeed. This is stored.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum End {
+    Failed { error: String, is_permanent: bool, retry_after: Option<Duration> },
+    Unknown { error: String },
+}
+
+impl End {
+    fn error(&self) -> &str {
+        let (Self::Failed { error, .. } | Self::Unknown { error }) = self;
+        error
+    }
+}
+
+/// The start of a try, which is retracted if the call ends before the step begins.
+struct Starting<'a>(&'a Attempt, Option<String>);
+
+impl Drop for Starting<'_> {
+    fn drop(&mut self) {
+        if let Some(start) = self.1.take() {
+            self.0.retract_try(start);
+        }
+    }
+}
+
+impl Attempt {
+    /// Like [`Attempt::step`], but the step has its own attempts, backoff and timeout, and its final failure is a value.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// use awa::workflow::{StepPolicy, Tried};
+    /// # async fn ship(_: u64) -> std::io::Result<u64> { unimplemented!() }
+    /// # async fn refund(_: u64) -> std::io::Result<()> { unimplemented!() }
+    /// # async fn ask_courier(_: u64) -> std::io::Result<()> { unimplemented!() }
+    ///
+    /// async fn fulfil(attempt: awa::Attempt, order: u64) -> Result<(), awa::Failure> {
+    ///     let policy = StepPolicy::new().attempts(3).timeout(Duration::from_secs(30));
+    ///     match attempt.try_step("ship", policy, || ship(order)).await? {
+    ///         Tried::Done(parcel) => attempt.set_result(&parcel)?,
+    ///         Tried::Failed(_) => attempt.step("refund", || refund(order)).await?,
+    ///         _ => attempt.step("ask courier", || ask_courier(order)).await?,
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// Each try is counted before it begins, so the count survives a crash. [`Failure::permanent`] ends the tries, and
+    /// [`Failure::retry_after`] replaces the backoff. No try begins once the attempt is stopping or its worker is shutting down.
+    /// The step cannot contain other steps or waits.
+    ///
+    /// # Errors
+    /// Never the step's failure, so return it with `?`: a suspension, the step's own [`Failure::snooze`] or
+    /// [`Failure::unsupported`], or see [`StepError`].
+    pub fn try_step<T, E, Form, Fut>(
+        &self,
+        name: &str,
+        policy: StepPolicy,
+        mut step: impl FnMut() -> Fut,
+    ) -> opaque!(Future<Output = Result<Tried<T>, StepError>> + Borrows<'_>)
+    where
+        T: Serialize + DeserializeOwned,
+        E: IntoFailure<Form>,
+        Fut: Future<Output = Result<T, E>>,
+    {
+        let name = name.to_owned();
+        monitored(async move {
+            let (mut reserved, replayed) = self.take_name(&name, PromiseKind::Step).await?;
+            if let Some(failure) = replayed {
+                return given_up(reserved, failure);
+            } else if let Some(stored) = reserved.stored.take() {
+                return reserved.finish(&stored).map(Tried::Done);
+            }
+            policy.check().map_err(|error| reserved.halt(error))?;
+            loop {
+                let nth = match self.begin_try(&reserved, policy).await? {
+                    Ok(nth) => nth,
+                    Err(failure) => return given_up(reserved, failure),
+                };
+                let run = async { Ok(reserved.entry(&step().await.map_err(E::into_failure)?)) };
+                let timeout = policy.timeout.unwrap_or(Duration::MAX);
+                match tokio::time::timeout(timeout, reserved.call.enclose(Phase::Trying, run)).await
+                {
+                    Ok(Ok(entry)) => {
+                        #[cfg(feature = "testing")]
+                        self.journal().trace_effect().await;
+                        let stored = self.store_step(entry?).await?;
+                        return reserved.finish(&stored).map(Tried::Done);
+                    }
+                    Ok(Err(failure)) => self.fail_try(&reserved, nth, failure).await?,
+                    Err(_) => {
+                        let error = format!("it timed out after {timeout:?}");
+                        self.end_try(&reserved, nth, End::Unknown { error }).await?;
+                    }
+                }
+            }
+        })
+    }
+
+    /// Waits for the backoff, and counts the next try. If none is left, stores the step's failure instead.
+    async fn begin_try(
+        &self,
+        step: &Reserved<'_>,
+        policy: StepPolicy,
+    ) -> Result<Result<u32, Failure>, StepError> {
+        let tries = stored_tries(step)?;
+        let last = tries.len() as u32;
+        let (is_permanent, delay) = match tries.last() {
+            Some(&End::Failed { is_permanent, retry_after, .. }) => (is_permanent, retry_after),
+            Some(End::Unknown { .. }) => (false, None),
+            None => (false, Some(Duration::ZERO)),
+        };
+        if let Some(error) =
+            tries.last().map(End::error).filter(|_| is_permanent || last >= policy.attempts)
+        {
+            let doubt = if is_unknown(&tries) { "; a try may have had its effect" } else { "" };
+            let failure = Failure::permanent(format!("{error}{doubt}"));
+            let entry =
+                self.journal().with(|state| state.failures.count(step.name, failure.message()));
+            self.store_step(entry.map_err(|error| step.halt(error))?).await?;
+            return Ok(Err(failure));
+        }
+        let delay = delay.unwrap_or_else(|| policy.delay(last, self.client().process().random()));
+        if !delay.is_zero() {
+            let backoff = Entry::new(&TryPart::Backoff.name(step.name, last), PromiseKind::Sleep);
+            self.suspend_for(&step.call, backoff, delay, None).await?;
+        }
+        let (start, rules) =
+            (TryPart::Start.name(step.name, last + 1), Rules::Strict(policy.timeout));
+        self.journal().with(|state| state.check_room(1)).map_err(|error| step.halt(error))?;
+        self.admit(&step.call, &start, rules).await?;
+        let mut starting = Starting(self, Some(start.clone()));
+        self.record(Entry::new(&start, PromiseKind::Step)).await?;
+        self.check_may_begin(rules)?;
+        starting.1.take();
+        Ok(Ok(last + 1))
+    }
+
+    async fn fail_try(
+        &self,
+        step: &Reserved<'_>,
+        nth: u32,
+        failure: Failure,
+    ) -> Result<(), StepError> {
+        // A try that has stopped halfway counts as interrupted.
+        self.check_running()?;
+        if self.is_stopping() && (failure.by == By::Stop || failure == Failure::cancelled()) {
+            return Err(failure.into_step());
+        }
+        if failure.is_snooze() || failure.is_unsupported() {
+            self.retract_try(TryPart::Start.name(step.name, nth));
+            return Err(failure.of_step(step.name));
+        }
+        let (error, is_permanent, retry_after) =
+            (failure.message().to_owned(), failure.is_permanent(), failure.delay());
+        step.call.back_off_for(failure);
+        self.end_try(step, nth, End::Failed { error, is_permanent, retry_after }).await
+    }
+
+    async fn end_try(&self, step: &Reserved<'_>, nth: u32, end: End) -> Result<(), StepError> {
+        tracing::info!(step = step.name, nth, error = end.error(), "a try of a step failed");
+        let mut entry = Entry::new(&TryPart::End.name(step.name, nth), PromiseKind::Step);
+        entry.value = step.entry(&end)?.value;
+        self.store_step(entry).await?;
+        step.call.enter(Phase::Busy);
+        Ok(())
+    }
+}
+
+/// How the step's tries have ended. None of them is running.
+fn stored_tries(step: &Reserved<'_>) -> Result<Vec<End>, StepError> {
+    let stored = |part: TryPart, nth| {
+        step.call.journal.with(|state| state.stored.get(&part.name(step.name, nth)).cloned())
+    };
+    let end = |nth| match stored(TryPart::End, nth) {
+        Some(end) => step.read(&end),
+        None => Ok(End::Unknown { error: "it was interrupted".to_owned() }),
+    };
+    (1..).take_while(|nth| stored(TryPart::Start, *nth).is_some()).map(end).collect()
+}
+
+fn is_unknown(tries: &[End]) -> bool {
+    tries.iter().any(|end| matches!(end, End::Unknown { .. }))
+}
+
+fn given_up<T>(step: Reserved<'_>, failure: Failure) -> Result<Tried<T>, StepError> {
+    let is_unknown = is_unknown(&stored_tries(&step)?);
+    let error = failure.of_step(step.name);
+    step.keep();
+    Ok(if is_unknown { Tried::Unknown(error) } else { Tried::Failed(error) })
+}
+
+/// Removes the last try of each step that has failed for good, since the step's failure repeats its error.
+pub(super) fn hide_final_tries(entries: &mut Vec<Promise>) {
+    let names = BTreeSet::from_iter(entries.iter().map(|entry| &entry.name));
+    let last_end = |step| {
+        let nth =
+            (1..).take_while(|nth| names.contains(&TryPart::Start.name(step, *nth))).last()?;
+        Some(TryPart::End.name(step, nth))
+    };
+    let hidden =
+        BTreeSet::from_iter(entries.iter().filter_map(Promise::failed_step).filter_map(last_end));
+    entries.retain(|entry| !hidden.contains(&entry.name));
+}
+
+/// What operators see of a try's entry: its error, or the backoff that is under way.
+pub(super) fn shown(part: TryPart, mut entry: Promise) -> Option<Promise> {
+    entry.name = entry.step_name().to_owned();
+    match part {
+        TryPart::Start => return None,
+        TryPart::Backoff => return entry.outcome.is_none().then_some(entry),
+        TryPart::End => entry.outcome = Some(PromiseOutcome::Failed),
+    }
+    // What a later release has stored is shown as it is.
+    if let Ok(end) = decode::<End>(Field::Value, entry.value.as_deref()) {
+        entry.value = encode(Field::Value, end.error()).ok();
+    }
+    Some(entry)
+}

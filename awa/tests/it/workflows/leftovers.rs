@@ -1,0 +1,152 @@
+//! What retries and cancellations would leave behind: pruned children, stored failures and grandchildren.
+
+use JobState::{Completed, Failed};
+use awa::{TerminalFilter, UserError};
+
+use super::*;
+
+/// Drops all history.
+async fn prune_failures(client: &Client) {
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_oldest(Duration::ZERO).await.unwrap();
+}
+
+/// A grandchild fails once, a month before the root finds out.
+async fn late(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    attempt.step("once", || seen.effect(attempt.kind())).await?;
+    match attempt.kind() {
+        "root" => {
+            let child = attempt.spawn_job::<()>("child", job("child").key("k")).await?;
+            attempt.sleep("trial", 30 * DAY).await?;
+            Ok(child.result().await?)
+        }
+        "child" => Ok(attempt.spawn_batch("parts", [job("part")]).await?.result().await?),
+        _ if seen.count("fixed") == 0 => Err(Failure::permanent("no template")),
+        _ => Ok(()),
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_workflow_is_repaired_long_after_its_children_were_pruned() {
+    on_both(async |client| {
+        let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
+        drain_seen(client, &seen, late).await;
+        prune_failures(client).await;
+        for job in client.tree(root).await.unwrap() {
+            assert_eq!(client.load(job.id).await.unwrap(), None);
+        }
+        for _ in 0..4 {
+            testing::advance(client, 10 * DAY).await.unwrap();
+            drain_seen(client, &seen, late).await;
+        }
+        assert_eq!(row(client, root).await.state, Failed);
+        seen.push("fixed");
+        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried.len(), 3);
+        drain_seen(client, &seen, late).await;
+        assert_eq!(row(client, root).await.state, Completed);
+        assert_eq!(seen.all(), ["root", "child", "part", "fixed"]);
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_child_stays_gone_if_it_was_discarded_or_an_older_leader_expired_its_steps() {
+    let (bench, seen) = (Bench::new().await, Seen::default());
+    let client = &bench.client;
+    let root = client.enqueue(job("root")).await.unwrap();
+    drain_seen(client, &seen, late).await;
+    let tree = client.tree(root).await.unwrap();
+    let (child, part) = (tree[0].id, tree[2].id);
+    client.dead_letter(&[child]).await.unwrap();
+    assert_eq!(bench.number("select count(kept_body) from S.promises").await, 2);
+    client.discard_failed(TerminalFilter::Jobs(vec![child])).await.unwrap();
+    prune_failures(client).await;
+    bench.execute(&format!("delete from S.promises where job_id = {part} and name <> ''")).await;
+    assert_eq!(client.retry_downstream(&[child, part]).await.unwrap().retried, []);
+}
+
+/// A sibling goes on after a step and a child have failed, which looks like a compensation.
+async fn siblings(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    let broken =
+        async || if seen.count("fixed") == 0 { Err(Failure::permanent("no")) } else { Ok(()) };
+    if attempt.kind() == "child" {
+        return broken().await;
+    }
+    let child = attempt.spawn_job::<()>("child", job("child")).await?.result().await;
+    let step = attempt.step("mail", broken).await;
+    attempt.step("sibling", || seen.effect("sibling")).await?;
+    Ok(child.and(step)?)
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn every_retry_names_stored_failures_and_each_can_be_forgotten_alone() {
+    on_both(async |client| {
+        let (id, seen) = (client.enqueue(job("parent")).await.unwrap(), Seen::default());
+        let replayed = async |done: awa::RetryFailedOutcome| {
+            drain_seen(client, &seen, siblings).await;
+            Vec::from_iter(done.replayed.into_iter().map(|failure| failure.step))
+        };
+        drain_seen(client, &seen, siblings).await;
+        seen.push("fixed");
+        let both = ["child result", "mail"];
+        assert_eq!(replayed(client.retry(id).await.unwrap()).await, both);
+        assert_eq!(replayed(client.retry_with(id, &1).await.unwrap()).await, both);
+        assert_eq!(replayed(client.retry_failed_by_kind("parent").await.unwrap()).await, both);
+        assert_eq!(replayed(client.retry_downstream(&[id]).await.unwrap()).await, both);
+
+        let unknown = client.retry_forgetting(id, ["mail", "sibling"]).await.unwrap_err();
+        assert!(matches!(unknown.as_user_error(), Some(UserError::UnknownFailure { .. })));
+        assert_eq!(
+            replayed(client.retry_forgetting(id, ["mail"]).await.unwrap().retry).await,
+            both[..1]
+        );
+        assert_eq!(
+            replayed(client.retry_forgetting_failures(id).await.unwrap().retry).await,
+            both[..0]
+        );
+        assert_eq!((row(client, id).await.state, seen.count("sibling")), (Completed, 1));
+    })
+    .await;
+}
+
+async fn campaign(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    let mail = |kind| job(kind).run_in(DAY);
+    match attempt.kind() {
+        "sleeps" | "fails" => {
+            attempt.spawn_job::<()>("own", mail("own")).await?;
+            attempt.spawn_job::<()>("plan", job("planner")).await?.result().await?;
+            if attempt.kind() == "sleeps" {
+                attempt.sleep("report", 7 * DAY).await?;
+            }
+            return Err(Failure::permanent("over"));
+        }
+        "planner" => {
+            attempt.spawn_batch("mails", [mail("mail"), mail("mail")]).await?;
+            attempt.spawn_job::<()>("audit", mail("audit")).detached().await?;
+        }
+        kind => seen.push(kind),
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_cancellation_reports_what_it_leaves_and_can_take_the_whole_tree() {
+    on_both(async |client| {
+        for (kind, left) in [("sleeps", 2), ("fails", 3)] {
+            let (root, seen) = (client.enqueue(job(kind)).await.unwrap(), Seen::default());
+            drain_seen(client, &seen, campaign).await;
+            client.cancel(&[root], HOUR).await.unwrap();
+            assert_eq!(client.left_running(&[root]).await.unwrap()[&root].len(), left);
+            assert_eq!(client.cancel_tree(root, HOUR).await.unwrap().len(), 4);
+            assert!(client.left_running(&[root]).await.unwrap().is_empty());
+            testing::advance(client, DAY).await.unwrap();
+            drain_seen(client, &seen, campaign).await;
+            assert_eq!(seen.all(), ["audit"]);
+        }
+    })
+    .await;
+}
