@@ -32,6 +32,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/jobs/{job}/retry-downstream", post(repair::downstream))
         .route("/jobs/{job}/retry-from-step", post(repair::from_step))
         .route("/jobs/{job}/retry-fresh", post(repair::fresh))
+        .route("/jobs/{job}/retry-forgetting", post(repair::forgetting))
         .route("/jobs/{job}/cancel", post(cancel))
         .route("/jobs/{job}/cancel-batch", post(trees::batch))
         .route("/jobs/{job}/cancel-tree", post(trees::tree))

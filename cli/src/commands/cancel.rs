@@ -1,28 +1,33 @@
 //! Cancels jobs.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{CancelOutcome, JobId, JobState};
+use awa::{CancelOutcome, Client, JobId, JobState};
 use serde_json::{Value, json};
 
-use super::repair::{followed, limited, selected, would};
+use super::repair::{LISTED_MAX, followed, limited, selected, would};
 use super::{Done, Place, no_such, why_absent};
 use crate::draw::thousands;
 use crate::options::{Cancel, Which};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
+use crate::suggest;
 use crate::wording::counted;
 
 /// A job could not be cancelled, and may run.
 const MAY_RUN: u8 = 1;
 
 pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
-    let Cancel { which, state, key, grace_s, free_key } = cancel;
+    let Cancel { which, state, key, grace_s, free_key, tree } = cancel;
     if *free_key && key.is_none() {
         return Err(Failed::input("--free-key requires --key"));
     }
     let (mut jobs, kind) = (which.named(), &which.conditions.kind);
     if jobs.is_empty() && key.is_none() {
+        if *tree {
+            return Err(Failed::input("--tree requires job ids or --key"));
+        }
         return cancel_all(place, which, *state, Duration::from_secs(*grace_s)).await;
     }
     let client = place.client().await?;
@@ -38,7 +43,11 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
         };
         jobs.push(job);
     }
+    if *tree {
+        return cancel_trees(place, &client, &jobs, Duration::from_secs(*grace_s)).await;
+    }
     let outcomes = client.cancel(&jobs, Duration::from_secs(*grace_s)).await?;
+    let left = warn_of_descendants(&client, &jobs).await;
     let told = outcomes.iter().map(|(job, outcome)| match (freed, outcome) {
         (Some(_), CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound) => (
             format!("Released the key of job {job}, which had already finished."),
@@ -48,7 +57,10 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
         _ => told(*job, *outcome),
     });
     let mut told: Vec<_> = told.collect();
-    for (job, (text, code, _)) in outcomes.keys().zip(&mut told) {
+    for (job, (text, code, value)) in outcomes.keys().zip(&mut told) {
+        if let Some(left) = left.get(job) {
+            value["left_running"] = left.len().into();
+        }
         if *code == NOT_FOUND {
             *text = why_absent(&client, *job).await;
         }
@@ -60,6 +72,44 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
     let value = if is_one { values.remove(0) } else { Value::Array(values) };
     place.say(&text.join("\n"), &value)?;
     Ok(ExitCode::from(code))
+}
+
+/// Cancels these jobs with all their attached descendants.
+async fn cancel_trees(place: &Place, client: &Client, roots: &[JobId], grace: Duration) -> Done {
+    let mut outcomes = BTreeMap::new();
+    for root in roots {
+        let mut tree = client.cancel_tree(*root, grace).await?;
+        // A batch, or a job that was pruned, is a valid root.
+        if tree.len() > 1 && tree.get(root) == Some(&CancelOutcome::NotFound) {
+            tree.remove(root);
+        }
+        // If trees overlap, a job's first outcome counts.
+        tree.append(&mut outcomes);
+        outcomes = tree;
+    }
+    let said = Sum::of(outcomes.values().copied());
+    place.say(&said.sentences(), &said.to_json())?;
+    let codes = Vec::from_iter(outcomes.into_iter().map(|(job, outcome)| told(job, outcome).1));
+    Ok(ExitCode::from(exit_code(&codes)))
+}
+
+/// Reports the descendants that the cancellation does not reach. It is committed, so a failure to read them is only a warning.
+async fn warn_of_descendants(client: &Client, jobs: &[JobId]) -> BTreeMap<JobId, Vec<JobId>> {
+    let left = client.left_running(jobs).await.unwrap_or_else(|error| {
+        eprintln!("awa: {}", Failed::other("could not check for descendants", error));
+        BTreeMap::new()
+    });
+    for (job, below) in left.iter().take(LISTED_MAX) {
+        let below = counted(below.len() as i64, "unfinished descendant");
+        let warning = format!(
+            "job {job} has {below} that will still run. To cancel all of them, run `awa cancel {job} --tree`."
+        );
+        eprintln!("awa: {}", suggest::in_text(&warning));
+    }
+    if left.len() > LISTED_MAX {
+        eprintln!("awa: and {}.", counted((left.len() - LISTED_MAX) as i64, "similar warning"));
+    }
+    left
 }
 
 /// Cancels all jobs that match.
@@ -79,7 +129,12 @@ async fn cancel_all(
     }
     let outcomes = followed(place, "Cancelling", which, cancel(), cancel()).await?;
     let said = Sum::of(outcomes.values().copied());
-    place.say(&said.sentences(), &said.to_json())?;
+    let left = warn_of_descendants(&client, &Vec::from_iter(outcomes.into_keys())).await;
+    let mut json = said.to_json();
+    if !left.is_empty() {
+        json["left_running"] = left.values().map(Vec::len).sum::<usize>().into();
+    }
+    place.say(&said.sentences(), &json)?;
     Ok(ExitCode::from(if said.may_run > 0 { MAY_RUN } else { 0 }))
 }
 

@@ -6,8 +6,8 @@ mod steps;
 use std::process::ExitCode;
 
 use awa::{
-    Bulk, Client, DiscardOutcome, JobFilter, JobId, JobState, KeyConflict, ListFilter,
-    RetryFailedOutcome, TerminalFilter,
+    Bulk, Client, DiscardOutcome, JobFilter, JobId, JobState, ListFilter, RetryFailedOutcome,
+    TerminalFilter,
 };
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -18,25 +18,27 @@ use crate::options::{Discard, Retry, Which};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
 use crate::progress::Unit;
 use crate::suggest;
-use crate::wording::{RetryFailed, counted};
+use crate::wording::{RetryFailed, add_replayed, counted};
 
 /// A job could not be looked at.
 const UNREADABLE: u8 = 1;
 /// The most names that a message lists, and the most warnings of one kind.
-const LISTED_MAX: usize = 10;
+pub(super) const LISTED_MAX: usize = 10;
 
 pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
-    let Retry { which, flag, state, args, from_step, fresh, downstream } = options;
+    let Retry { which, flag, state, args, downstream, .. } = options;
     let client = place.client().await?;
     let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
     let args = args.clone().map(RawValue::from_string).transpose();
     let args = args.map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
-    let rewinds = from_step.is_some() || *fresh;
+    let rewinds = options.rewinds();
     match (&jobs[..], args) {
         ([job], args) if rewinds || args.is_some() || !downstream => {
             one(place, &client, *job, options, args.as_deref()).await
         }
-        _ if rewinds => Err(Failed::input("--from-step and --fresh require exactly one job id")),
+        _ if rewinds => Err(Failed::input(
+            "--forget-failure, --from-step and --fresh require exactly one job id",
+        )),
         // The parser lets --args pass where there are filters.
         (_, Some(_)) => Err(Failed::input("--args requires exactly one job id")),
         ([], None) if *downstream && *state == JobState::Retryable => {
@@ -54,7 +56,7 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             let count = client.retry_failed(in_state(*state, jobs.clone()));
             let done = followed(place, "Retrying", which, count, again).await?;
             client.flush_notifications().await;
-            downstream::warn(&client, &done.retried).await;
+            downstream::warn(&client, &done).await;
             let said = RetryFailed::of(&done).map_err(|fault| Failed::other("retry", fault))?;
             let mut text = said.of_state(*state).sentences();
             if done.matched == 0 && *state == JobState::Failed {
@@ -66,8 +68,8 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
         (jobs, None) => {
             let done = client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?;
             client.flush_notifications().await;
-            downstream::warn(&client, &done.retried).await;
-            each(place, &client, jobs, "retried", &done.retried, &done.conflicts).await
+            downstream::warn(&client, &done).await;
+            each(place, &client, jobs, "retried", &done.retried, Some(&done)).await
         }
     }
 }
@@ -93,10 +95,8 @@ async fn one(
     options: &Retry,
     args: Option<&RawValue>,
 ) -> Done {
-    let (done, rewound) = if options.from_step.is_some() || options.fresh {
-        let rewound =
-            steps::rewind(client, job, options.from_step.as_deref(), args, options.downstream)
-                .await?;
+    let (done, rewound) = if options.rewinds() {
+        let rewound = steps::rewind(client, job, options, args).await?;
         (rewound.retry.clone(), Some(rewound))
     } else {
         (steps::keep(client, job, args).await?, None)
@@ -106,7 +106,10 @@ async fn one(
         steps::report(rewound, &mut text, &mut json);
     }
     if !options.downstream {
-        downstream::warn(client, &done.retried).await;
+        if let others @ 1.. = done.retried.len() as i64 - 1 {
+            text += &format!(" Also retried {}.", counted(others, "related job"));
+        }
+        downstream::warn(client, &done).await;
     } else if done.retried.is_empty() {
         let hint = format!("to retry only what is downstream, run `awa retry {job} --downstream`.");
         eprintln!("awa: {}", suggest::in_text(&hint));
@@ -120,6 +123,9 @@ async fn one(
                 all.matched += 1;
             }
         }
+        all.replayed.extend(done.replayed);
+        all.replayed.sort();
+        all.replayed.dedup();
         let (total, counts) = downstream::report(client, &all).await?;
         text += &format!("\nIncluding downstream: {total}");
         for (name, count) in counts.as_object().into_iter().flatten() {
@@ -159,7 +165,7 @@ pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
     let jobs = which.named();
     if !jobs.is_empty() {
         let done = client.discard_failed(TerminalFilter::Jobs(jobs.clone())).await?;
-        return each(place, &client, &jobs, "discarded", &done.discarded, &[]).await;
+        return each(place, &client, &jobs, "discarded", &done.discarded, None).await;
     }
     let jobs = selected(which, &client).await?;
     let discard = client.discard_failed(in_state(*state, jobs.clone()));
@@ -297,8 +303,9 @@ async fn each(
     jobs: &[JobId],
     verb: &str,
     done: &[JobId],
-    conflicts: &[KeyConflict],
+    retry: Option<&RetryFailedOutcome>,
 ) -> Done {
+    let conflicts = retry.map_or(&[][..], |retry| &retry.conflicts);
     let (mut text, mut codes) = (Vec::new(), Vec::new());
     for job in jobs {
         let (said, code) = match conflicts.iter().find(|of| of.job == *job) {
@@ -314,7 +321,7 @@ async fn each(
     }
     let with = |wanted: u8| codes.iter().filter(|code| **code == wanted).count();
     let (gone, unreadable) = (with(NOT_FOUND), with(UNREADABLE));
-    let value = json!({
+    let mut value = json!({
         "matched": jobs.len(),
         verb: done.len(),
         "conflicts": RetryFailed::conflicts_json(conflicts),
@@ -322,6 +329,7 @@ async fn each(
         "not_found": gone,
         "unreadable": unreadable,
     });
+    add_replayed(&mut value, retry.map_or(&[], |retry| &retry.replayed));
     place.say(&text.join("\n"), &value)?;
     let code =
         [UNREADABLE, NOT_FOUND, 0, NOT_ALLOWED].into_iter().find(|code| codes.contains(code));

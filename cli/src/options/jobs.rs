@@ -152,11 +152,28 @@ pub(crate) struct Retry {
     /// Forget all the job's steps, waits and signals. Requires exactly one job id.
     #[arg(long)]
     pub(crate) fresh: bool,
+    /// Forget only the stored failure of this step or wait, so that the step or the awaited job runs
+    /// again, even if the handler has compensated for it. Repeatable. Requires exactly one job id.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["fresh", "from_step"])]
+    pub(crate) forget_failure: Vec<String>,
+    /// Like --forget-failure, for all of the job's stored failures.
+    #[arg(long, conflicts_with_all = ["fresh", "from_step", "forget_failure"])]
+    pub(crate) forget_failures: bool,
     /// Also retry what the failure stopped: dependants, jobs that waited for it, and children. An id
     /// may be that of a batch, or of a job in any state. With filters, every match is a starting
     /// point, and --limit counts only these matches.
     #[arg(long)]
     pub(crate) downstream: bool,
+}
+
+impl Retry {
+    /// Whether the job forgets anything that it has stored.
+    pub(crate) const fn rewinds(&self) -> bool {
+        self.from_step.is_some()
+            || self.fresh
+            || self.forget_failures
+            || !self.forget_failure.is_empty()
+    }
 }
 
 #[derive(Debug, Args)]
@@ -197,6 +214,10 @@ pub(crate) struct Cancel {
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]
     pub(crate) free_key: bool,
+    /// Also cancel the attached descendants below jobs that have completed or failed. Requires job
+    /// ids or --key.
+    #[arg(long)]
+    pub(crate) tree: bool,
     /// Grace period for a running handler to stop before its worker aborts it.
     ///
     /// It starts when the worker learns of the cancellation; a command run by `awa work --exec`

@@ -261,6 +261,20 @@ async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
     let rewound = bench.run(&["retry", job, "--from-step", "refund", "--json"]).done().json();
     assert_eq!((&rewound["retried"], &rewound["forgotten"]), (&json!(1), &json!(["refund"])));
     fail().await;
+    for form in [&["--all"][..], &[job, "--downstream"], &[job, "999999"]] {
+        let done = bench.run(&[&["retry", "--json"], form].concat());
+        assert!(done.err.contains("--forget-failures"), "{}", done.err);
+        assert_eq!(done.json()["replayed"][0]["step"], "ship");
+        fail().await;
+    }
+    bench
+        .run(&["retry", job, "--forget-failure", "refund"])
+        .fails(65, &[r#"no failure of "refund""#]);
+    for option in ["--forget-failure=ship", "--forget-failures"] {
+        let said = bench.run(&["retry", job, option]).done().out;
+        assert_eq!(said, format!("Retried job {job}. Forgot \"ship\".\n"));
+        fail().await;
+    }
     let said = bench.run(&["retry", job, "--fresh"]).done().out;
     assert_eq!(said, format!("Retried job {job}. Forgot \"refund\", \"ship\".\n"));
 }

@@ -1,4 +1,4 @@
-//! Retries a workflow: downstream, from a step, or from the start.
+//! Retries a workflow: downstream, from a step, from the start, or without its stored failures.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,6 +21,8 @@ enum Forget {
     Nothing,
     From(String),
     Everything,
+    Failure(String),
+    Failures,
 }
 
 pub(super) async fn downstream(
@@ -50,6 +52,20 @@ pub(super) async fn fresh(
     retry(app, viewer, JobId(job), Forget::Everything, fields.contains_key("downstream")).await
 }
 
+/// An empty `step` stands for all failures.
+pub(super) async fn forgetting(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(job): Path<i64>,
+    Form(fields): Form<Fields>,
+) -> Response {
+    let forget = match text(&fields, "step") {
+        "" => Forget::Failures,
+        step => Forget::Failure(step.to_owned()),
+    };
+    retry(app, viewer, JobId(job), forget, true).await
+}
+
 async fn retry(
     app: Arc<App>,
     viewer: Viewer,
@@ -62,6 +78,8 @@ async fn retry(
         Forget::Nothing => ("retry-downstream", format!("job {job}")),
         Forget::From(step) => ("retry-from-step", format!("job {job} from step {step}{also}")),
         Forget::Everything => ("retry-fresh", format!("job {job}{also}")),
+        Forget::Failure(step) => ("retry-forgetting", format!("job {job} step {step}")),
+        Forget::Failures => ("retry-forgetting", format!("job {job}")),
     };
     let record = Record::new(&app, &viewer, action, filter);
     let count = record.counter();
@@ -70,6 +88,8 @@ async fn retry(
             Forget::Nothing => None,
             Forget::From(step) => Some(client.retry_from_step(job, step)),
             Forget::Everything => Some(client.retry_fresh(job)),
+            Forget::Failure(step) => Some(client.retry_forgetting(job, [step])),
+            Forget::Failures => Some(client.retry_forgetting_failures(job)),
         };
         if let Some(rewind) = rewind {
             let rewind = if is_downstream { rewind.downstream() } else { rewind };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use awa::{
-    CancelOutcome, Client, Descendant, Handle, JobId, PromiseKind, PromiseOutcome, Workflow,
+    CancelOutcome, Client, Handle, JobId, PromiseKind, PromiseOutcome, TreeLevels, Workflow,
 };
 use axum::Form;
 use axum::extract::{Path, State};
@@ -30,10 +30,13 @@ fn open_batch(flow: &Workflow) -> Option<(Handle, i64)> {
 }
 
 /// The cancellations that the job or batch allows. Each asks for confirmation.
-pub(crate) fn controls(viewer: &Viewer, flow: &Workflow) -> Markup {
+pub(crate) fn controls(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
     let Some(own) = &flow.own else { return html! {} };
     let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
     let grace = format!("Running handlers have {} s to stop. ", GRACE.as_secs());
+    let is_live = !has_ended && own.outcome.is_none();
+    let has_open_tree = !flow.left_running.is_empty()
+        || flow.children.iter().any(|child| is_live || child.outcome.is_none());
     html! {
         @if let Some((_, pending)) = open_batch(flow) {
             details.ask id="cancel-batch" {
@@ -44,7 +47,7 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow) -> Markup {
                 }
             }
         }
-        @if flow.children.iter().any(|child| child.outcome.is_none()) {
+        @if has_open_tree {
             details.ask id="cancel-tree" {
                 summary { "Cancel this tree…" }
                 form method="post" action=(act("cancel-tree")) {
@@ -83,19 +86,6 @@ pub(super) async fn batch(
     respond(&app, &viewer, (Section::Workflows, &format!("Batch {id}")), changed)
 }
 
-/// The unfinished descendants, each before its own.
-fn unfinished(tree: Vec<Descendant>, with_detached: bool) -> Vec<Descendant> {
-    let (mut spared, mut open) = (BTreeSet::new(), Vec::new());
-    for node in tree {
-        if node.is_detached && !with_detached || spared.contains(&node.parent) {
-            spared.insert(node.id);
-        } else if node.outcome.is_none() {
-            open.push(node);
-        }
-    }
-    open
-}
-
 /// Cancels jobs, and returns how many it found unfinished. `is_reached` counts those too that the leader has cancelled
 /// meanwhile, because of their parents.
 async fn cancel_jobs(client: &Client, jobs: &[JobId], is_reached: bool) -> Result<u64, String> {
@@ -115,40 +105,30 @@ async fn cancel_jobs(client: &Client, jobs: &[JobId], is_reached: bool) -> Resul
     Ok(cancelled)
 }
 
-/// Cancels level by level, so that no handler reacts to the cancellation of its child.
+/// Unlike [`Client::cancel_tree`], this also closes the batches of the tree.
 async fn cancel_tree(
     client: &Client,
     root: JobId,
     with_detached: bool,
     count: &AtomicU64,
 ) -> Result<(), String> {
-    let read = async || client.tree(root).await.map(|tree| unfinished(tree, with_detached));
-    let (mut open, mut seen) = (read().await.map_err(message)?, BTreeSet::new());
+    let mut levels = TreeLevels::read(client, root, with_detached).await.map_err(message)?;
     count.fetch_add(cancel_jobs(client, &[root], false).await?, Ordering::Relaxed);
-    loop {
-        seen.extend(open.iter().map(|node| node.id));
-        open.sort_by_key(|node| node.depth);
-        let mut batches = BTreeSet::new();
-        for level in open.chunk_by(|a, b| a.depth == b.depth) {
-            let mut jobs = Vec::new();
-            for node in level.iter() {
-                if node.is_batch {
-                    let members = cancel_batch(client, node.id).await.map_err(message)?;
-                    count.fetch_add(members.unwrap_or(0), Ordering::Relaxed);
-                    batches.extend(members.map(|_| node.id));
-                } else if !batches.contains(&node.parent) {
-                    jobs.push(node.id);
-                }
+    let mut batches = BTreeSet::new();
+    while let Some(level) = levels.next(client).await.map_err(message)? {
+        let mut jobs = Vec::new();
+        for node in level {
+            if node.is_batch {
+                let members = cancel_batch(client, node.id).await.map_err(message)?;
+                count.fetch_add(members.unwrap_or(0), Ordering::Relaxed);
+                batches.extend(members.map(|_| node.id));
+            } else if !batches.contains(&node.parent) {
+                jobs.push(node.id);
             }
-            count.fetch_add(cancel_jobs(client, &jobs, true).await?, Ordering::Relaxed);
         }
-        // Running jobs may have spawned more.
-        open = read().await.map_err(message)?;
-        open.retain(|node| !seen.contains(&node.id));
-        if open.is_empty() {
-            return Ok(());
-        }
+        count.fetch_add(cancel_jobs(client, &jobs, true).await?, Ordering::Relaxed);
     }
+    Ok(())
 }
 
 pub(super) async fn tree(

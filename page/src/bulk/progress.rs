@@ -171,6 +171,12 @@ fn sum(matched: u64, label: &str, tally: &Tally) -> Markup {
             @for (why, jobs) in &tally.skipped { div data-op="+" { dt { (why) } dd { (thousands(*jobs)) } } }
             div data-op="+" { dt { "no longer matching" } dd { (thousands(gone)) } }
         }
+        @if let Some(first) = tally.replayed.first() {
+            p {
+                "These jobs will replay " (counted(tally.replayed.len() as i64, "stored failure")) ", such as “" (shown(&first.step))
+                "” of job " (first.job.0) ". If a job fails again, its page can retry it without the failure."
+            }
+        }
     }
 }
 

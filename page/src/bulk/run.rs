@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use awa::{
     Bulk, CancelOutcome, Client, ContentFilter, DiscardOutcome, Error, JobFilter, JobId, JobState,
-    ListFilter, RescheduleOutcome, RetryFailedOutcome, RunNowOutcome, TerminalFilter,
+    ListFilter, RescheduleOutcome, RetryFailedOutcome, RunNowOutcome, StoredFailure,
+    TerminalFilter,
 };
 
 use crate::App;
@@ -50,15 +51,18 @@ impl Action {
 pub(super) struct Tally {
     pub(super) changed: u64,
     pub(super) skipped: BTreeMap<&'static str, i64>,
+    /// The stored failures that retried jobs will replay.
+    pub(super) replayed: Vec<StoredFailure>,
 }
 
 impl Tally {
     fn of<const N: usize>(changed: usize, skipped: [(&'static str, i64); N]) -> Self {
-        Self { changed: changed as u64, skipped: skipped.into() }
+        Self { changed: changed as u64, skipped: skipped.into(), replayed: Vec::new() }
     }
 
     fn add(&mut self, other: Self) {
         self.changed += other.changed;
+        self.replayed.extend(other.replayed);
         for (why, jobs) in other.skipped {
             *self.skipped.entry(why).or_default() += jobs;
         }
@@ -69,7 +73,8 @@ impl From<RetryFailedOutcome> for Tally {
     fn from(done: RetryFailedOutcome) -> Self {
         let conflicts = ("skipped: unique key in use", done.conflicts.len() as i64);
         let lost = ("skipped: args missing", done.lost);
-        Self::of(done.retried.len(), [conflicts, lost, (RACED, done.raced())])
+        let tally = Self::of(done.retried.len(), [conflicts, lost, (RACED, done.raced())]);
+        Self { replayed: done.replayed, ..tally }
     }
 }
 

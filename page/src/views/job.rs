@@ -40,6 +40,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @if let Some(awaited) = waits { (workflow::outlook(app, viewer, flow, awaited, now)) }
             @else { (outlook(retention, job, now)) }
             @if job.state == JobState::Cancelled { (workflow::obstacle(viewer, flow)) }
+            (workflow::leftovers(flow))
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
         @if app.settings.may_write { (actions(app, viewer, job, flow)) }

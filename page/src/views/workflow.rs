@@ -140,12 +140,25 @@ pub(super) fn obstacle(viewer: &Viewer, flow: &Workflow) -> Markup {
     }
 }
 
+/// What a retry or a cancellation of the job leaves as it is.
+pub(super) fn leftovers(flow: &Workflow) -> Markup {
+    html! {
+        @if let [first, others @ ..] = &flow.stored_failures[..] {
+            " A retry will replay the stored failure of “" (shown(&first.step)) "”"
+            @if !others.is_empty() { " and " (thousands(others.len() as i64)) " more" } "."
+        }
+        @if !flow.left_running.is_empty() {
+            " It has descendants that will still run, such as job " (flow.left_running[0].0) ", unless you cancel the tree."
+        }
+    }
+}
+
 /// The changes that only workflows and batches have.
 pub(super) fn actions(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
     html! {
         (signal::controls(viewer, flow))
         (retries(viewer, flow, has_ended))
-        (trees::controls(viewer, flow))
+        (trees::controls(viewer, flow, has_ended))
     }
 }
 
@@ -167,6 +180,21 @@ fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
                 form method="post" action=(act("retry-downstream")) {
                     "This retries what has failed or was stopped by a failure: the " (own.kind.as_str()) " itself, its dependants, the jobs that waited for it, and their children. "
                     button.go { "Retry downstream" }
+                }
+            }
+        }
+        @if has_ended && !flow.stored_failures.is_empty() {
+            details.ask id="retry-forgetting" {
+                summary { "Retry without a stored failure…" }
+                form method="post" action=(act("retry-forgetting")) {
+                    label { "Failure " select name="step" {
+                        @for name in flow.stored_failures.iter().filter_map(|failure| names.get(&*failure.step)) {
+                            option value=(name) { (shown(name)) }
+                        }
+                        option value="" { "All stored failures" }
+                    } }
+                    p { "The step or child runs again, even if the job has compensated for it. Other steps are kept, and the job is retried downstream." }
+                    button.go { "Forget and retry" }
                 }
             }
         }

@@ -7,10 +7,11 @@ use serde_json::json;
 use crate::common::Bench;
 use crate::common::forms::{HOUR, encoded, unescaped, writable};
 
-const CHANGES: [&str; 11] = [
+const CHANGES: [&str; 12] = [
     "/jobs/1/retry-downstream",
     "/jobs/1/retry-from-step",
     "/jobs/1/retry-fresh",
+    "/jobs/1/retry-forgetting",
     "/jobs/1/run",
     "/jobs/1/edit",
     "/jobs/change",

@@ -147,6 +147,30 @@ async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn a_failed_job_shows_its_stored_failure_and_its_running_descendants() {
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        let shipped = attempt.step(HOSTILE, async || Err::<(), _>(Failure::permanent("no"))).await;
+        attempt.spawn_job::<()>("child", job("late").run_in(HOUR)).await?;
+        Ok(shipped?)
+    }
+    let bench = Bench::new().await;
+    let (client, site) = (&bench.client, bench.page(writable()).await);
+    let id = client.enqueue(job("order")).await.unwrap();
+    awa::testing::drain(Worker::new(client.clone()).queue("mail", 1).fallback(order))
+        .await
+        .unwrap();
+    let (path, route) = (format!("/jobs/{id}"), format!("/jobs/{id}/retry-forgetting"));
+    site.get(&path)
+        .await
+        .has(&["replay the stored failure", "will still run", "retry-forgetting"])
+        .lacks(&["<script>alert"]);
+    assert_eq!(site.post(&route, "step=child").await.status, 409);
+    assert_eq!(site.post(&route, &format!("step={}", encoded(HOSTILE))).await.location(), path);
+    assert_eq!(client.stored_failures(&[id]).await.unwrap(), []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_failed_batch_is_retried_from_its_page() {
     let bench = Bench::new().await;
     let batch = bench.client.batch([job("good"), job("bad")]).on_success(job("good"));

@@ -11,7 +11,7 @@ use awa::{
 };
 use serde_json::{Value, json};
 
-use super::{LISTED_MAX, selected};
+use super::{LISTED_MAX, selected, steps};
 use crate::commands::{Done, Place, no_such};
 use crate::options::Which;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
@@ -92,12 +92,14 @@ async fn ids(
 async fn count(client: &Client, roots: &[JobId]) -> Result<u64, awa::Error> {
     let mut count = 0;
     for page in client.downstream(roots).await?.chunks(PAGE.into()) {
-        // A dependant that its parents stopped may have no row.
+        // A job whose body was kept may have no row.
         let owners = needs(client, page, false).await?.into_iter().map(|need| need.owner);
-        let stopped: BTreeSet<_> = owners.filter(|job| job.is_stopped).map(|job| job.id).collect();
-        let others = page.iter().copied().filter(|job| !stopped.contains(job)).collect();
+        let targets = needs(client, page, true).await?.into_iter().map(|need| need.target);
+        let kept = owners.chain(targets).filter(|job| job.is_stopped || job.is_kept);
+        let kept: BTreeSet<_> = kept.map(|job| job.id).collect();
+        let others = page.iter().copied().filter(|job| !kept.contains(job)).collect();
         count += client.retry_failed(TerminalFilter::Jobs(others)).count().await?;
-        count += stopped.len() as u64;
+        count += kept.len() as u64;
     }
     Ok(count)
 }
@@ -121,7 +123,7 @@ pub(super) async fn report(
     client: &Client,
     done: &RetryFailedOutcome,
 ) -> Result<(String, Value), Failed> {
-    warn(client, &done.retried).await;
+    warn(client, done).await;
     let said = RetryFailed::of(done).map_err(|fault| Failed::other("retry", fault))?;
     Ok((said.of_any_state().sentences(), said.to_json()))
 }
@@ -133,11 +135,12 @@ async fn needs(client: &Client, jobs: &[JobId], on_them: bool) -> Result<Vec<Nee
 
 /// Warns of retried jobs that cannot succeed yet, and of dependants that stay cancelled. The retry is committed, so a failure
 /// to read them is only a warning too.
-pub(super) async fn warn(client: &Client, retried: &[JobId]) {
-    let mut warnings = match warnings(client, retried).await {
+pub(super) async fn warn(client: &Client, done: &RetryFailedOutcome) {
+    let others = match warnings(client, &done.retried).await {
         Ok(warnings) => warnings,
         Err(error) => vec![Failed::other("could not check dependencies", error).to_string()],
     };
+    let mut warnings = Vec::from_iter(steps::replays(&done.replayed).chain(others));
     if warnings.len() > LISTED_MAX {
         let more = warnings.split_off(LISTED_MAX).len() as i64;
         warnings.push(format!("and {}.", counted(more, "similar warning")));

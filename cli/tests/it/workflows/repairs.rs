@@ -113,6 +113,7 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
             Ok(attempt.spawn_job::<()>("child", job("bad")).await?.result().await?)
         }
         "waiter" => Ok(attempt.spawn_job::<()>("child", job("order/0")).await?.result().await?),
+        "planner" => Ok(attempt.spawn_job::<()>("child", job("waiter")).await.map(drop)?),
         "good" => Ok(()),
         "bad" => Err(Failure::permanent("no stock")),
         "unpaid" => Ok(attempt.signal_at("paid", "unpaid").await.map(drop)?),
@@ -229,4 +230,18 @@ fn workflows_are_listed_in_pages_and_a_batch_shows_its_failed_member() {
     );
     assert_eq!(rest, expected);
     assert_ne!(bench.run(&["workflows", "--after", "17"]).code, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_cancellation_names_the_option_for_what_it_leaves_running() {
+    let bench = Bench::new();
+    let root = bench.enqueue(&line("planner"))[0].to_string();
+    work(&bench).await;
+    let plain = bench.run(&["cancel", &root, "--json"]);
+    assert!(plain.err.contains(&format!("cancel {root} --tree")), "{}", plain.err);
+    assert_eq!((plain.code, &plain.json()["left_running"]), (Some(3), &json!(2)));
+    bench.run(&["cancel", "--all", "--tree"]).fails(65, &["requires job ids"]);
+    assert_eq!(bench.run(&["cancel", &root, "--tree", "--json"]).done().json()["cancelled"], 2);
+    assert_eq!(bench.count("cancelled"), 2);
 }
