@@ -8,6 +8,7 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
+use awa::workflow::Tried;
 use awa::{Attempt, Failure, JobArgs, State, Tracked};
 use awa_sqlx::Sqlx;
 use serde::{Deserialize, Serialize};
@@ -68,10 +69,11 @@ pub(crate) async fn checkout(
         }
         step.commit(()).await?;
     }
-    // The suspension is an error too, so only a permanent failure is caught.
-    let error = match attempt.spawn("ship", Ship { purchase }).await?.result().await {
-        Err(error) if error.failure().is_permanent() => error,
-        shipped => return Ok(shipped?),
+    let error = match attempt.spawn("ship", Ship { purchase }).await?.try_result().await? {
+        Tried::Done(parcel) => return Ok(parcel),
+        Tried::Failed(error) => error.into(),
+        // The refund checks whether the purchase has shipped, so an unknown outcome is safe too.
+        _ => Failure::permanent("the shipment was cancelled"),
     };
     let parcel: Option<i64> = match attempt.begin_step("refund", Sqlx(&shop.pool)).await? {
         Break(parcel) => parcel,
@@ -86,7 +88,7 @@ pub(crate) async fn checkout(
             step.commit(parcel).await?
         }
     };
-    Ok(parcel.ok_or(error)?)
+    parcel.ok_or(error)
 }
 
 /// Idempotent, so it needs no step: a purchase keeps its first parcel.

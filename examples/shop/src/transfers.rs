@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use awa::workflow::{StepPolicy, Tried};
 use awa::{Attempt, Failure, JobArgs, SignalOutcome};
 use axum::Json;
 use axum::extract::{Path, State};
@@ -9,6 +10,8 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use crate::{Problem, Shop};
+
+const TEAMS: [&str; 2] = ["accounts@example.org", "sales@example.org"];
 
 /// Collects the money for an invoice. Its result is the number of cents that are still owed.
 #[derive(Debug, Serialize, Deserialize, JobArgs)]
@@ -26,7 +29,15 @@ pub(crate) async fn collect(attempt: Attempt, invoice: CollectTransfer) -> Resul
     let Some(cents) = paid.wait::<u32>(Duration::from_secs(3 * 86_400)).await? else {
         return Err(Failure::permanent("not paid within three days"));
     };
-    attempt.step("thank", || mail(&invoice.email, "thank you for your payment")).await?;
+    // The payment counts even if this mail cannot be sent.
+    let thank = || mail(&invoice.email, "thank you for your payment");
+    let policy = StepPolicy::new().attempts(3).timeout(Duration::from_secs(30));
+    if let Tried::Failed(error) = attempt.try_step("thank", policy, thank).await? {
+        eprintln!("{error}");
+    }
+    let notice = format!("{} has paid {cents} cents", invoice.email);
+    let notify = async |team: String| mail(&team, &notice).await;
+    attempt.map("notify", TEAMS.map(String::from), 2, notify).await?;
     Ok(attempt.set_result(&invoice.cents.saturating_sub(cents.into()))?)
 }
 

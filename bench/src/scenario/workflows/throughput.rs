@@ -7,7 +7,7 @@ use awa::{Attempt, Client, Failure, Job, JobArgs, RunningWorker};
 use futures_util::{TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::{CONCURRENCY, GRACE, SCENARIO, STEPS, job, worker};
+use super::{CONCURRENCY, GRACE, SCENARIO, STEPS, worker};
 use crate::contender::{Contender, Ours, Peer, queue_name};
 use crate::lab::Place;
 use crate::meter::Cost;
@@ -35,6 +35,10 @@ struct Sum {
 struct Parent {
     children: u64,
 }
+
+#[derive(Serialize, Deserialize, JobArgs)]
+#[job(kind = "part", queue = &queue_name(0), output = u64)]
+struct Part(u64);
 
 pub(super) async fn run(bench: &mut Bench) -> Result<()> {
     let workflows = (bench.jobs / 20).max(1);
@@ -142,13 +146,18 @@ async fn dbos_steps(
 }
 
 async fn parent(attempt: Attempt, Parent { children }: Parent) -> Result<(), Failure> {
-    let members: Vec<_> = (0..children).map(job).collect();
-    Ok(attempt.spawn_batch("children", members).await?.result().await?)
+    let parts = attempt.spawn_all("children", (0..children).map(Part)).await?;
+    let is_right = parts.results().await?.into_iter().eq(0..children);
+    if is_right {
+        Ok(())
+    } else {
+        Err(Failure::permanent("the results are not those of the children"))
+    }
 }
 
 async fn run_parent(ours: Ours, children: u64) -> Result<Duration> {
     let client = ours.client().await?;
-    let worker = worker(&client).workflow(parent).fallback(async |_| Ok::<_, Failure>(()));
+    let worker = worker(&client).workflow(parent).workflow(async |Part(n)| Ok::<_, Failure>(n));
     time_to_complete(worker.start().await?, children + 1, track(&client, Parent { children })).await
 }
 
@@ -162,8 +171,8 @@ async fn awaited_batch(bench: &mut Bench, children: u64, reference: Option<u64>)
     let work = as_in_a_service(run_parent(Ours::install(&place, 1).await?, children));
     let cost = self_timed(bench, &place, children, work).await?;
     let targets = reference.into_iter().flat_map(|reference| {
-        let figures = [Target::on_figure(CHILD_TIME), Target::on(Metric::ServerCpu)];
-        figures.map(|figure| figure.relative_to(&name(reference)).at_most(1.5))
+        let figures = [(Target::on_figure(CHILD_TIME), 1.5), (Target::on(Metric::ServerCpu), 1.2)];
+        figures.map(|(figure, limit)| figure.relative_to(&name(reference)).at_most(limit))
     });
     let each = 1e6 / cost.rate();
     let sample = Sample::new(SCENARIO, AWAITED, &name(children), cost);

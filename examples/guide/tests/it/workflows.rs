@@ -1,35 +1,60 @@
-//! The compensation and the race of `docs/guide/steps.md`.
+//! The compensation, the fan-out and the race of `docs/guide/steps.md`.
 
 use std::time::Duration;
 
+use awa::workflow::{Either, StepPolicy, Tried};
 use awa::{Attempt, Failure, Job, PromiseOutcome, Worker, testing};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-async fn ship(_order: u64) -> Result<(), Failure> {
+async fn ship(_order: u64) -> Result<u64, Failure> {
     Err(Failure::permanent("out of stock"))
 }
 
-async fn refund(order: u64) -> Result<u64, Failure> {
-    Ok(order)
+async fn refund(_order: u64) -> Result<(), Failure> {
+    Ok(())
 }
 
-/// Ships the order, or else refunds it.
+async fn ask_courier(_order: u64) -> Result<(), Failure> {
+    Ok(())
+}
+
+async fn send_mail(user: u64) -> Result<String, Failure> {
+    Ok(format!("message {user}"))
+}
+
+/// Tries three times to ship the order, and then refunds it.
 async fn fulfil(attempt: Attempt, order: u64) -> Result<(), Failure> {
-    match attempt.step("ship", || ship(order)).await {
-        Err(error) if error.failure().is_permanent() => {
-            attempt.step("refund", || refund(order)).await?;
-            Err(error.into())
-        }
-        shipped => Ok(shipped?),
+    let policy = StepPolicy::new().attempts(3).timeout(Duration::from_secs(30));
+    match attempt.try_step("ship", policy, || ship(order)).await? {
+        Tried::Done(parcel) => attempt.set_result(&parcel)?,
+        Tried::Failed(_) => attempt.step("refund", || refund(order)).await?,
+        // `Unknown`: the parcel may be on its way.
+        _ => attempt.step("ask courier", || ask_courier(order)).await?,
     }
+    Ok(())
+}
+
+/// Sends eight mails at a time, and returns their message ids.
+async fn mail_all(attempt: &Attempt, users: Vec<u64>) -> Result<Vec<String>, Failure> {
+    Ok(attempt.map("mail", users, 8, send_mail).await?)
 }
 
 /// Returns the payment, or `None` if the order is withdrawn or not paid in time.
 async fn payment(attempt: &Attempt, timeout: Duration) -> Result<Option<u64>, Failure> {
     let (paid, withdrawn) = (attempt.signal("paid").await?, attempt.signal("withdrawn").await?);
-    let withdrawn = async { withdrawn.wait::<()>(timeout).await.map(|_| None) };
-    Ok(attempt.race("decision", paid.wait(timeout), withdrawn).await?)
+    let first = attempt.race_either("decision", paid.wait(timeout), withdrawn.wait::<()>(timeout));
+    Ok(match first.await? {
+        Either::Left(cents) => cents,
+        Either::Right(_) => None,
+    })
+}
+
+#[tokio::test]
+async fn each_user_gets_a_mail() -> anyhow::Result<()> {
+    let attempt = testing::attempt(Job::new("newsletter", &())).await?;
+    assert_eq!(mail_all(&attempt, vec![7, 3]).await.unwrap(), ["message 7", "message 3"]);
+    Ok(())
 }
 
 #[tokio::test]
