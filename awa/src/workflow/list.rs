@@ -126,12 +126,9 @@ impl Client {
         let (progress, relatives, members, (_, awaited)) = self.run_settled(reads).await?;
         let blocker = relatives.into_iter().flatten().find(|relative| {
             matches!(relative.relation, Relation::Parent | Relation::Child)
-                && !relative.is_detached
                 && relative.promise.outcome != Some(PromiseOutcome::Completed)
         });
-        let watched = awaited.iter().find(|on| on.kind == PromiseKind::Job && on.outcome.is_none());
-        let blocker =
-            watched.or(blocker.as_ref().map(|relative| &relative.promise)).map(|on| on.job);
+        let blocker = blocker.map(|relative| relative.promise.job);
         let shown = match members {
             Some((_, members)) => members.first().map(|member| member.job),
             None => Some(job),

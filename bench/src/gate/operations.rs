@@ -38,6 +38,8 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     let contender = Ours::install(&place, 1).await?;
     // Autovacuum is off. Without this the first rotation would clean up after the function that the migration replaced.
     place.sql.batch_execute("vacuum pg_catalog.pg_proc").await?;
+    // A TRUNCATE writes to these indexes, and would split a page that the migration happened to leave full.
+    place.sql.batch_execute("reindex table pg_catalog.pg_class").await?;
     let client = contender.client().await?;
     let lane = lane(&client, 0).await?;
     let mut bench = Gate {
