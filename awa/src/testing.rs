@@ -262,18 +262,23 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
         loop {
             let filter = ListFilter { after, ..ListFilter::newest(state, PAGE) };
             let page: Vec<_> = client.list(filter).await?.into_iter().flatten().collect();
+            let mut later = Vec::new();
             // A dependent job has no time of its own.
             for row in page.iter().filter(|row| row.run_at < awa_driver::core::limits::RUN_AT_MAX) {
                 let due = row.run_at.before(by.into());
                 // Unlike `reschedule`, these also move suspended jobs, and leave their sleeps alone.
                 let job = row.job;
-                let moved = if due > now {
-                    client.run_settled(ChangeDeferred { job, run_at: Some(due), to: None }).await?
+                if due > now {
+                    later.push(ChangeDeferred { job, run_at: Some(due), to: None });
                 } else {
-                    client.run_settled(PromoteJob { job }).await?
-                };
-                client
-                    .wake(moved.into_iter().filter(|_| due <= now).map(|(_, lane)| lane).collect());
+                    let moved = client.run_settled(PromoteJob { job }).await?;
+                    client.wake(moved.into_iter().map(|(_, lane)| lane).collect());
+                }
+            }
+            // Ascending, as cancellations lock them.
+            later.sort_by_key(|change| change.job);
+            if !later.is_empty() {
+                client.run_settled(later).await?;
             }
             after = page.last().map(|row| row.job);
             if page.len() < usize::from(PAGE) {
