@@ -228,9 +228,10 @@ impl<T> Child<T> {
             });
             is_cancelled |= members.await?.cancelled > 0;
         }
-        let mut marker = Entry::handled(&self.wait);
+        // A sibling's step may store the wait's usual marker, which has no value.
+        let mut marker = Entry::handled(&format!("{}\tverdict", self.wait));
         marker.value = Some(is_cancelled.to_string());
-        Ok(self.attempt.record(marker).await?.value.map_or(is_cancelled, |stored| stored == "true"))
+        Ok(self.attempt.record(marker).await?.value.is_some_and(|stored| stored == "true"))
     }
 
     /// If a deploy has changed the result's type, another worker may still read it.

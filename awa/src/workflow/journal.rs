@@ -30,6 +30,8 @@ pub(super) struct State {
     pub(super) used: BTreeSet<String>,
     /// The steps that this run has begun, even if they failed.
     pub(super) begun: BTreeSet<String>,
+    /// How often this run has read each signal's value.
+    pub(super) reads: BTreeMap<String, u32>,
     pub(super) result: Option<String>,
     /// Whether the handler was registered with `Worker::workflow`.
     pub(super) is_workflow: bool,

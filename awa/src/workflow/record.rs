@@ -104,6 +104,17 @@ impl Attempt {
         self.despite_locks(|| self.write(&record, None)).await
     }
 
+    /// Stores a marker without holding up its caller. If that fails, the next attempt stores it.
+    pub(super) fn record_later(&self, marker: Entry) {
+        let (attempt, listed) = (self.clone(), Listed::new(self.journal(), &marker.name));
+        self.client().process().try_spawn(async move {
+            let (_listed, record) = (listed, attempt.record_of(marker));
+            if let Err(error) = attempt.despite_locks(|| attempt.write(&record, None)).await {
+                tracing::debug!(%error, "a marker was not stored");
+            }
+        });
+    }
+
     /// Deletes the start of a try that does not count. If that fails, the try counts as interrupted, which is safe.
     pub(super) fn retract_try(&self, start: String) {
         let (attempt, listed) = (self.clone(), Listed::new(self.journal(), &start));

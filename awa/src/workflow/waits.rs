@@ -29,6 +29,10 @@ const POLL_BESIDE_STEPS: Duration = Duration::from_secs(1);
 /// its own timeout instead.
 const BESIDE_STEPS_MAX: Duration = Duration::from_secs(3_600);
 
+/// How many reads of signals a job marks. Workers of v057 count the markers against its limit on entries, and in a loop the first read
+/// already shows that the type has changed.
+const MARKED_READS_MAX: u32 = 16;
+
 enum Wait {
     Settled(Promise),
     Pending { remaining: Duration },
@@ -257,7 +261,7 @@ impl Signal {
                 self.attempt.proceed(&call).await?;
             }
             let on = Some((self.promise.job, self.promise.name.clone()));
-            self.received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?).await
+            self.received(&self.attempt.suspend_for(&call, self.entry(), timeout, on).await?)
         };
         monitored(wait).await
     }
@@ -313,27 +317,32 @@ impl Signal {
             lease(attempt, left, LeaseState::Running).await?;
         }
         call.end_wait().await;
-        self.received(&signal).await
+        self.received(&signal)
     }
 
     /// A value that doesn't fit is its sender's mistake, which the handler may catch, unless an earlier attempt could read it.
-    async fn received<T: DeserializeOwned>(
-        &self,
-        signal: &Promise,
-    ) -> Result<Option<T>, StepError> {
+    fn received<T: DeserializeOwned>(&self, signal: &Promise) -> Result<Option<T>, StepError> {
         if signal.outcome != Some(PromiseOutcome::Completed) {
             return Ok(None);
         }
-        let (journal, marker) = (self.attempt.journal(), Entry::read(&signal.name));
-        let read = || decode::<T>(Field::Value, signal.value.as_deref());
-        if journal.with(|state| !state.stored.contains_key(&marker.name)) {
-            read().map_err(named(PromiseKind::Signal, &signal.name))?;
-            self.attempt.record(marker).await?;
+        let journal = self.attempt.journal();
+        let (marker, has_fitted, has_room) = journal.with(|state| {
+            // A handler may try one type after another.
+            let nth =
+                state.reads.entry(signal.name.clone()).and_modify(|nth| *nth += 1).or_insert(1);
+            let marker = Entry::read(&signal.name, *nth);
+            let has_fitted = state.stored.contains_key(&marker.name);
+            (marker, has_fitted, state.reads.values().sum::<u32>() <= MARKED_READS_MAX)
+        });
+        let value = decode(Field::Value, signal.value.as_deref())
+            .map_err(named(PromiseKind::Signal, &signal.name));
+        if value.is_ok() && !has_fitted && has_room {
+            self.attempt.record_later(marker);
         }
-        let value = read().map_err(|error| Failure::unsupported(error).into_step());
-        value
-            .map(Some)
-            .map_err(|error| journal.halt(named(PromiseKind::Signal, &signal.name)(error)))
+        match value {
+            Err(error) if has_fitted => Err(journal.halt(Failure::unsupported(error).into_step())),
+            value => value.map(Some),
+        }
     }
 
     fn entry(&self) -> Entry {

@@ -372,13 +372,13 @@ impl Entry {
         Self::new(&format!("{wait}{HANDLED}"), PromiseKind::Step)
     }
 
-    /// Records that a signal's value has fitted its type. It is a sleep that is over, because a step would count as acting on
+    /// Records that a signal's value has fitted the type of its `nth` read. It is a sleep that is over, because a step would count as acting on
     /// the failure of an earlier wait.
     #[must_use]
-    pub fn read(signal: &str) -> Self {
+    pub fn read(signal: &str, nth: u32) -> Self {
         Self {
             timeout: Some(Span::ZERO),
-            ..Self::new(&format!("{signal}{READ}"), PromiseKind::Sleep)
+            ..Self::new(&format!("{signal}{TRY_SEPARATOR}{nth}{READ}"), PromiseKind::Sleep)
         }
     }
 }

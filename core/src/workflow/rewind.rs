@@ -1,5 +1,6 @@
 //! Retries a job from one of its steps, from the start, or without its stored failures.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,6 +16,7 @@ use crate::reply::Refusal;
 use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal};
 use crate::workflow::downstream::{FindDownstream, RetryTogether};
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
+use crate::workflow::tries::TryPart;
 
 /// Retries a failed or cancelled job and forgets stored steps, in one transaction. No attempt can therefore see the journal
 /// change, and a job that is not retried keeps all its steps.
@@ -153,12 +155,28 @@ async fn forget_from(
         step.as_ref().map_or_else(|| entries.iter().collect(), |step| entries_of(entries, step));
     let from = Vec::from_iter(first.into_iter().map(|entry| entry.name.clone()));
     let (Some(name), []) = (step, &from[..]) else {
-        return tx.ask(ForgetSteps { job, from }).await.map(Ok);
+        let ((), (_, kept)) =
+            tx.ask((ForgetSteps { job, from }, ReadJournal { job, name: None })).await?;
+        let names = orphaned_tries(entries, &kept);
+        tx.ask((!names.is_empty()).then_some(ForgetEntries { job, names })).await?;
+        return Ok(Ok(()));
     };
     // A step whose failure ended the job has stored nothing, and runs again anyway.
     let error = tx.ask(LoadJob { job }).await?.and_then(|row| row.last_error);
     let has_failed = error.is_some_and(|error| mentions(&error, &name));
     Ok(if has_failed { Ok(()) } else { Err(UserError::UnknownStep { job, name }) })
+}
+
+/// The tries that are left of steps which have lost an entry. A start without its end would look like an interruption.
+fn orphaned_tries(before: &[Promise], kept: &[Promise]) -> Vec<String> {
+    let names = BTreeSet::from_iter(kept.iter().map(|entry| &entry.name));
+    let gone = before.iter().filter(|entry| !names.contains(&entry.name));
+    let steps = BTreeSet::from_iter(gone.map(Promise::step_name));
+    let tries = kept.iter().filter(|entry| TryPart::of(&entry.name).is_some());
+    tries
+        .filter(|entry| steps.contains(entry.step_name()))
+        .map(|entry| entry.name.clone())
+        .collect()
 }
 
 /// Returns the jobs and batches whose failures were forgotten.

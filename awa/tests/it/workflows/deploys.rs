@@ -173,3 +173,19 @@ async fn a_handler_can_catch_a_signal_that_never_fitted() {
     drain_seen(&client, &seen, order::<u32>).await;
     assert_eq!(seen.all(), ["refund"]);
 }
+
+#[tokio::test]
+async fn a_signal_that_has_arrived_is_ready_at_once_and_can_be_read_as_a_second_type() {
+    async fn handle(attempt: Attempt) -> Result<(), Failure> {
+        let paid = attempt.signal_at("paid", "order").await?;
+        assert!(paid.wait::<String>(DAY).await.is_err());
+        assert_eq!(futures_util::FutureExt::now_or_never(paid.wait(DAY)).unwrap()?, Some(7));
+        Ok(attempt.sleep("replay", HOUR).await?)
+    }
+    let client = testing::client(&["q"]).await.unwrap();
+    assert_eq!(client.signal_at("order", &7).await.unwrap(), awa::SignalOutcome::Accepted);
+    client.enqueue(job("k")).await.unwrap();
+    drain(&client, handle).await;
+    testing::advance(&client, HOUR).await.unwrap();
+    assert_eq!(states(&drain(&client, handle).await), [("k", Completed)]);
+}

@@ -177,3 +177,26 @@ async fn a_cancelled_member_makes_the_outcome_unknown_in_every_replay() {
     drain_seen(&client, &seen, handle).await;
     assert_eq!(seen.all(), ["true", "true"]);
 }
+
+#[tokio::test]
+async fn a_retry_from_a_step_forgets_all_tries_of_its_sibling() {
+    async fn handle(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let once = StepPolicy::new().attempts(1);
+        let slow = attempt.try_step("slow", once, async || {
+            while seen.count("quick") == 0 {
+                crate::common::pause().await;
+            }
+            seen.effect("slow").await
+        });
+        drop(
+            tokio::try_join!(biased; slow, attempt.try_step("quick", once, || seen.effect("quick")))?,
+        );
+        Err(Failure::permanent("over"))
+    }
+    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
+    let id = client.track(job("k")).await.unwrap().id();
+    drain_seen(&client, &seen, handle).await;
+    client.retry_from_step(id, "quick").await.unwrap();
+    drain_seen(&client, &seen, handle).await;
+    assert_eq!((seen.count("slow"), seen.count("quick")), (2, 2));
+}
