@@ -126,7 +126,6 @@ impl Client {
         let (progress, relatives, members, (_, awaited)) = self.run_settled(reads).await?;
         let blocker = relatives.into_iter().flatten().find(|relative| {
             matches!(relative.relation, Relation::Parent | Relation::Child)
-                && !relative.is_detached
                 && relative.promise.outcome != Some(PromiseOutcome::Completed)
         });
         let blocker = blocker.map(|relative| relative.promise.job);

@@ -15,6 +15,8 @@ use crate::fleet::scripted::window::{PROMPT, SECOND, Window};
 
 /// The longest interval between the polls of a wait in place.
 const RESULT_POLL: Duration = Duration::from_millis(250);
+/// The read of a signal is marked in the background, and the attempt's outcome waits for that.
+const MARKED_WITHIN: Duration = PROMPT;
 const FAR: Duration = Duration::from_secs(86_400);
 
 impl Wait {
@@ -104,6 +106,9 @@ impl Run<'_> {
         if wait.value.is_some() || timeout.latest <= called_at {
             self.used.insert(name);
             let what = if wait.value.is_some() { "received value" } else { "timeout" };
+            if awaited == Awaited::Signal && wait.value.is_some() {
+                sleep(MARKED_WITHIN).await;
+            }
             return self.probe.same(what, found, Ok(wait.value));
         }
         let state =
@@ -191,6 +196,8 @@ impl Run<'_> {
         self.probe.same("state after a wait in place", self.state()?, JobState::Running)?;
         if value.is_none() {
             self.entry(name)?.timeout = Some(Window::since(begun));
+        } else {
+            sleep(MARKED_WITHIN).await;
         }
         Ok(())
     }
