@@ -227,7 +227,7 @@ fn given_up<T>(step: Reserved<'_>, failure: Failure) -> Result<Tried<T>, StepErr
     Ok(if is_unknown { Tried::Unknown(error) } else { Tried::Failed(error) })
 }
 
-/// Removes the last try of each step that has failed for good, since the step's failure repeats its error.
+/// Removes the last try of each step that has failed permanently, since the step's failure repeats its error.
 pub(super) fn hide_final_tries(entries: &mut Vec<Promise>) {
     let names = BTreeSet::from_iter(entries.iter().map(|entry| &entry.name));
     let last_end = |step| {
