@@ -20,6 +20,8 @@ pub struct Values {
     /// Types, and where in `bytes` the values are; `None` is NULL.
     fields: Vec<(Type, Option<Range<usize>>)>,
     bytes: BytesMut,
+    /// Kept only with debug assertions.
+    names: Vec<&'static str>,
 }
 
 impl Values {
@@ -38,6 +40,26 @@ impl Values {
     /// The parameters in order; one without bytes is NULL.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Type, Option<&[u8]>)> {
         self.fields.iter().map(|(ty, at)| (ty, at.clone().map(|at| &self.bytes[at])))
+    }
+
+    pub(crate) fn names(&self) -> &[&'static str] {
+        &self.names
+    }
+
+    /// Adds the next named parameter.
+    pub(crate) fn set<T: Encode>(mut self, name: &'static str, value: T) -> Self {
+        self.names.extend(cfg!(debug_assertions).then_some(name));
+        self.one(value)
+    }
+
+    /// Adds an array as the next named parameter.
+    pub(crate) fn set_all<T: Encode>(
+        mut self,
+        name: &'static str,
+        values: impl IntoIterator<Item = T>,
+    ) -> Self {
+        self.names.extend(cfg!(debug_assertions).then_some(name));
+        self.many(values)
     }
 
     /// Adds a parameter.

@@ -11,6 +11,7 @@ mod doctor;
 mod encode;
 mod hold;
 pub mod names;
+mod params;
 mod pooler;
 mod read;
 mod registry;

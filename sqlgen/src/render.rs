@@ -366,7 +366,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             jobs::match_terminal(sql, filter, *after, *limit)
         }
         Step::RetryTerminal { rows, args, keyed } => {
-            let values = jobs::references(rows).one(args.as_deref().map(Json)).one(*keyed);
+            let values =
+                jobs::references(rows).set("args", args.as_deref().map(Json)).set("keyed", *keyed);
             sql.plan_and_bind(sql!(admin, "RetryTerminal"), values)
         }
         Step::MatchFailed { jobs, filter, after, limit } => {

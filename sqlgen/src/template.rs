@@ -7,16 +7,21 @@ use awa_core::{Ring, SchemaName, Slot};
 
 use crate::names::dollar_quote;
 pub(crate) use crate::names::{quoted, quoted_literal};
+use crate::params;
 use crate::registry::{TABLES, name_of};
 
 /// The text of one `.sql` file, or of a leaf that several share.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Template(pub(crate) &'static str);
+pub(crate) struct Template {
+    /// What precedes the variants of a file that has several.
+    header: &'static str,
+    text: &'static str,
+}
 
 /// The template in a file below `sql/`.
 macro_rules! template {
     ($name:expr) => {
-        $crate::template::Template(include_str!(concat!(
+        $crate::template::Template::new(include_str!(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/sql/",
             $name,
@@ -138,6 +143,26 @@ const LEAVES: &[(&str, &str)] = &[
 ];
 
 impl Template {
+    pub(crate) const fn new(text: &'static str) -> Self {
+        Self { header: "", text }
+    }
+
+    /// Picks one variant of a file that has several, each under a line `-- [part]`.
+    pub(crate) fn part(self, part: &str) -> Self {
+        let mut parts = self.text.split("\n-- [");
+        let header = parts.next().unwrap_or_default();
+        let found =
+            parts.find_map(|text| text.strip_prefix(part)?.strip_prefix(']')?.split_once('\n'));
+        Self { header, text: found.map_or("", |(_, text)| text) }
+    }
+
+    /// The names of its parameters, in order. Empty if they are numbered.
+    pub(crate) fn parameters(self) -> Vec<&'static str> {
+        let leaf =
+            |word: &str| LEAVES.iter().find(|(name, _)| *name == word).map(|(_, text)| *text);
+        [self.header, self.text].into_iter().flat_map(|text| params::declared(text, leaf)).collect()
+    }
+
     /// Fills in leaves, then `{schema}` (quoted); for a ring `{ring}`, its `{tables}` as rows and
     /// the `{first}` that is written to; for a slot `{slot}` and `{in_slot}`, the suffix that turns a
     /// ring's table into the slot's child, and which is empty for all slots; for a list its `{order}`, and where a batch of
@@ -175,7 +200,7 @@ impl Template {
 
     /// As [`Template::spell`], with `words` for the other names in braces.
     pub(crate) fn spell_with(self, schema: &SchemaName, words: &Words<'_>) -> String {
-        expanded(without_comments(self.0), schema, words)
+        self.expanded(&without_comments(self.text), schema, words)
     }
 
     /// As [`Template::spell_with`], with numbers in place of `$1`, `$2`, …, for the simple protocol.
@@ -185,16 +210,22 @@ impl Template {
         words: &Words<'_>,
         numbers: &[i128],
     ) -> String {
-        let mut text = without_comments(self.0);
+        let mut text = without_comments(self.text);
         for (at, number) in numbers.iter().enumerate().rev() {
             text = text.replace(&format!("${}", at + 1), &format!("({number})"));
         }
-        expanded(text, schema, words)
+        self.expanded(&text, schema, words)
+    }
+
+    /// Fills in leaves, then parameters, then words. A word takes precedence over a leaf of the same name.
+    fn expanded(self, text: &str, schema: &SchemaName, words: &Words<'_>) -> String {
+        let text = params::numbered(&with_leaves(text, LEAVES, words), &self.parameters());
+        filled(&text, |word| given(words, word).or_else(|| schema_word(schema, word)))
     }
 
     /// Fills `words` into a statement that belongs to no installation.
     pub(crate) fn spell_alone(self, words: &Words<'_>) -> String {
-        filled(&without_comments(self.0), |word| given(words, word))
+        filled(&without_comments(self.text), |word| given(words, word))
     }
 }
 
@@ -208,18 +239,13 @@ pub(crate) const fn order_words(oldest_first: bool) -> [&'static str; 3] {
     }
 }
 
-/// Fills in leaves, then words.
-fn expanded(text: String, schema: &SchemaName, words: &Words<'_>) -> String {
-    filled(&with_leaves(&text, LEAVES), |word| {
-        given(words, word).or_else(|| schema_word(schema, word))
-    })
-}
-
 /// Fills in the leaves that `text` names. A leaf may name the leaves that follow it.
-fn with_leaves(text: &str, leaves: &[(&str, &str)]) -> String {
+fn with_leaves(text: &str, leaves: &[(&str, &str)], words: &Words<'_>) -> String {
     filled(text, |word| {
         let at = leaves.iter().position(|(name, _)| *name == word)?;
-        Some(with_leaves(without_comments(leaves[at].1).trim_end(), &leaves[at + 1..]))
+        let leaf =
+            || with_leaves(without_comments(leaves[at].1).trim_end(), &leaves[at + 1..], words);
+        given(words, word).is_none().then(leaf)
     })
 }
 

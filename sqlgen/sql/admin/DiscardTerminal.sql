@@ -1,8 +1,9 @@
 -- Deletes rows from retryable history, with or without a body, and appends their negative deltas in
 -- the rows' own slots (R026-22).
 --
--- $1 bigint[], $2 bigint[], $3 bigint[]: job, lane and position of each.
+-- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each.
 -- Columns, by job: job_id bigint, lane_id bigint.
+-- Parameters: {wanted_rows}
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d

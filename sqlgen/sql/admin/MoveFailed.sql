@@ -2,14 +2,15 @@
 -- delta in the old slot and a positive delta in the new one (R026-22). Their ready rows and closures stay (R026-19, R026-30).
 -- Skips rows that are gone, already moved, or without a body.
 --
--- $1 bigint[], $2 bigint[], $3 bigint[]: job, lane and position of each. $4 int: the first slot of dead letters.
+-- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $first_slot int: the first slot of dead letters.
 -- Columns, by job: job_id bigint, lane_id bigint.
+-- Parameters: {wanted_rows} first_slot
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d
    using wanted w
    where d.ready_slot = w.ready_slot and d.lane_id = w.lane_id and d.lane_seq = w.lane_seq
-     and d.job_id = w.job_id and w.args is not null and w.ready_slot < $4 and d.state = 'failed'
+     and d.job_id = w.job_id and w.args is not null and w.ready_slot < $first_slot and d.state = 'failed'
   returning d.ready_slot, d.ready_generation, d.lane_id, d.lane_seq, d.job_id, d.run_lease, d.attempt, d.attempted_at,
             d.finalized_at, d.state, d.kind, w.max_attempts, w.run_at, w.created_at, w.args, w.payload, w.unique_key,
             w.unique_states

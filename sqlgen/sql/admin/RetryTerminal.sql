@@ -3,16 +3,17 @@
 -- is missing, are left out. Negative deltas are appended in the rows' old slots (R026-22). The jobs' outcomes are
 -- pending again, and a job that was the head of an ordering key joins the back.
 --
--- $1 bigint[], $2 bigint[], $3 bigint[]: job, lane and position of each. $4 jsonb: args that replace theirs, or NULL.
--- $5 bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
+-- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $args jsonb: args that replace theirs, or NULL.
+-- $keyed bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
 -- Columns, by job: job_id bigint, lane_id bigint.
+-- Parameters: {wanted_rows} args keyed
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d
    using wanted w
    where d.ready_slot = w.ready_slot and d.lane_id = w.lane_id and d.lane_seq = w.lane_seq
      and d.job_id = w.job_id and w.args is not null
-     and ({holds_again} is not null) = $5
+     and ({holds_again} is not null) = $keyed
   returning d.ready_slot, d.ready_generation, d.lane_id, d.job_id, d.run_lease, d.state, d.kind,
             w.args, w.max_attempts, w.created_at, w.payload, w.unique_key, w.unique_states
 ),
@@ -22,7 +23,7 @@ enqueued as (
          (ready_slot, max_attempts, attempt, ready_generation, lane_id, moved_job_id, run_lease, run_at,
           created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, d.max_attempts, 0, s.generation, d.lane_id, d.job_id, d.run_lease,
-         statement_timestamp(), d.created_at, d.kind, coalesce($4, d.args), d.payload, d.unique_key, d.unique_states, true
+         statement_timestamp(), d.created_at, d.kind, coalesce($args, d.args), d.payload, d.unique_key, d.unique_states, true
     from removed d
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true

@@ -9,11 +9,11 @@
 --
 -- Also does nothing, and returns moved, if this transaction has not locked the lane (LockLane, TryLane).
 --
--- $1 bigint: the lane. The window: $2 text, the last claim's snapshot, NULL before the first;
--- $3 bigint, the frontier or NULL; $4 bigint[] and $5 bigint[], positions and ids of its samples, ascending.
--- $6 bigint: rows at most. $7 bigint: bytes of args and payloads at most. $8 bigint: microseconds until the
--- deadline, NULL for none. $9 int, $10 bigint: slot and generation of the only segment, NULL for any; $11 bigint:
--- the strays that were counted by then. $12 bigint: the worker that claims, or NULL.
+-- $lane bigint: the lane. The window: $seen text, the last claim's snapshot, NULL before the first;
+-- $frontier bigint, the frontier or NULL; $sample_positions bigint[] and $sample_xids bigint[], positions and ids of its samples, ascending.
+-- $limit bigint: rows at most. $bytes_max bigint: bytes of args and payloads at most. $deadline_us bigint: microseconds until the
+-- deadline, NULL for none. $slot int, $generation bigint: slot and generation of the only segment, NULL for any; $strays bigint:
+-- the strays that were counted by then. $worker bigint: the worker that claims, or NULL.
 --
 -- Columns, in the one row where seen is not NULL: seen text; attempted_at timestamptz; deadline_at
 -- timestamptz or NULL; bounded bool; moved bool, see above; claim_slot int and batch_ids
@@ -26,12 +26,13 @@
 --
 -- Parameters that set the expected number of rows go through a sub-select, so that a generic plan looks
 -- no more expensive than a custom one and the server stops planning.
+-- Parameters: lane seen frontier sample_positions sample_xids limit bytes_max deadline_us slot generation strays worker
 with {ready_first},
 {claim_bounds},
 spent as materialized (
   select null::int as ready_slot, null::bigint as lane_id, {spent_above} as positions
     from (select k.lane_id, {known_low} as low
-            from (select $1::bigint as lane_id, b.low from bounds b where b.stays) as k
+            from (select $lane::bigint as lane_id, b.low from bounds b where b.stays) as k
           offset 0) as l
 ),
 {stretches},
@@ -42,12 +43,12 @@ found as materialized (
            cross join lateral (
              select r.*
                from {schema}.ready_entries{in_slot} r
-              where r.lane_id = $1 and r.lane_seq >= s.lo and r.lane_seq < s.hi
+              where r.lane_id = $lane and r.lane_seq >= s.lo and r.lane_seq < s.hi
                 and not (select positions from spent) @> r.lane_seq
               order by r.lane_seq
-              limit (select $6::bigint)) as f
+              limit (select $limit::bigint)) as f
            order by f.lane_seq
-           limit (select $6::bigint)) as f
+           limit (select $limit::bigint)) as f
 ),
 {cut},
 taken as materialized (
@@ -56,7 +57,7 @@ taken as materialized (
    limit (select n from cut)
 ),
 total as materialized (
-  select max(lane_seq) as last_seq, count(*) = $6::bigint or exists (select from cut) as bounded
+  select max(lane_seq) as last_seq, count(*) = $limit::bigint or exists (select from cut) as bounded
     from taken
 ),
 parts as materialized (
@@ -64,7 +65,7 @@ parts as materialized (
          greatest(case when t.bounded then least(t.last_seq, b.settled) else b.settled end,
                   -- A new window has nothing settled, so it repeats how far the evidence covers the lane without a gap. Positions
                   -- below a low bound don't count: an open producer may still commit them.
-                  case when b.low = 0 and $9::int is null
+                  case when b.low = 0 and $slot::int is null
                        then (select lower(int8multirange(int8range(1, null)) - positions) - 1 from spent) end) as spent_to,
          (select current_slot from {schema}.claim_ring_state) as claim_slot, nextval({receipt_seq}) as batch_id
     from (

@@ -1,15 +1,15 @@
 -- Columns: outcome text: changed, unchanged or ordered.
+-- Parameters: queue
 
 -- [set]
--- $1 text: the queue. $2 to $5: its running, rate, period in microseconds and burst. $6 text: group_by. $7 to $10: the same
--- four for each group. $11 text: order_by. $12 text: fair_by. All but the first and the last may be NULL.
+-- Parameters: running rate period_us burst group_by group_running group_rate group_period_us group_burst order_by fair_by
+-- All but the last may be NULL.
 -- set_limits returns a void, which is never NULL: the condition only orders the calls.
-select case when {schema}.has_other_order($1::text, $6::text, $11::text) then 'ordered'
-            when {schema}.set_limits($1, $2::int, $3::int, interval '1 us' * $4::bigint, $5::int, $6,
-                                     $7::int, $8::int, interval '1 us' * $9::bigint, $10::int, $11)::text is not null
-            then 'changed' || {schema}.set_fairness($1, $12::text)::text
+select case when {schema}.has_other_order($queue::text, $group_by::text, $order_by::text) then 'ordered'
+            when {schema}.set_limits($queue, $running::int, $rate::int, interval '1 us' * $period_us::bigint, $burst::int, $group_by,
+                                     $group_running::int, $group_rate::int, interval '1 us' * $group_period_us::bigint, $group_burst::int, $order_by)::text is not null
+            then 'changed' || {schema}.set_fairness($queue, $fair_by::text)::text
        end as outcome
 
 -- [remove]
--- $1 text: the queue.
-select case when {schema}.remove_limits($1::text) then 'changed' else 'unchanged' end as outcome
+select case when {schema}.remove_limits($queue::text) then 'changed' else 'unchanged' end as outcome

@@ -7,9 +7,9 @@ bounds as materialized (
            as settled,
          {stays} as stays,
          clock.instant, case when span.us is not null then {clock_after} end as ends_at
-    from (select $2::text::pg_snapshot as seen, $3::bigint as frontier, $4::bigint[] as positions,
-                 $5::bigint[] as xids) as w
+    from (select $seen::text::pg_snapshot as seen, $frontier::bigint as frontier, $sample_positions::bigint[] as positions,
+                 $sample_xids::bigint[] as xids) as w
    cross join clock
-   cross join (select $8::bigint as us) as span
+   cross join (select $deadline_us::bigint as us) as span
    where not exists (select from ready_first)
 )

@@ -8,7 +8,7 @@
 evidence as (
   insert into {schema}.ready_claim_attempt_batches{in_slot}
          (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
-  select p.ready_slot, p.ready_generation, $1, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
+  select p.ready_slot, p.ready_generation, $lane, f.first_seq, p.last_seq, p.n, p.batch_id, p.instant, p.spent_to,
          case when p.last_seq <= p.settled or p.last_seq - p.first_seq + 1 = p.n
               then int8multirange(int8range(f.first_seq, p.last_seq, '[]'))
               else (select range_agg(int8range(case when s.lane_seq <= p.settled then f.first_seq else s.lane_seq end,
@@ -22,8 +22,8 @@ receipts as (
   insert into {schema}.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
           lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
-  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $1, p.instant, p.ends_at, p.n,
-         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint, {protocol}
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $lane, p.instant, p.ends_at, p.n,
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $worker::bigint, {protocol}
     from parts p
    where p.n > 0
 )

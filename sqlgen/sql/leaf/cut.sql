@@ -1,4 +1,4 @@
--- Finds how many jobs of `found` fit into $7 bytes of args and payloads: `cut (n)`, at least 1, and no row if all do.
+-- Finds how many jobs of `found` fit into $bytes_max bytes of args and payloads: `cut (n)`, at least 1, and no row if all do.
 -- Reads `found` in its order and stops soon after the first job that doesn't fit, so that a lane of huge jobs costs
 -- little more than those taken (H47). OFFSET keeps the texts themselves out of the window's memory: once it is full,
 -- PostgreSQL reads all rows at once.
@@ -9,6 +9,6 @@ cut as materialized (
             from (select octet_length(f.args) + coalesce(octet_length(f.payload), 0) as bytes
                     from found f
                   offset 0) as f) as w
-   where w.bytes > $7 and w.place > 1
+   where w.bytes > $bytes_max and w.place > 1
    limit 1
 )

@@ -1,10 +1,10 @@
--- Enqueues jobs ($1 to $6), and gives them their unique keys ($7 to $9): see EnqueueKeyed.sql. `placed` has the new jobs with
+-- Enqueues jobs ($lanes to $run_at), and gives them their unique keys ($keys to $periods_us): see EnqueueKeyed.sql. `placed` has the new jobs with
 -- their places, from 1; `held` must be read, or the keys are not given.
 jobs as materialized (
   select j.*, row_number() over (partition by j.run_at is null order by j.place) as number,
          array_position({key_states}, j.until) as states
-    from unnest($1::bigint[], $2::text[], $3::jsonb[], $4::smallint[], $5::jsonb[], $6::timestamptz[], $7::bytea[],
-                $8::text[], $9::bigint[]) with ordinality
+    from unnest($lanes::bigint[], $kinds::text[], $args::jsonb[], $max_attempts::smallint[], $payloads::jsonb[], $run_at::timestamptz[], $keys::bytea[],
+                $untils::text[], $periods_us::bigint[]) with ordinality
          as j (lane_id, kind, args, max_attempts, payload, run_at, key, until, period, place)
 ),
 ready as (

@@ -1,10 +1,11 @@
--- Finds the rows of retryable history that $1 bigint[] (jobs), $2 bigint[] (lanes) and $3 bigint[]
+-- Finds the rows of retryable history that $jobs bigint[] (jobs), $lanes bigint[] (lanes) and $positions bigint[]
 -- (positions) name, in any slot: `wanted`, with the row's body if it has one. The first three
 -- conditions are always true, and no position is taken twice: with LIMIT they make the planner
 -- expect one row and probe for each, whatever its estimate of the children's size.
+-- Parameters: jobs lanes positions
 wanted as materialized (
   select d.ready_slot, d.ready_generation, d.lane_id, d.lane_seq, d.job_id, b.*
-    from (select distinct named.* from unnest($1::bigint[], $2::bigint[], $3::bigint[]) as named (job_id, lane_id, lane_seq)
+    from (select distinct named.* from unnest($jobs::bigint[], $lanes::bigint[], $positions::bigint[]) as named (job_id, lane_id, lane_seq)
            where named.job_id >= 0 and named.lane_id >= 0 and named.lane_seq >= 0) as n
    cross join lateral (select d.*
                          from {schema}.done_entries d

@@ -1,11 +1,12 @@
 -- EnqueueReady and EnqueueDeferred as one statement, for a caller's transaction.
--- $1 bigint[]: lanes. $2 text[]: kinds. $3 jsonb[]: args. $4 smallint[]: attempts given.
--- $5 jsonb[]: payloads or NULL. $6 timestamptz[]: when they are due, NULL for now.
+-- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given.
+-- $payloads jsonb[]: payloads or NULL. $run_at timestamptz[]: when they are due, NULL for now.
 --
 -- Columns: job_id bigint, xid bytea; the ready jobs first.
+-- Parameters: lanes kinds args max_attempts payloads run_at
 with jobs as (
   select j.*, {has_lanes} as has_lanes
-    from unnest($1::bigint[], $2::text[], $3::jsonb[], $4::smallint[], $5::jsonb[], $6::timestamptz[])
+    from unnest($lanes::bigint[], $kinds::text[], $args::jsonb[], $max_attempts::smallint[], $payloads::jsonb[], $run_at::timestamptz[])
          with ordinality as j (lane_id, kind, args, max_attempts, payload, run_at, place)
 ),
 ready as (

@@ -3,13 +3,15 @@
 --
 -- Commits without waiting for the disk or for a standby.
 --
--- $1 bigint: the worker. $2 bigint: the number of the report. $3 text[]: queues. $4 text[]: the kind of jobs in each. The buckets of
--- their histograms: $5 smallint[]: the place of queue and kind, from 1; $6 smallint[]: the bucket; $7 bigint[]: its run times; $8
--- bigint[]: its waiting times. $9 bigint: microseconds for which reports are kept. Columns: exact boolean, true; a setting.
+-- $worker bigint: the worker. $report bigint: the number of the report. $queues text[]:
+-- queues. $kinds text[]: the kind of jobs in each. The buckets of
+-- their histograms: $places smallint[]: the place of queue and kind, from 1; $buckets smallint[]: the bucket; $runs bigint[]: its run times; $waits
+-- bigint[]: its waiting times. $kept_us bigint: microseconds for which reports are kept. Columns: exact boolean, true; a setting.
+-- Parameters: worker report queues kinds places buckets runs waits kept_us
 with old as materialized (
   select r.worker_id, r.report
     from {schema}.time_reports r
-   where r.reported_at < statement_timestamp() - $9::bigint * interval '1 microsecond'
+   where r.reported_at < statement_timestamp() - $kept_us::bigint * interval '1 microsecond'
      for update skip locked
 ),
 forgotten as (
@@ -17,7 +19,7 @@ forgotten as (
 ),
 stored as (
   insert into {schema}.time_reports (worker_id, report, queues, kinds, places, buckets, runs, waits)
-  values ($1, $2, $3, $4, $5, $6, $7, $8)
+  values ($worker, $report, $queues, $kinds, $places, $buckets, $runs, $waits)
       on conflict (worker_id, report) do nothing
 )
 select true as exact, set_config('synchronous_commit', 'off', true)

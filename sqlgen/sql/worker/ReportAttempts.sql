@@ -1,12 +1,14 @@
 -- Stores a worker's report like ReportTimes.sql, with the outcomes of its attempts.
 --
--- $1 to $9: as in ReportTimes.sql. $10 bigint: the microseconds that the report covers. For each queue and kind: $11 bigint[]:
--- completed, $12 bigint[]: retried, and $13 bigint[]: failed attempts. For each error: $14 smallint[]: the place of its queue and
--- kind; $15 text[]: its text; $16 bigint[]: its count. Columns: exact boolean, true; a setting.
+-- $worker to $kept_us: as in ReportTimes.sql. $span_us bigint: the microseconds that the report covers. For each queue and kind: $completed bigint[]:
+-- completed, $retried bigint[]: retried, and $failed bigint[]: failed attempts. For each error: $error_places smallint[]: the place of its queue and
+-- kind; $errors text[]: its text; $error_counts bigint[]: its count. Columns: exact boolean, true; a setting.
+-- Parameters: worker report queues kinds places buckets runs waits kept_us span_us completed retried failed error_places
+-- Parameters: errors error_counts
 with old as materialized (
   select r.worker_id, r.report
     from {schema}.time_reports r
-   where r.reported_at < statement_timestamp() - $9::bigint * interval '1 microsecond'
+   where r.reported_at < statement_timestamp() - $kept_us::bigint * interval '1 microsecond'
      for update skip locked
 ),
 forgotten as (
@@ -15,7 +17,7 @@ forgotten as (
 stored as (
   insert into {schema}.time_reports (worker_id, report, queues, kinds, places, buckets, runs, waits,
                                      span_us, completed, retried, failed, error_places, errors, error_counts)
-  values ($1, $2, $3, $4, $5, $6, $7, $8, $10, $11, $12, $13, $14, $15, $16)
+  values ($worker, $report, $queues, $kinds, $places, $buckets, $runs, $waits, $span_us, $completed, $retried, $failed, $error_places, $errors, $error_counts)
       on conflict (worker_id, report) do nothing
 )
 select true as exact, set_config('synchronous_commit', 'off', true)

@@ -136,7 +136,7 @@ fn located(file: &str) -> String {
 /// The statement in `file`, with its leaves and `words` filled in.
 fn expand(file: &str, words: &Words<'_>) -> String {
     let path = format!("{}/sql/{}", env!("CARGO_MANIFEST_DIR"), located(file));
-    let template = Template(fs::read_to_string(path).unwrap().leak());
+    let template = Template::new(fs::read_to_string(path).unwrap().leak());
     let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), words);
     assert!(!text.contains("not_a_parameter"), "{file} has a placeholder without a value");
     text

@@ -18,16 +18,19 @@ pub(super) fn claim_ready(
     worker: Option<WorkerId>,
 ) -> Statement {
     let only = window.only();
-    let values = values![lane.0, seen(window).as_deref(), window.frontier.map(|f| f.0)]
-        .many(window.samples.iter().map(|s| s.position.0))
-        .many(window.samples.iter().map(xid))
-        .one(i64::from(limit))
-        .one(bytes_max)
-        .one(deadline.map(Span::us))
-        .one(only.map(|open| open.segment.slot.0))
-        .one(only.map(|open| open.segment.generation.0))
-        .one(only.map(|open| open.strays))
-        .one(worker.map(|worker| worker.0));
+    let values = Values::default()
+        .set("lane", lane.0)
+        .set("seen", seen(window).as_deref())
+        .set("frontier", window.frontier.map(|f| f.0))
+        .set_all("sample_positions", window.samples.iter().map(|s| s.position.0))
+        .set_all("sample_xids", window.samples.iter().map(xid))
+        .set("limit", i64::from(limit))
+        .set("bytes_max", bytes_max)
+        .set("deadline_us", deadline.map(Span::us))
+        .set("slot", only.map(|open| open.segment.slot.0))
+        .set("generation", only.map(|open| open.segment.generation.0))
+        .set("strays", only.map(|open| open.strays))
+        .set("worker", worker.map(|worker| worker.0));
     let text = match only {
         Some(_) if window.is_near() => sql!(claim, "ClaimReadyOpen"),
         Some(_) | None => sql!(claim, "ClaimReady"),

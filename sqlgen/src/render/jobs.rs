@@ -23,14 +23,15 @@ pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
 }
 
 pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> Statement {
-    let values = columns(jobs.iter().map(|(job, _)| job)).many(jobs.iter().map(|(_, at)| *at));
+    let values =
+        columns(jobs.iter().map(|(job, _)| job)).set_all("run_at", jobs.iter().map(|(_, at)| *at));
     sql.bind(sql!(enqueue, "EnqueueDeferred"), values)
 }
 
 pub(super) fn enqueue_scheduled(sql: &Texts, jobs: &[(NewJob, DueTime)]) -> Statement {
     let values = columns(jobs.iter().map(|(job, _)| job))
-        .many(jobs.iter().map(|(_, due)| due.fixed()))
-        .many(jobs.iter().map(|(_, due)| due.delay().us()));
+        .set_all("run_at", jobs.iter().map(|(_, due)| due.fixed()))
+        .set_all("delays_us", jobs.iter().map(|(_, due)| due.delay().us()));
     sql.bind(sql!(enqueue, "EnqueueScheduled"), values)
 }
 
@@ -41,18 +42,19 @@ pub(crate) fn enqueue_mixed(
 ) -> Statement {
     let jobs = ready.iter().map(|job| (job, None));
     let jobs: Vec<_> = jobs.chain(deferred.iter().map(|(job, at)| (job, Some(*at)))).collect();
-    let values = columns(jobs.iter().map(|(job, _)| *job)).many(jobs.iter().map(|(_, at)| *at));
+    let values =
+        columns(jobs.iter().map(|(job, _)| *job)).set_all("run_at", jobs.iter().map(|(_, at)| *at));
     sql.bind(sql!(session, "EnqueueMixed"), values)
 }
 
 /// Jobs by column: lanes, kinds, args, attempts given, payloads.
 pub(super) fn columns<'a>(jobs: impl Iterator<Item = &'a NewJob> + Clone) -> Values {
     Values::default()
-        .many(jobs.clone().map(|job| job.lane.0))
-        .many(jobs.clone().map(|job| job.kind.as_str()))
-        .many(jobs.clone().map(|job| Json(&job.args)))
-        .many(jobs.clone().map(|job| job.max_attempts))
-        .many(jobs.map(|job| job.payload.as_deref().map(Json)))
+        .set_all("lanes", jobs.clone().map(|job| job.lane.0))
+        .set_all("kinds", jobs.clone().map(|job| job.kind.as_str()))
+        .set_all("args", jobs.clone().map(|job| Json(&job.args)))
+        .set_all("max_attempts", jobs.clone().map(|job| job.max_attempts))
+        .set_all("payloads", jobs.map(|job| job.payload.as_deref().map(Json)))
 }
 
 /// The header of a binary COPY: signature, flags, no extension.
@@ -151,7 +153,10 @@ pub(super) fn match_failed(
 }
 
 pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
-    sql.plan_and_bind(sql!(admin, "MoveFailed"), references(rows).one(DEAD_LETTER_FIRST_SLOT))
+    sql.plan_and_bind(
+        sql!(admin, "MoveFailed"),
+        references(rows).set("first_slot", DEAD_LETTER_FIRST_SLOT),
+    )
 }
 
 /// The first five values of the statements that take a filter.
@@ -168,9 +173,9 @@ fn conditions(jobs: &JobFilter) -> Values {
 
 pub(super) fn references(rows: &[TerminalRef]) -> Values {
     Values::default()
-        .many(rows.iter().map(|row| row.job.0))
-        .many(rows.iter().map(|row| row.lane.0))
-        .many(rows.iter().map(|row| row.lane_seq.0))
+        .set_all("jobs", rows.iter().map(|row| row.job.0))
+        .set_all("lanes", rows.iter().map(|row| row.lane.0))
+        .set_all("positions", rows.iter().map(|row| row.lane_seq.0))
 }
 
 /// The variant of `ListJobs.sql` for the filter's state, and its first nine values.

@@ -21,14 +21,14 @@ pub(super) fn until(until: Option<Until>) -> (Option<&'static str>, Option<i64>)
     }
 }
 
-/// Parameters 1 to 9 of both statements.
+/// The first parameters of both statements.
 fn keyed_columns(jobs: &[KeyedNewJob]) -> Values {
     let until = |job: &KeyedNewJob| until(job.key.map(|(_, until)| until));
     columns(jobs.iter().map(|job| &job.job))
-        .many(jobs.iter().map(|job| job.run_at))
-        .many(jobs.iter().map(|job| job.key.map(|(key, _)| key)))
-        .many(jobs.iter().map(|job| until(job).0))
-        .many(jobs.iter().map(|job| until(job).1))
+        .set_all("run_at", jobs.iter().map(|job| job.run_at))
+        .set_all("keys", jobs.iter().map(|job| job.key.map(|(key, _)| key)))
+        .set_all("untils", jobs.iter().map(|job| until(job).0))
+        .set_all("periods_us", jobs.iter().map(|job| until(job).1))
 }
 
 pub(super) fn enqueue_unique(
@@ -42,11 +42,14 @@ pub(super) fn enqueue_unique(
         ToldJob::Exists(_) => None,
     });
     let values = keyed_columns(jobs)
-        .one(token.map(|kept| kept.token))
-        .one(token.map(|kept| kept.of))
-        .one(Span::from(TOKEN_LASTS).us())
-        .many(places);
-    sql.bind(sql!(keys, "EnqueueUnique"), values.one(i64::from(wait_ms)).one(shares))
+        .set("token", token.map(|kept| kept.token))
+        .set("digest", token.map(|kept| kept.of))
+        .set("token_us", Span::from(TOKEN_LASTS).us())
+        .set_all("places", places);
+    sql.bind(
+        sql!(keys, "EnqueueUnique"),
+        values.set("wait_ms", i64::from(wait_ms)).set("shares", shares),
+    )
 }
 
 pub(super) fn enqueue_keyed(
@@ -63,6 +66,12 @@ pub(super) fn enqueue_keyed(
         ToldJob::Exists(job) => (Some(job.0), None),
     });
     let (ids, places): (Vec<_>, Vec<_>) = told.unzip();
-    let values = values.one(*token).one(*of).one(Span::from(TOKEN_LASTS).us());
-    sql.bind(sql!(keys, "EnqueueKeyed").part("once"), values.many(ids).many(places))
+    let values = values
+        .set("token", *token)
+        .set("digest", *of)
+        .set("token_us", Span::from(TOKEN_LASTS).us());
+    sql.bind(
+        sql!(keys, "EnqueueKeyed").part("once"),
+        values.set_all("existing", ids).set_all("places", places),
+    )
 }

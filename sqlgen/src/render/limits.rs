@@ -12,29 +12,40 @@ use super::{Texts, sql, values};
 use crate::Statement;
 use crate::encode::Values;
 
+const OF_QUEUE: [&str; 4] = ["running", "rate", "period_us", "burst"];
+const OF_GROUP: [&str; 4] = ["group_running", "group_rate", "group_period_us", "group_burst"];
+
 /// Limits have been checked, so their numbers fit.
-fn limit(values: Values, limit: Limit) -> Values {
+fn limit(
+    values: Values,
+    [running, count, period, burst]: [&'static str; 4],
+    limit: Limit,
+) -> Values {
     let rate = limit.max_rate();
     values
-        .one(limit.max_running().map(u32::cast_signed))
-        .one(rate.map(|rate| rate.count().cast_signed()))
-        .one(rate.map(|rate| Span::from(rate.period()).us()))
-        .one(rate.map(|rate| rate.max_burst().cast_signed()))
+        .set(running, limit.max_running().map(u32::cast_signed))
+        .set(count, rate.map(|rate| rate.count().cast_signed()))
+        .set(period, rate.map(|rate| Span::from(rate.period()).us()))
+        .set(burst, rate.map(|rate| rate.max_burst().cast_signed()))
 }
 
 pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {
-    let values = values![queue.as_str()];
+    let values = Values::default().set("queue", queue.as_str());
     let Some(limits) = limits else {
         return sql.plan_and_bind(sql!(flow, "SetLimits").part("remove"), values);
     };
-    let values =
-        limit(limit(values, limits.queue_limit()).one(limits.group_arg()), limits.group_limit());
-    let values = values.one(limits.order_arg()).one(limits.fairness().as_str());
+    let values = limit(values, OF_QUEUE, limits.queue_limit()).set("group_by", limits.group_arg());
+    let values = limit(values, OF_GROUP, limits.group_limit())
+        .set("order_by", limits.order_arg())
+        .set("fair_by", limits.fairness().as_str());
     sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), values)
 }
 
 pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit) -> Statement {
-    sql.plan_and_bind(sql!(flow, "SetGroupLimit"), limit(values![queue.as_str(), group], own))
+    sql.plan_and_bind(
+        sql!(flow, "SetGroupLimit"),
+        limit(values![queue.as_str(), group], OF_GROUP, own),
+    )
 }
 
 pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> Statement {
@@ -208,45 +219,53 @@ pub(super) fn serve(
 
 pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
     let FlowChanges { queue, flow, groups, orders, attempts, .. } = changes;
-    let values =
-        values![queue.as_str(), flow.revision, flow.epoch, flow.version, flow.clock, flow.read_at]
-            .one(flow.checked_at)
-            .one(flow.running)
-            .one(flow.bucket.level)
-            .one(flow.bucket.at)
-            .one(flow.counter)
-            .one(flow.due_from)
-            .one(flow.attempts_from.0)
-            .one(flow.rekey_after.map(|job| job.0))
-            .one(flow.review_from.as_deref())
-            .one(&*flow.sweep_from.group)
-            .one(&*flow.sweep_from.name)
-            .many(changes.idle_groups.iter().map(String::as_str))
-            .many(groups.iter().map(|group| &*group.name))
-            .many(groups.iter().map(|group| group.running))
-            .many(groups.iter().map(|group| group.bucket.level))
-            .many(groups.iter().map(|group| group.bucket.at))
-            .many(groups.iter().map(|group| group.due))
-            .many(groups.iter().map(|group| group.turn))
-            .many(groups.iter().map(|group| group.servings))
-            .many(
-                groups
-                    .iter()
-                    .flat_map(|group| group.lines)
-                    .flat_map(|line| [line.waiting, line.cursor]),
-            );
-    let values =
-        keys(keys(values, changes.ended_orders.iter()), orders.iter().map(|order| &order.key))
-            .many(orders.iter().map(|order| order.head.0))
-            .many(orders.iter().map(|order| order.running))
-            .many(orders.iter().map(|order| order.cursor))
-            .many(changes.released.iter().map(|receipt| receipt.0))
-            .many(attempts.iter().map(|attempt| attempt.receipt.0))
-            .many(attempts.iter().map(|attempt| attempt.job.0))
-            .many(attempts.iter().map(|attempt| &*attempt.group))
-            .many(attempts.iter().map(|attempt| attempt.order.as_deref()))
-            .one(flow.expires_from)
-            .many(groups.iter().map(|group| group.expires))
-            .one(flow.heads);
+    let values = Values::default()
+        .set("queue", queue.as_str())
+        .set("revision", flow.revision)
+        .set("epoch", flow.epoch)
+        .set("version", flow.version)
+        .set("clock", flow.clock)
+        .set("read_at", flow.read_at)
+        .set("checked_at", flow.checked_at)
+        .set("running", flow.running)
+        .set("level", flow.bucket.level)
+        .set("level_at", flow.bucket.at)
+        .set("counter", flow.counter)
+        .set("due_from", flow.due_from)
+        .set("attempts_from", flow.attempts_from.0)
+        .set("rekey_after", flow.rekey_after.map(|job| job.0))
+        .set("review_from", flow.review_from.as_deref())
+        .set("sweep_group", &*flow.sweep_from.group)
+        .set("sweep_order", &*flow.sweep_from.name)
+        .set_all("idle_groups", changes.idle_groups.iter().map(String::as_str))
+        .set_all("groups", groups.iter().map(|group| &*group.name))
+        .set_all("group_running", groups.iter().map(|group| group.running))
+        .set_all("group_levels", groups.iter().map(|group| group.bucket.level))
+        .set_all("group_levels_at", groups.iter().map(|group| group.bucket.at))
+        .set_all("group_due", groups.iter().map(|group| group.due))
+        .set_all("group_turns", groups.iter().map(|group| group.turn))
+        .set_all("group_servings", groups.iter().map(|group| group.servings))
+        .set_all(
+            "group_lines",
+            groups
+                .iter()
+                .flat_map(|group| group.lines)
+                .flat_map(|line| [line.waiting, line.cursor]),
+        )
+        .set_all("ended_groups", changes.ended_orders.iter().map(|key| &*key.group))
+        .set_all("ended_orders", changes.ended_orders.iter().map(|key| &*key.name))
+        .set_all("order_groups", orders.iter().map(|order| &*order.key.group))
+        .set_all("orders", orders.iter().map(|order| &*order.key.name))
+        .set_all("order_heads", orders.iter().map(|order| order.head.0))
+        .set_all("order_running", orders.iter().map(|order| order.running))
+        .set_all("order_cursors", orders.iter().map(|order| order.cursor))
+        .set_all("released", changes.released.iter().map(|receipt| receipt.0))
+        .set_all("receipts", attempts.iter().map(|attempt| attempt.receipt.0))
+        .set_all("attempt_jobs", attempts.iter().map(|attempt| attempt.job.0))
+        .set_all("attempt_groups", attempts.iter().map(|attempt| &*attempt.group))
+        .set_all("attempt_orders", attempts.iter().map(|attempt| attempt.order.as_deref()))
+        .set("expires_from", flow.expires_from)
+        .set_all("group_expires", groups.iter().map(|group| group.expires))
+        .set("heads", flow.heads);
     sql.bind(sql!(flow, "StoreFlow"), values)
 }

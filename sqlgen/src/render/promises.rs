@@ -35,20 +35,20 @@ pub(super) fn track(sql: &Texts, tracking: &Tracking) -> Statement {
         all.chain(follow_up.iter().flat_map(|job| with_hook(job, "follow_up"))).collect();
     let (until, period) = keys::until(key.map(|(_, until, _)| until));
     let values = jobs::columns(all.iter().map(|(job, ..)| *job))
-        .many(all.iter().map(|(_, run_at, _)| *run_at))
-        .many(all.iter().map(|(.., role)| *role));
+        .set_all("run_at", all.iter().map(|(_, run_at, _)| *run_at))
+        .set_all("roles", all.iter().map(|(.., role)| *role));
     let values = handles(values, parents)
-        .one(batch.as_deref())
-        .one(key.map(|(key, ..)| key))
-        .one(until)
-        .one(period)
-        .one(key.map(|(.., wait_ms)| i64::from(wait_ms)));
+        .set("batch", batch.as_deref())
+        .set("key", key.map(|(key, ..)| key))
+        .set("until", until)
+        .set("period_us", period)
+        .set("wait_ms", key.map(|(.., wait_ms)| i64::from(wait_ms)));
     sql.bind(sql!(workflow, "TrackJobs"), values)
 }
 
 pub(super) fn handles(values: Values, handles: &[Handle]) -> Values {
     let texts: Vec<_> = handles.iter().map(Handle::to_string).collect();
-    values.many(texts.iter().map(String::as_str))
+    values.set_all("handles", texts.iter().map(String::as_str))
 }
 
 pub(super) fn handle(handle: Handle) -> Values {

@@ -11,10 +11,12 @@ pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
 }
 
 pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
-    let values = columns(&status.schedule).one(status.skip_overlap).one(status.skipped);
+    let values = columns(&status.schedule)
+        .set("skip_overlap", status.skip_overlap)
+        .set("skipped", status.skipped);
     sql.bind(
         sql!(schedule, "StoreScheduleStatus"),
-        values.one(status.last_skipped_at).one(status.error()),
+        values.set("last_skipped_at", status.last_skipped_at).set("error", status.error()),
     )
 }
 
@@ -24,26 +26,25 @@ pub(super) fn mark_removed(sql: &Texts, queue: &QueueName, finished: Option<i64>
 
 fn columns(schedule: &Schedule) -> Values {
     let ScheduledJob { queue, priority, shard, kind, args, max_attempts, payload } = &schedule.job;
-    values![
-        schedule.name.as_str(),
-        schedule.revision,
-        schedule.expression.as_str(),
-        schedule.zone.as_str(),
-        queue.as_str(),
-        priority.0,
-        shard.0,
-        kind.as_str(),
-        Json(args),
-        *max_attempts,
-        payload.as_deref().map(Json),
-        schedule.catch_up,
-        schedule.next_at,
-        schedule.paused_by.as_deref(),
-        schedule.resumed_at,
-        schedule.last_at,
-        schedule.last_job.map(|job| job.0),
-        schedule.declared_by.as_str(),
-        schedule.declared_at,
-        schedule.worker.0
-    ]
+    Values::default()
+        .set("name", schedule.name.as_str())
+        .set("revision", schedule.revision)
+        .set("expression", schedule.expression.as_str())
+        .set("zone", schedule.zone.as_str())
+        .set("queue", queue.as_str())
+        .set("priority", priority.0)
+        .set("shard", shard.0)
+        .set("kind", kind.as_str())
+        .set("args", Json(args))
+        .set("max_attempts", *max_attempts)
+        .set("payload", payload.as_deref().map(Json))
+        .set("catch_up", schedule.catch_up)
+        .set("next_at", schedule.next_at)
+        .set("paused_by", schedule.paused_by.as_deref())
+        .set("resumed_at", schedule.resumed_at)
+        .set("last_at", schedule.last_at)
+        .set("last_job", schedule.last_job.map(|job| job.0))
+        .set("declared_by", schedule.declared_by.as_str())
+        .set("declared_at", schedule.declared_at)
+        .set("worker", schedule.worker.0)
 }

@@ -36,6 +36,19 @@ impl Text {
         Self { template, key: (name, "", None, None, false) }
     }
 
+    /// With debug assertions, checks that the values have the names that the file declares, if it declares any.
+    pub(super) fn checked(self, values: Values) -> Values {
+        if cfg!(debug_assertions) {
+            let (declared, given) = (self.template.parameters(), values.names());
+            assert!(
+                declared.is_empty() || declared == given,
+                "{} takes {declared:?}, not {given:?}",
+                self.key.0
+            );
+        }
+        values
+    }
+
     /// Names the tables of `ring`.
     pub(super) fn of(mut self, ring: Ring) -> Self {
         self.key.2 = Some(ring);
@@ -54,12 +67,9 @@ impl Text {
         self
     }
 
-    /// Picks one variant of a file that has several, each under a line `-- [part]`.
+    /// See [`Template::part`].
     pub(super) fn part(mut self, part: &'static str) -> Self {
-        let mut parts = self.template.0.split("\n-- [").skip(1);
-        let found =
-            parts.find_map(|text| text.strip_prefix(part)?.strip_prefix(']')?.split_once('\n'));
-        self.template = Template(found.map_or("", |(_, text)| text));
+        self.template = self.template.part(part);
         self.key.1 = part;
         self
     }
@@ -101,18 +111,18 @@ impl Texts {
 
     /// A statement that is planned once a connection.
     pub(super) fn bind(&self, text: Text, values: Values) -> Statement {
-        Statement { sql: self.spelled(text), mode: Mode::Bind(values) }
+        Statement { sql: self.spelled(text), mode: Mode::Bind(text.checked(values)) }
     }
 
     /// A statement that the server plans anew each time, for the tables' current contents.
     pub(super) fn plan_and_bind(&self, text: Text, values: Values) -> Statement {
-        Statement { sql: self.spelled(text), mode: Mode::PlanAndBind(values) }
+        Statement { sql: self.spelled(text), mode: Mode::PlanAndBind(text.checked(values)) }
     }
 
     /// As [`Texts::plan_and_bind`], for a statement about `slot` whose leaves read all slots.
     pub(super) fn across_slots(&self, text: Text, slot: Slot, values: Values) -> Statement {
         let sql = text.template.spell_with(&self.schema, &[("slot", &slot.0), ("in_slot", &"")]);
-        Statement { sql: sql.into(), mode: Mode::PlanAndBind(values) }
+        Statement { sql: sql.into(), mode: Mode::PlanAndBind(text.checked(values)) }
     }
 
     /// Several statements without parameters, with `words` filled in.

@@ -56,13 +56,13 @@ pub(super) fn report_attempts(
         each.flat_map(|(kind, place)| kind.errors.iter().map(move |error| (place, error)))
     };
     let values = times(worker, report, of.iter().map(|(times, _)| times))
-        .one(span.us())
-        .many(outcomes().map(|kind| kind.completed))
-        .many(outcomes().map(|kind| kind.retried))
-        .many(outcomes().map(|kind| kind.failed))
-        .many(errors().map(|(place, _)| place))
-        .many(errors().map(|(_, (error, _))| error.as_str()))
-        .many(errors().map(|(_, (_, count))| *count));
+        .set("span_us", span.us())
+        .set_all("completed", outcomes().map(|kind| kind.completed))
+        .set_all("retried", outcomes().map(|kind| kind.retried))
+        .set_all("failed", outcomes().map(|kind| kind.failed))
+        .set_all("error_places", errors().map(|(place, _)| place))
+        .set_all("errors", errors().map(|(_, (error, _))| error.as_str()))
+        .set_all("error_counts", errors().map(|(_, (_, count))| *count));
     sql.plan_and_bind(sql!(worker, "ReportAttempts"), values)
 }
 
@@ -84,14 +84,16 @@ fn times<'a>(
         let each = of.clone().zip(1_i16..);
         each.flat_map(|(kind, place)| kind.times.stored().map(move |counts| (place, counts)))
     };
-    values![worker.0, report]
-        .many(of.clone().map(|kind| kind.queue.as_str()))
-        .many(of.clone().map(|kind| kind.kind.as_str()))
-        .many(buckets().map(|(place, _)| place))
-        .many(buckets().map(|(_, (bucket, _, _))| bucket))
-        .many(buckets().map(|(_, (_, runs, _))| runs))
-        .many(buckets().map(|(_, (_, _, waits))| waits))
-        .one(TIMES_KEPT_FOR.us())
+    Values::default()
+        .set("worker", worker.0)
+        .set("report", report)
+        .set_all("queues", of.clone().map(|kind| kind.queue.as_str()))
+        .set_all("kinds", of.clone().map(|kind| kind.kind.as_str()))
+        .set_all("places", buckets().map(|(place, _)| place))
+        .set_all("buckets", buckets().map(|(_, (bucket, _, _))| bucket))
+        .set_all("runs", buckets().map(|(_, (_, runs, _))| runs))
+        .set_all("waits", buckets().map(|(_, (_, _, waits))| waits))
+        .set("kept_us", TIMES_KEPT_FOR.us())
 }
 
 /// Planned each time, as `FindOverdue` is.
