@@ -25,6 +25,9 @@ use crate::process::joined;
 /// The pauses between tries to store a promise grow from the first to the longest.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A group skips a step while another job of its claim completes. That is brief, and a later group costs far less than a write
+/// of its own.
+const GROUPS_MAX: u32 = 3;
 
 /// The names of the calls whose writes have not finished.
 pub(super) type Unfinished = watch::Sender<Vec<String>>;
@@ -89,16 +92,17 @@ impl Attempt {
     }
 
     async fn write_step(&self, entry: Entry) -> Result<Promise, StepError> {
-        let _alone = match self.worker().step_writes.join(
-            self.client(),
-            self.claimed().attempt_id(),
-            &entry,
-        ) {
-            Turn::Alone(alone) => Some(alone),
-            Turn::Grouped(stored) => match stored.await {
-                Ok(stored) => return Ok(stored),
-                Err(_) => None,
-            },
+        let (writes, mut groups) = (&self.worker().step_writes, 0);
+        let _alone = loop {
+            groups += 1;
+            match writes.join(self.client(), self.claimed().attempt_id(), &entry) {
+                Turn::Alone(alone) => break Some(alone),
+                Turn::Grouped(stored) => match stored.await {
+                    Ok(stored) => return Ok(stored),
+                    Err(_) if groups < GROUPS_MAX && !self.is_stopping() => {}
+                    Err(_) => break None,
+                },
+            }
         };
         let record = self.record_of(entry);
         self.despite_locks(|| self.write(&record, None)).await

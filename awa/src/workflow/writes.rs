@@ -1,7 +1,7 @@
 //! Groups the steps that a worker's handlers store at the same time into one transaction.
 //!
 //! A lone step is written at once. Steps that arrive meanwhile form a group, which doesn't wait for it.
-//! A step that its group does not store is written alone, which also reports why.
+//! A step that several groups do not store is written alone, which also reports why.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -107,11 +107,11 @@ impl Task {
             let mut promises = match client.run(WriteSteps { steps }).await {
                 Ok(Ok((_, promises))) => promises,
                 Ok(Err(refusal)) => {
-                    tracing::debug!(%refusal, "a group of steps is written one by one");
+                    tracing::debug!(%refusal, "a group of steps was not stored");
                     continue;
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "a group of steps is written one by one");
+                    tracing::debug!(%error, "a group of steps was not stored");
                     continue;
                 }
             };
