@@ -87,5 +87,35 @@ def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]
     yield from workflows.effect_changes(printed, EFFECTS, ORDERED)
 
 
+def run_leg(database: Database, leg: int) -> None:
+    """Let the relay continue, and wait until it is suspended again."""
+    if leg > 0:
+        database.sql(f"select awa.signal_at('relay/go{leg - 1}', '7')")
+    has_signal = f"select count(*) from awa.promises where address = 'relay/go{leg}'"
+    wait_until(f"leg {leg} has run", lambda: database.value(has_signal) and live(database) == {"relay": "waiting_external"})
+
+
+def hand_over(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    """Pass one workflow back and forth between the two releases, and finish it while both are running."""
+    database, printed = server.install(new.binary()), []
+    database.awa(new.binary(), "declare-queue", "flows")
+    database.awa(new.binary(), "track", stdin=json.dumps(task("relay", "relay")))
+    for leg, tree in enumerate([old, new, old]):
+        with workflows.working(tree, database, "children", ["flows"]) as lines:
+            run_leg(database, leg)
+        printed += lines
+    with (
+        workflows.working(old, database, "children", ["flows"]) as by_old,
+        workflows.working(new, database, "children", ["flows"]) as by_new,
+    ):
+        wait_until("both workers have started", lambda: database.value("select count(*) from awa.workers") >= 2)
+        run_leg(database, 3)
+        database.awa(new.binary(), "signal", "--address", "relay/go3", "7")
+        wait_until("the relay has finished", lambda: not live(database))
+    legs = [line for leg in range(4) for line in (f"relay: fail{leg}", f"relay: undo{leg}", f"relay/child{leg}: done")]
+    yield from workflows.effect_changes(printed + by_old + by_new, [*legs, "relay: done"], [])
+
+
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    return workflows.upgrade_stored(f"{old.name}-children", old, new, server, snapshot, finish)
+    yield from workflows.upgrade_stored(f"{old.name}-children", old, new, server, snapshot, finish)
+    yield from hand_over(old, new, server)

@@ -24,6 +24,7 @@ enum Action {
     Spawn,
     Compensate,
     Race,
+    Relay,
 }
 
 async fn effect(name: &str, step: &str, outcome: Result<(), Failure>) -> Result<(), Failure> {
@@ -58,6 +59,19 @@ async fn task(attempt: Attempt, Task { name, action }: Task) -> Result<String, F
             assert!(attempt.step("ship", ship).await.is_err());
             attempt.step("refund", || effect(&name, "refund", Ok(()))).await?;
             receive(&attempt, &name, "paid").await?
+        }
+        Action::Relay => {
+            for leg in 0..4 {
+                let [fail, undo, child] =
+                    ["fail", "undo", "child"].map(|step| format!("{step}{leg}"));
+                let failing = || effect(&name, &fail, Err(Failure::permanent("no")));
+                assert!(attempt.step(&fail, failing).await.is_err());
+                attempt.step(&undo, || effect(&name, &undo, Ok(()))).await?;
+                let task = Task { name: format!("{name}/{child}"), action: Action::Complete };
+                attempt.spawn(&child, task).await?.result().await?;
+                receive(&attempt, &name, &format!("go{leg}")).await?;
+            }
+            "done".to_owned()
         }
         Action::Race => tokio::select! {
             biased;
