@@ -109,6 +109,8 @@ pub enum UserError {
     FailureRetried,
     /// The job has stored no failure under this name.
     UnknownFailure { job: JobId, name: String },
+    /// An action was given free text, which only a search accepts.
+    UnknownTerm { term: String },
 }
 
 texts! {
@@ -335,6 +337,7 @@ impl fmt::Display for UserError {
             Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
             Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
             Self::Unsupported { why } => f.write_str(why),
+            Self::UnknownTerm { term } => write!(f, "unknown term {term:?}: an action takes exact terms, such as order=17, tag:vip, state:failed, since:2h or queue:api group:acme"),
             Self::QueueInUse { queue, live, failed, schedules } => in_use(f, queue, [*live, *failed, *schedules]),
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")

@@ -1,5 +1,8 @@
 //! Engine types that Awa's own crates share. They are exempt from the compatibility guarantee.
 
+pub use crate::admin::effects::{Effect, Note, after_cancel, after_discard, after_retry};
+pub use crate::admin::query::{terms, unquoted};
+pub use crate::operation::part::RolledBack;
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::workflow::tries::{RetractTry, TryPart};

@@ -830,4 +830,15 @@ steps! {
     /// Delete promises of a job that this transaction has retried, or under its attempt's lock. Returns the jobs and batches
     /// that they waited for.
     ForgetEntries { job: JobId, names: Vec<String> } -> JobsFound [waits]: "forget {} entries of job {job}", names.len();
+
+    // --- Selections and their plans ---
+    /// The ids of the jobs that `SearchJobs` lists.
+    SelectIds { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the ids of {filter}{content}";
+    /// As `SearchJobs`, for scheduled or retryable jobs: by due time and id, beginning after these.
+    ListDue { filter: ListFilter, content: crate::ContentFilter, after: Option<(Instant, JobId)> } -> JobsSearched [reads]:
+        "list {filter}{content} by due time";
+    /// As `MatchTerminal`, for those of these jobs that failed or were cancelled by `until`.
+    MatchEnded { jobs: Vec<JobId>, until: Option<Instant> } -> Matched [reads]: "match the terminal rows of {} jobs", jobs.len();
+    /// Read what `RetakeKeys` would find, without taking locks.
+    ReadRetryKeys { rows: Vec<TerminalRef> } -> KeysRetaken [reads]: "read the unique keys of {} terminal rows", rows.len();
 }

@@ -470,7 +470,16 @@ fn searches() -> impl IntoIterator<Item = Step> {
     };
     let find =
         Step::FindJobs { query: Box::new(query), between: (JobId(0), JobId(2_000)), limit: 50 };
-    JobState::ALL.map(search).into_iter().chain([find])
+    let filter = ListFilter::newest(JobState::Scheduled, 50);
+    JobState::ALL.map(search).into_iter().chain([
+        find,
+        Step::SelectIds { filter: filter.clone(), content: content.clone() },
+        Step::ListDue { filter, content: content.clone(), after: None },
+        Step::MatchEnded { jobs: vec![JobId(7)], until: None },
+        Step::ReadRetryKeys {
+            rows: vec![TerminalRef { job: JobId(7), lane: LANE, lane_seq: SEQ }],
+        },
+    ])
 }
 
 fn handlers_pause() -> Result<Step, UserError> {

@@ -82,6 +82,8 @@ pub enum Inspection {
     /// Programs that cannot read the stored retention of completed jobs. The time after which a worker is unresponsive, in
     /// microseconds.
     MissedRetention(i64),
+    /// Cancelled dependants whose parents were retried without them.
+    Dependants,
 }
 
 impl From<Look> for Inspection {
@@ -97,6 +99,7 @@ impl Display for Inspection {
             Self::Retention => f.write_str("the stored retention"),
             Self::OlderLeader => f.write_str("the leader's version"),
             Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
+            Self::Dependants => f.write_str("cancelled dependants"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
@@ -189,6 +192,7 @@ impl Sql {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
+            Inspection::Dependants => template!("doctor/Dependants"),
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),

@@ -3,7 +3,6 @@
 mod attempts;
 mod carry;
 mod deaths;
-mod find;
 mod identity;
 mod jobs;
 mod keys;
@@ -13,6 +12,7 @@ mod locks;
 mod promises;
 mod requests;
 mod schedules;
+mod select;
 mod texts;
 mod workers;
 mod yielding;
@@ -215,7 +215,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             workers::progress(Values::default(), of),
         ),
         Step::LeaveLogs { of } => sql.bind(sql!(attempt, "LeaveLogs"), workers::logs(of)),
-        Step::FindJobs { query, between, limit } => find::find_jobs(sql, query, *between, *limit),
+        Step::FindJobs { query, between, limit } => select::find_jobs(sql, query, *between, *limit),
         Step::WaitBriefly => sql.bind(sql!(installation, "WaitBriefly"), values![]),
         Step::CompleteCompact { receipts } => attempts::complete_compact(sql, receipts),
         Step::CloseAttempts { exits } => attempts::close_attempts(sql, exits),
@@ -363,15 +363,19 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!(admin, "MoveReady"), values![from.0, to.0, first.0, last.0, *limit])
         }
         Step::MatchTerminal { filter, after, limit } => {
-            jobs::match_terminal(sql, filter, *after, *limit)
+            select::match_terminal(sql, filter, *after, *limit)
         }
         Step::RetryTerminal { rows, args, keyed } => {
-            let values =
-                jobs::references(rows).set("args", args.as_deref().map(Json)).set("keyed", *keyed);
-            sql.plan_and_bind(sql!(admin, "RetryTerminal"), values)
+            jobs::retry_terminal(sql, rows, args.as_deref(), *keyed)
+        }
+        Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
+        Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
+        Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
+        Step::ReadRetryKeys { rows } => {
+            sql.plan_and_bind(sql!(keys, "ReadRetryKeys"), jobs::references(rows))
         }
         Step::MatchFailed { jobs, filter, after, limit } => {
-            jobs::match_failed(sql, (jobs.as_deref(), filter), *after, *limit)
+            select::match_failed(sql, (jobs.as_deref(), filter), *after, *limit)
         }
         Step::MoveFailed { rows } => jobs::move_failed(sql, rows),
         Step::RetakeKeys { rows } => {
@@ -384,8 +388,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!(admin, "HideCompleted").in_slot(*slot), values![lane.0, lane_seq.0])
         }
         Step::LoadJob { job } => sql.bind(sql!(admin, "LoadJob"), values![job.0]),
-        Step::ListJobs { filter } => jobs::list_jobs(sql, filter),
-        Step::SearchJobs { filter, content } => jobs::search_jobs(sql, filter, content),
+        Step::ListJobs { filter } => select::list_jobs(sql, filter),
+        Step::SearchJobs { filter, content } => select::search_jobs(sql, filter, content),
         Step::ReadLastId => sql.bind(sql!(admin, "ReadLastId"), values![]),
         Step::LimitTime { limit } => sql.bind(sql!(installation, "LimitTime"), values![limit.us()]),
         Step::PrepareLease => sql.script(sql!(attempt, "PrepareLease"), &[]),
@@ -561,9 +565,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             limits::serve(sql, (queue, takes, *spent_to), (*at, *deadline, *worker))
         }
         Step::StoreFlow { changes } => limits::store(sql, changes),
-        Step::ClearFlow { queue, removed_at } => {
-            sql.plan_and_bind(sql!(flow, "ClearFlow"), values![queue.as_str(), *removed_at])
-        }
+        Step::ClearFlow { queue, removed_at } => sql.plan_and_bind(
+            sql!(flow, "ClearFlow"),
+            Values::default().set("queue", queue.as_str()).set("removed_at", *removed_at),
+        ),
         Step::MoveParked { jobs } => limits::move_parked(sql, jobs),
         Step::ReadLimits => sql.plan_and_bind(sql!(flow, "ReadLimits"), values![]),
         Step::CountGroups { queue, limit } => {

@@ -37,6 +37,12 @@ pub(crate) type Words<'a> = [(&'a str, &'a dyn Display)];
 /// Fragments that several statements share, by the name that stands in braces. A fragment that
 /// names another comes before it.
 const LEAVES: &[(&str, &str)] = &[
+    ("fits_deferred", include_str!("../sql/leaf/fits_deferred.sql")),
+    ("fits_ended", include_str!("../sql/leaf/fits_ended.sql")),
+    ("fits_content", include_str!("../sql/leaf/fits_content.sql")),
+    ("named_keys", "{digests}"),
+    ("digests", include_str!("../sql/leaf/digests.sql")),
+    ("reason", include_str!("../sql/leaf/reason.sql")),
     ("job_place", include_str!("../sql/leaf/job_place.sql")),
     ("unclaimed", include_str!("../sql/leaf/unclaimed.sql")),
     ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
@@ -102,7 +108,6 @@ const LEAVES: &[(&str, &str)] = &[
     ("left_logs", include_str!("../sql/leaf/left_logs.sql")),
     ("completed_retention", include_str!("../sql/leaf/completed_retention.sql")),
     ("store_retention", include_str!("../sql/leaf/store_retention.sql")),
-    ("fits_query", include_str!("../sql/leaf/fits_query.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),
     ("requested", include_str!("../sql/leaf/requested.sql")),
     ("forgotten", include_str!("../sql/leaf/forgotten.sql")),
@@ -118,9 +123,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("keeping", include_str!("../sql/leaf/keeping.sql")),
     ("add_folded", include_str!("../sql/leaf/add_folded.sql")),
     ("unfit_waiting", include_str!("../sql/leaf/unfit_waiting.sql")),
-    ("unfit_content", include_str!("../sql/leaf/unfit_content.sql")),
     ("has_key", include_str!("../sql/leaf/has_key.sql")),
-    ("last_of_key", include_str!("../sql/leaf/last_of_key.sql")),
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
     ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),
     ("first_deferred", include_str!("../sql/leaf/first_deferred.sql")),
@@ -190,10 +193,6 @@ impl Template {
             ("nearest", &nearest),
             ("farthest", &farthest),
             ("with_args", &false),
-            ("wanted_args", &"null::text"),
-            ("wanted_tag", &"null::text"),
-            ("wanted_group", &"null::text"),
-            ("wanted_path", &"null::text"),
         ];
         self.spell_with(schema, words)
     }
@@ -201,6 +200,18 @@ impl Template {
     /// As [`Template::spell`], with `words` for the other names in braces.
     pub(crate) fn spell_with(self, schema: &SchemaName, words: &Words<'_>) -> String {
         self.expanded(&without_comments(self.text), schema, words)
+    }
+
+    /// As [`Template::spell_with`], with the statement `inner` in place of `{inner}`.
+    pub(crate) fn spell_around(
+        self,
+        inner: Self,
+        schema: &SchemaName,
+        words: &Words<'_>,
+    ) -> String {
+        let text =
+            without_comments(self.text).replace("{inner}", without_comments(inner.text).trim_end());
+        self.expanded(&text, schema, words)
     }
 
     /// As [`Template::spell_with`], with numbers in place of `$1`, `$2`, …, for the simple protocol.

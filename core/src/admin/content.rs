@@ -4,11 +4,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::query::ArgMatch;
+use super::query::{ArgMatch, SoughtValue};
 use crate::fault::{Field, UserError};
 use crate::flow::check_group;
 use crate::job::JobRow;
-use crate::limits::{ARGS_BYTES_MAX, NAME_BYTES_MAX};
+use crate::limits::{ARGS_BYTES_MAX, ERROR_BYTES_MAX, KEY_BYTES_MAX, NAME_BYTES_MAX};
 use crate::names::check_storable;
 use crate::step::If;
 
@@ -27,9 +27,26 @@ pub struct ContentFilter {
     pub group: Option<String>,
     /// Only jobs with all these arguments.
     pub exact_args: Vec<ArgMatch>,
+    /// See [`JobQuery::key`](crate::JobQuery::key).
+    pub key: Option<String>,
+    /// See [`JobQuery::word`](crate::JobQuery::word).
+    pub word: Option<SoughtValue>,
+    /// Only jobs whose [`FoundJob::reason`] contains this text. The empty text selects all that have one.
+    pub reason: Option<String>,
+    /// Kinds that never match any of these conditions.
+    pub hidden_kinds: Vec<String>,
 }
 
 impl ContentFilter {
+    /// Whether it has no condition.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        let Self { args, tag, group, exact_args, key, word, reason, hidden_kinds: _ } = self;
+        [args, tag, group, key, reason].iter().all(|text| text.is_none())
+            && word.is_none()
+            && exact_args.is_empty()
+    }
+
     /// Sets [`ContentFilter::args`].
     #[must_use]
     pub fn args_contain(self, text: &str) -> Self {
@@ -58,10 +75,13 @@ impl ContentFilter {
     /// Validates the filter.
     ///
     /// # Errors
-    /// Fails if a text is too long or contains NUL, or is empty and not a group's name.
+    /// Fails if a text is too long or contains NUL, or is empty and not a group's name or a reason.
     pub fn check(&self) -> Result<(), UserError> {
         self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
         ArgMatch::check_count(&self.exact_args)?;
+        self.key.iter().try_for_each(|key| check_storable(key, Field::Key, KEY_BYTES_MAX))?;
+        let mut reason = self.reason.iter().filter(|text| !text.is_empty());
+        reason.try_for_each(|text| check_storable(text, Field::Error, ERROR_BYTES_MAX))?;
         self.group.iter().try_for_each(|name| check_group(name))?;
         self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))
     }
@@ -89,6 +109,8 @@ pub struct FoundJob {
     /// Whether the job was enqueued with a unique key. Jobs do not record keys that are held `For` a
     /// period or `Forever`.
     pub has_key: bool,
+    /// Why the last worker to claim this waiting job could not run it, such as a missing handler.
+    pub reason: Option<String>,
 }
 
 impl FoundJob {
@@ -100,6 +122,12 @@ impl FoundJob {
     #[doc(hidden)]
     #[must_use]
     pub const fn new(row: JobRow, args_start: Option<String>, has_key: bool) -> Self {
-        Self { row, args_start, has_key }
+        Self { row, args_start, has_key, reason: None }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reason(self, reason: Option<String>) -> Self {
+        Self { reason, ..self }
     }
 }

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 
+use super::content::ContentFilter;
+use super::filter::JobFilter;
 use crate::fault::{Field, UserError};
 use crate::ids::JobId;
 use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, NUMBER_BYTES_MAX};
@@ -38,6 +40,12 @@ impl SoughtValue {
 
     fn parse(typed: &str) -> Result<Self, UserError> {
         Self::new(unquoted(typed)?)
+    }
+
+    /// Whether it was written in double quotes.
+    #[must_use]
+    pub const fn is_quoted(&self) -> bool {
+        self.is_quoted
     }
 
     /// The string that it equals.
@@ -255,6 +263,23 @@ impl JobQuery {
         self.word.is_some() || !self.args.is_empty() || self.tag.is_some() || self.key.is_some()
     }
 
+    /// Its conditions, other than the id, as lists take them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn filters(&self) -> (JobFilter, ContentFilter) {
+        let Self { word, args, tag, key, kind, queue, hidden_kinds, id: _, handle: _ } =
+            self.clone();
+        let content = ContentFilter {
+            exact_args: args,
+            tag,
+            key,
+            word,
+            hidden_kinds,
+            ..ContentFilter::default()
+        };
+        (JobFilter { queue, kind, ..JobFilter::default() }, content)
+    }
+
     /// The id that it names, perhaps as its only word.
     #[must_use]
     pub fn named_id(&self) -> Option<JobId> {
@@ -277,7 +302,8 @@ fn once<T>(place: &mut Option<T>, value: T) -> Result<(), UserError> {
     place.replace(value).map_or(Ok(()), |_| Err(repeated))
 }
 
-fn terms(typed: &str) -> impl Iterator<Item = &str> {
+/// Splits at the whitespace that is outside double quotes.
+pub fn terms(typed: &str) -> impl Iterator<Item = &str> {
     split(typed, char::is_whitespace).filter(|term| !term.is_empty())
 }
 
@@ -292,7 +318,10 @@ fn split(text: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &st
 }
 
 /// Removes enclosing double quotes, within which a backslash escapes the next character, and returns whether there were any.
-fn unquoted(typed: &str) -> Result<(String, bool), UserError> {
+///
+/// # Errors
+/// The closing quote is missing, or text follows it.
+pub fn unquoted(typed: &str) -> Result<(String, bool), UserError> {
     let Some(inside) = typed.strip_prefix('"') else { return Ok((typed.into(), false)) };
     let (mut text, mut rest) = (String::new(), inside.chars());
     while let Some(c) = rest.next() {

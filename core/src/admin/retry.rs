@@ -20,8 +20,10 @@ use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
-    DiscardTerminal, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys, RetryTerminal,
+    DiscardTerminal, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys,
+    RetryTerminal,
 };
+use crate::time::Instant;
 use crate::workflow::promise::StoredFailure;
 
 /// The action on matching rows.
@@ -40,6 +42,8 @@ pub struct MovePiece(Piece);
 enum Piece {
     /// Moves the next jobs that match.
     Next { verb: Verb, filter: TerminalFilter, after: Option<JobId>, limit: i64 },
+    /// Moves those of these jobs that had ended by `until`.
+    Selected { verb: Verb, jobs: Vec<JobId>, until: Instant },
     /// Retries jobs that an earlier piece has left, perhaps because of their unique keys.
     Left { rows: Vec<TerminalRef>, args: Option<String> },
 }
@@ -96,6 +100,11 @@ impl Operation for MovePiece {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PieceOutcome> {
         let (verb, filter, after, limit) = match self.0 {
             Piece::Next { verb, filter, after, limit } => (verb, filter, after, limit),
+            Piece::Selected { verb, jobs, until } => {
+                let mut rows = tx.ask(MatchEnded { jobs, until: Some(until) }).await?;
+                rows.dedup_by_key(|row| row.job);
+                return move_rows(tx, verb, rows, None, None).await;
+            }
             Piece::Left { rows, args } => {
                 let done = retry_left(tx, rows, args).await?;
                 let has_moved = !done.moved.is_empty();
@@ -122,19 +131,29 @@ impl Operation for MovePiece {
         check(&rows, after, limit)?;
         let next = (len(&rows) == limit).then_some(last);
         rows.dedup_by_key(|row| row.job);
-        let matched = len(&rows);
-        let (moved, left) = match verb {
-            Verb::Retry(args) => {
-                let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
-                let moved = tx.last(retry).await?;
-                let left = without(rows, &moved);
-                (moved, left)
-            }
-            Verb::Discard => (tx.last(DiscardTerminal { rows }).await?, Vec::new()),
-        };
-        within("jobs moved beyond those that fit", matched, len(&moved))?;
-        Ok(PieceOutcome::Moved { matched, moved, left, next, pruned_failed })
+        move_rows(tx, verb, rows, next, pruned_failed).await
     }
+}
+
+async fn move_rows(
+    tx: &mut impl Transaction,
+    verb: Verb,
+    rows: Vec<TerminalRef>,
+    next: Option<JobId>,
+    pruned_failed: Option<i64>,
+) -> Ended<PieceOutcome> {
+    let matched = len(&rows);
+    let (moved, left) = match verb {
+        Verb::Retry(args) => {
+            let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
+            let moved = tx.last(retry).await?;
+            let left = without(rows, &moved);
+            (moved, left)
+        }
+        Verb::Discard => (tx.last(DiscardTerminal { rows }).await?, Vec::new()),
+    };
+    within("jobs moved beyond those that fit", matched, len(&moved))?;
+    Ok(PieceOutcome::Moved { matched, moved, left, next, pruned_failed })
 }
 
 /// Checks that pages go up by job id, so that the scan ends and counts no job in two pieces.
@@ -266,6 +285,8 @@ pub(crate) async fn retry_jobs<T: Transaction>(
 struct Scan {
     verb: Verb,
     filter: TerminalFilter,
+    /// Named jobs that ended later are left alone.
+    until: Option<Instant>,
     after: Option<JobId>,
     left: i64,
     matched: i64,
@@ -288,6 +309,7 @@ impl Scan {
         Ok(Self {
             verb,
             filter,
+            until: None,
             after,
             left,
             matched,
@@ -304,12 +326,11 @@ impl Scan {
             let rows = self.keyed.iter().take(RETRY_KEYED_MAX as usize).copied().collect();
             return Some(MovePiece(Piece::Left { rows, args: args.clone() }));
         }
+        let (verb, after, limit) = (self.verb.clone(), self.after, self.left.min(MOVE_ROWS_MAX));
         (self.left > 0).then(|| {
-            MovePiece(Piece::Next {
-                verb: self.verb.clone(),
-                filter: self.filter.clone(),
-                after: self.after,
-                limit: self.left.min(MOVE_ROWS_MAX),
+            MovePiece(match (self.filter.clone(), self.until) {
+                (TerminalFilter::Jobs(jobs), Some(until)) => Piece::Selected { verb, jobs, until },
+                (filter, _) => Piece::Next { verb, filter, after, limit },
             })
         })
     }
@@ -390,7 +411,7 @@ impl RetryFailedOutcome {
 }
 
 /// The result of discarding jobs.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct DiscardOutcome {
     /// The jobs that were discarded.
@@ -413,6 +434,12 @@ macro_rules! scan {
             /// `limit` is less than 1; the filter's text can't be searched for.
             pub fn new(filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
                 Scan::new($verb, filter, limit).map(Self)
+            }
+
+            /// Selects one page of jobs, except those that have ended again since `until`.
+            #[doc(hidden)]
+            pub fn selected(jobs: Vec<JobId>, until: Option<Instant>) -> Result<Self, UserError> {
+                Ok(Self(Scan { until, ..Scan::new($verb, TerminalFilter::Jobs(jobs), i64::MAX)? }))
             }
 
             /// The next transaction, if anything is left to look at. One that was refused or lost

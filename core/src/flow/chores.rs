@@ -87,7 +87,9 @@ impl Chores {
             chores.adopted = running.into_iter().map(|(attempt, _)| attempt).collect();
             chores.released.clear();
             (flow.epoch, flow.version, flow.running) = (settings.epoch, settings.version, 0);
-            (flow.rekey_after, flow.review_from, flow.heads) = (Some(JobId(0)), None, Some(0));
+            (flow.rekey_after, flow.heads) = (Some(JobId(0)), Some(0));
+            // Groups that are kept only for their spent rate need a new expiry.
+            flow.review_from = (flow.revision > 0).then(String::new);
         }
         if keys.order_arg().is_none() {
             flow.heads = Some(0);

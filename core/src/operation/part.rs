@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{End, Lost, Operation, Stop, Transaction};
+use super::{End, Ended, Lost, Operation, Stop, Transaction};
 use crate::reply::Reply;
 use crate::step::Step;
 
@@ -14,6 +14,18 @@ pub(crate) async fn within_another<T: Transaction, O: Operation>(
     match operation.run(&mut Part(tx)).await {
         Ok(outcome) | Err(End::With(outcome)) => Ok(outcome),
         Err(End::Stop(stop)) => Err(stop),
+    }
+}
+
+/// Runs an operation for its outcome alone.
+#[derive(Clone, Debug)]
+pub struct RolledBack<O>(pub O);
+
+impl<O: Operation> Operation for RolledBack<O> {
+    type Outcome = O::Outcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
+        Err(End::With(within_another(tx, self.0).await?))
     }
 }
 

@@ -3,12 +3,13 @@
 
 mod attempts;
 mod limits;
+mod select;
 mod settings;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use awa_core::ask::{FindJobs, LoadJob, ReadHandles, SearchJobs, TrackJobs};
+use awa_core::ask::{ReadHandles, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::ops::{
@@ -17,9 +18,8 @@ use awa_core::ops::{
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::{
-    Attempt, AttemptId, ClaimedJob, ContentFilter, JobId, JobKey, JobQuery, JobState, JobsDigest,
-    KeyedNewJob, Kind, ListFilter, NewJob, Operation, Reply, Span, Step, UniqueEnqueue, Until,
-    Window,
+    Attempt, AttemptId, ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob,
+    Operation, Reply, Span, Step, UniqueEnqueue, Until, Window,
 };
 
 use super::action::{Action, KEYS, Verb};
@@ -37,7 +37,6 @@ const DELAY: Span = Span::from_secs(DELAY_S);
 const GROUPS: [&str; 3] = [r#""x""#, "7", "null"];
 const TAGGED: &str = r#"{"tags": ["t"]}"#;
 const NESTED: &str = r#"{"o": 1}"#;
-const QUERIES: [&str; 6] = ["g=x o=1", "g.o=1.0 queue:a", "o=null", "7", "tag:t", "queue:b kind:k"];
 
 /// What the clients of a history remember between actions.
 #[derive(Clone, Debug, Default)]
@@ -157,35 +156,6 @@ impl<S: Storage> Player<S> {
             Verb::Find {} => return self.find(acts),
         };
         self.send(vec![step], acts)
-    }
-
-    /// Runs every query, and lists jobs in every state by its exact arguments.
-    fn find(&mut self, acts: &mut Acts) -> Said {
-        let mut said = Vec::new();
-        for typed in QUERIES {
-            let query: JobQuery = typed.parse()?;
-            let mut content = ContentFilter::default();
-            content.exact_args.clone_from(&query.args);
-            let search = |state| SearchJobs {
-                filter: ListFilter::newest(state, 3),
-                content: content.clone(),
-            };
-            let lists = (!query.args.is_empty()).then(|| Vec::from(JobState::ALL.map(search)));
-            let find = FindJobs {
-                query: Box::new(query),
-                between: (JobId(0), JobId(i64::MAX)),
-                limit: 1_000,
-            };
-            let (found, lists) = heard!(self.ask((find, lists), acts));
-            // Only the SQL also returns jobs that are no longer stored.
-            let loads = Vec::from_iter(found.into_iter().map(|job| LoadJob { job }));
-            let rows = if loads.is_empty() { Vec::new() } else { heard!(self.ask(loads, acts)) };
-            let found = Vec::from_iter(rows.into_iter().flatten().map(|row| row.job.0));
-            let listed =
-                lists.into_iter().flatten().flatten().map(|job| job.map(|job| job.row.job.0));
-            said.push(format!("{typed}: {found:?}, listed {:?}", Vec::from_iter(listed)));
-        }
-        Ok(Ok(said.join("\n")))
     }
 
     fn answer(

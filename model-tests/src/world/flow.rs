@@ -288,7 +288,13 @@ impl World {
             FlowRow::Settings(settings) => is_careless || removed_at == Some(settings.version),
             FlowRow::Override(..) | FlowRow::Pause(..) => false,
         };
-        self.replace_rows(s, queue, is_old, []);
+        let spent = self.replace_rows(s, queue, is_old, []).into_iter().filter_map(|row| {
+            let FlowRow::Group(old) = row else { return None };
+            let mut group = Group::default();
+            (group.name, group.bucket) = (old.name, old.bucket);
+            (group.bucket.level > 0 && removed_at.is_none()).then_some(FlowRow::Group(group))
+        });
+        self.replace_rows(s, queue, |_| false, spent);
         Ok(Reply::Executed)
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use awa_core::attempt::REPLACED;
 use awa_core::death::Deaths;
 use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::rules::BodyTraits;
@@ -206,6 +207,19 @@ pub(crate) fn with_error(
     whole.to_string()
 }
 
+/// The payload after a manual retry.
+pub(crate) fn with_retry(payload: Option<&str>, at: Instant) -> String {
+    let mut whole = payload.and_then(Json::parse).unwrap_or(Json::Map(Vec::new()));
+    let mut retries = whole.field("retries").map_or(&[][..], Json::items).to_vec();
+    retries.push(Json::Map(vec![(quoted("at"), Json::Plain(quoted(&timestamp(at))))]));
+    retries.drain(..retries.len().saturating_sub(ERRORS_KEPT_MAX));
+    whole.set(quoted("retries"), Json::List(retries));
+    if payload.and_then(last_error).is_some_and(|error| error.starts_with(REPLACED)) {
+        whole.set(quoted("revived"), Json::Plain("true".to_owned()));
+    }
+    whole.to_string()
+}
+
 /// A top-level member as `->>` returns it.
 pub(crate) fn member_text(json: &str, name: &str) -> Option<String> {
     path_text(json, &[name])
@@ -326,17 +340,19 @@ pub(crate) fn printed(text: &str) -> String {
 /// any other format than the stored one stays, so that comparing dumps reveals it.
 pub(crate) fn without_times(payload: &str) -> String {
     let mut whole = Json::parse(payload).unwrap_or_else(|| Json::Plain(payload.to_owned()));
-    if let Some(errors) = whole.field("errors") {
-        let mut errors = errors.items().to_vec();
-        for error in &mut errors {
-            if error.field("at").is_some_and(is_timestamp) {
-                error.set(quoted("at"), Json::Plain(quoted("set")));
+    for name in ["errors", "retries"] {
+        let Some(mut entries) = whole.field(name).map(|list| list.items().to_vec()) else {
+            continue;
+        };
+        for entry in &mut entries {
+            if entry.field("at").is_some_and(is_timestamp) {
+                entry.set(quoted("at"), Json::Plain(quoted("set")));
             }
-            if error.field("ms").is_some() {
-                error.set(quoted("ms"), Json::Plain(quoted("set")));
+            if entry.field("ms").is_some() {
+                entry.set(quoted("ms"), Json::Plain(quoted("set")));
             }
         }
-        whole.set(quoted("errors"), Json::List(errors));
+        whole.set(quoted(name), Json::List(entries));
     }
     if whole.field("due_us").is_some() {
         whole.set(quoted("due_us"), Json::Plain(quoted("set")));

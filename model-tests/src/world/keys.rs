@@ -196,12 +196,12 @@ impl World {
     }
 
     /// Locks the keys of ended jobs, and finds those that others have. Waits for prunes, and for nobody who has a key.
-    pub(crate) fn retake_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
-        self.read(s, &[Rel::Done, Rel::Ready])?;
-        for slot in self.slots_with(Rel::Done) {
-            self.write(s, &[Rel::Done], slot)?;
-        }
-        self.pass(s)?;
+    /// The jobs that a retry gives their keys again, each with its key and the job that holds that.
+    fn retry_keys(
+        &self,
+        s: SessionId,
+        rows: &[TerminalRef],
+    ) -> Vec<(JobId, JobKey, Option<JobId>)> {
         let view = self.view(s);
         let bodies = self.bodies(&view);
         let row = |d: &Ended| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };
@@ -211,19 +211,44 @@ impl World {
         let mut keyed: Vec<_> = keyed.filter_map(|d| Some((d.job, key(d)?.0))).collect();
         keyed.sort();
         keyed.dedup();
-        let mut retaken = Vec::new();
-        for (job, key) in keyed {
+        let with_holder = |(job, key)| {
             let is_newest = |row: &KeyRow| row.key == key && row.until == "newest";
-            let newest = self.tables.keys.one(&self.view(s), is_newest).is_some();
-            let asked = if newest { Asked::Again } else { Asked::Held };
-            let held = self.holders(self.view(s), &[key], asked);
+            let asked = if self.tables.keys.one(&view, is_newest).is_some() {
+                Asked::Again
+            } else {
+                Asked::Held
+            };
+            (job, key, self.holders(self.view(s), &[key], asked).first().map(|(_, holder)| *holder))
+        };
+        keyed.into_iter().map(with_holder).collect()
+    }
+
+    pub(crate) fn read_retry_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
+        self.read(s, &[Rel::Done, Rel::Ready])?;
+        self.pass(s)?;
+        let keys = self.retry_keys(s, rows).into_iter().map(|(job, key, holder)| RetakenKey {
+            job,
+            key,
+            holder: holder.map_or(KeyHolder::Nobody, KeyHolder::Job),
+        });
+        Ok(Reply::KeysRetaken(keys.collect()))
+    }
+
+    pub(crate) fn retake_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
+        self.read(s, &[Rel::Done, Rel::Ready])?;
+        for slot in self.slots_with(Rel::Done) {
+            self.write(s, &[Rel::Done], slot)?;
+        }
+        self.pass(s)?;
+        let mut retaken = Vec::new();
+        for (job, key, held) in self.retry_keys(s, rows) {
             let holder = if self.mutation == Mutation::RetryIgnoresKeys {
                 KeyHolder::Nobody
-            } else if let Some((_, holder)) = held.first() {
-                if self.is_to_end(s, *holder) {
+            } else if let Some(holder) = held {
+                if self.is_to_end(s, holder) {
                     KeyHolder::Undecided
                 } else {
-                    KeyHolder::Job(*holder)
+                    KeyHolder::Job(holder)
                 }
             } else if self.locks.held_by_other(s, &Key::Job(key)) {
                 KeyHolder::Undecided

@@ -6,7 +6,8 @@
 -- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $args jsonb: args that replace theirs, or NULL.
 -- $keyed bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
 -- Columns, by job: job_id bigint, lane_id bigint.
--- Parameters: {wanted_rows} args keyed
+-- The payload keeps the times of the last $kept retries, and marks a job whose last error begins with $replaced.
+-- Parameters: {wanted_rows} args keyed kept replaced
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d
@@ -23,7 +24,16 @@ enqueued as (
          (ready_slot, max_attempts, attempt, ready_generation, lane_id, moved_job_id, run_lease, run_at,
           created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, d.max_attempts, 0, s.generation, d.lane_id, d.job_id, d.run_lease,
-         statement_timestamp(), d.created_at, d.kind, coalesce($args, d.args), d.payload, d.unique_key, d.unique_states, true
+         statement_timestamp(), d.created_at, d.kind, coalesce($args, d.args),
+         case when jsonb_typeof(d.payload) <> 'object' then d.payload
+              else coalesce(d.payload, '{}')
+                || jsonb_build_object('retries',
+                     coalesce(jsonb_path_query_array(d.payload, '$.retries[last - $older to last]',
+                                                     (select jsonb_build_object('older', $kept::bigint - 2))), '[]')
+                     || (select jsonb_build_object('at', to_char(statement_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))))
+                || case when starts_with(d.payload #>> '{errors,-1,error}', $replaced::text) then '{"revived": true}'::jsonb else '{}' end
+         end,
+         d.unique_key, d.unique_states, true
     from removed d
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true

@@ -1,7 +1,15 @@
--- Deletes what limited claims derived from a queue's settings. $1 text: the queue. $2 bigint: the version of the settings whose
--- removal is complete, or NULL if the flow is only rebuilt.
-with groups as (delete from {schema}.flow_groups g where g.queue = $1),
-orders as (delete from {schema}.flow_orders o where o.queue = $1),
-attempts as (delete from {schema}.flow_attempts a where a.queue = $1),
-flow as (delete from {schema}.flow_queues f where f.queue = $1 and $2::bigint is not null)
-delete from {schema}.queue_limits q where q.queue = $1 and q.version = $2::bigint
+-- Deletes what limited claims derived from a queue's settings. $removed_at is the version of the settings whose removal is
+-- complete, or NULL if the flow is only rebuilt. Groups then keep the rate that they have spent.
+--
+-- Parameters: queue removed_at
+with groups as (delete from {schema}.flow_groups g where g.queue = $queue returning g.*),
+spent as (
+  insert into {schema}.flow_groups (revision, running, level, level_at, turn, servings, lines, queue, group_name)
+  select g.revision, 0, g.level, g.level_at, 0, 0, array_fill(0::bigint, array[cardinality(g.lines)]), g.queue, g.group_name
+    from groups g
+   where g.level > 0 and $removed_at::bigint is null
+),
+orders as (delete from {schema}.flow_orders o where o.queue = $queue),
+attempts as (delete from {schema}.flow_attempts a where a.queue = $queue),
+flow as (delete from {schema}.flow_queues f where f.queue = $queue and $removed_at::bigint is not null)
+delete from {schema}.queue_limits q where q.queue = $queue and q.version = $removed_at::bigint

@@ -1,3 +1,4 @@
--- Whether the job `r`, which has not ended, is of another kind, has another error or was enqueued at another time than a filter
--- says: $2 text, $3 text, $4 and $5 timestamptz, each NULL for all. NULL, too, stands for a job that fits.
-(r.kind <> $2 or r.created_at < $4 or r.created_at > $5 or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $3) = 0)
+-- Whether the unfinished job `r` fails a selection's conditions on its kind, last error or enqueue time. A condition that is NULL
+-- selects all jobs, and a result of NULL stands for a job that fits. The scan applies $queue.
+-- Parameters: queue kind error since until
+(r.kind <> $kind or r.created_at < $since or r.created_at > $until or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $error) = 0)

@@ -80,7 +80,8 @@ pub(super) fn readable<R: Row>(row: &R) -> Result<Result<JobRow, UnreadableJob>,
 
 pub(super) fn found<R: Row>(row: &R) -> Result<Result<FoundJob, UnreadableJob>, Misshapen> {
     let (args_start, has_key) = (row.get("args_start")?, row.get("has_key")?);
-    Ok(readable(row)?.map(|job| FoundJob::new(job, args_start, has_key)))
+    let reason = row.get("reason")?;
+    Ok(readable(row)?.map(|job| FoundJob::new(job, args_start, has_key).with_reason(reason)))
 }
 
 /// Reads a whole job. `None` if its body is missing: a narrow terminal row has lost its ready row.

@@ -1,15 +1,12 @@
-//! Renders the steps that enqueue, find and list jobs.
+//! Renders the steps that enqueue and retry jobs.
 
-use awa_core::limits::DEAD_LETTER_FIRST_SLOT;
-use awa_core::{
-    ContentFilter, DueTime, FoundJob, Instant, JobFilter, JobId, JobState, LaneId, ListFilter,
-    NewJob, Segment, TerminalFilter, TerminalRef, Xid,
-};
+use awa_core::attempt::REPLACED;
+use awa_core::limits::{DEAD_LETTER_FIRST_SLOT, ERRORS_KEPT_MAX};
+use awa_core::{DueTime, Instant, LaneId, NewJob, Segment, TerminalRef, Xid};
 use bytes::{BufMut, BytesMut};
 
 use super::{Texts, sql, values};
 use crate::encode::{Json, Values, put_field};
-use crate::template::{Words, order_words};
 use crate::{Mode, Statement};
 
 pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
@@ -119,37 +116,18 @@ fn payloads(lanes: &[LaneId]) -> Vec<String> {
     payloads
 }
 
-pub(super) fn match_terminal(
+pub(super) fn retry_terminal(
     sql: &Texts,
-    filter: &TerminalFilter,
-    after: Option<JobId>,
-    limit: i64,
+    rows: &[TerminalRef],
+    args: Option<&str>,
+    keyed: bool,
 ) -> Statement {
-    let after = after.map_or(0, |job| job.0);
-    let (state, jobs) = match filter {
-        TerminalFilter::Jobs(jobs) => {
-            let values = values![].many(jobs.iter().map(|job| job.0));
-            return sql
-                .bind(sql!(admin, "MatchTerminal").part("jobs"), values.one(after).one(limit));
-        }
-        TerminalFilter::Failed(jobs) => (JobState::Failed, jobs),
-        TerminalFilter::Cancelled(jobs) => (JobState::Cancelled, jobs),
-    };
-    let values = conditions(jobs).one(after).one(limit).one(state.as_str());
-    // Planned each time: a plan for every filter would read all history for one queue.
-    sql.plan_and_bind(sql!(admin, "MatchTerminal").part("filter"), values)
-}
-
-/// Planned each time, as `MatchTerminal` is.
-pub(super) fn match_failed(
-    sql: &Texts,
-    (jobs, filter): (Option<&[JobId]>, &JobFilter),
-    after: Option<JobId>,
-    limit: i64,
-) -> Statement {
-    let values = conditions(filter).one(after.map_or(0, |job| job.0)).one(limit);
-    let values = values.one(jobs.is_some()).many(jobs.unwrap_or_default().iter().map(|job| job.0));
-    sql.plan_and_bind(sql!(admin, "MatchFailed"), values.one(DEAD_LETTER_FIRST_SLOT))
+    let values = references(rows)
+        .set("args", args.map(Json))
+        .set("keyed", keyed)
+        .set("kept", ERRORS_KEPT_MAX as i64)
+        .set("replaced", REPLACED);
+    sql.plan_and_bind(sql!(admin, "RetryTerminal"), values)
 }
 
 pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
@@ -159,68 +137,9 @@ pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
     )
 }
 
-/// The first five values of the statements that take a filter.
-fn conditions(jobs: &JobFilter) -> Values {
-    let JobFilter { queue, kind, error, since, until } = jobs;
-    values![
-        queue.as_ref().map(|queue| queue.as_str()),
-        kind.as_ref().map(|kind| kind.as_str()),
-        error.as_deref(),
-        *since,
-        *until
-    ]
-}
-
 pub(super) fn references(rows: &[TerminalRef]) -> Values {
     Values::default()
         .set_all("jobs", rows.iter().map(|row| row.job.0))
         .set_all("lanes", rows.iter().map(|row| row.lane.0))
         .set_all("positions", rows.iter().map(|row| row.lane_seq.0))
-}
-
-/// The variant of `ListJobs.sql` for the filter's state, and its first nine values.
-fn listing(filter: &ListFilter) -> (&'static str, Values) {
-    let (low, high) = filter.bounds();
-    let values = conditions(&filter.jobs).one(low.0).one(high.0).one(i64::from(filter.limit));
-    let part = match filter.state {
-        JobState::Available => "available",
-        JobState::Completed => "completed",
-        JobState::Scheduled | JobState::Retryable => "deferred",
-        JobState::Running | JobState::WaitingExternal => "running",
-        JobState::Failed | JobState::Cancelled => "terminal",
-    };
-    (part, values.one(filter.key))
-}
-
-pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
-    let (part, values) = listing(filter);
-    let values = values.one(filter.state.as_str());
-    let values = values.one(content.args.as_deref()).one(content.tag.as_deref());
-    let values = values.one(FoundJob::ARGS_START_CHARS as i64);
-    let values = values.one(FoundJob::ARGS_READ_BYTES_MAX as i64).one(content.group.as_deref());
-    let values = values.one(super::find::has_args(&content.exact_args).as_deref());
-    let [order, nearest, farthest] = order_words(filter.oldest_first);
-    let words: &Words<'_> = &[
-        ("order", &order),
-        ("nearest", &nearest),
-        ("farthest", &farthest),
-        ("in_slot", &""),
-        ("with_args", &true),
-        ("wanted_args", &"$11::text"),
-        ("wanted_tag", &"$12::text"),
-        ("wanted_group", &"$15::text"),
-        ("wanted_path", &"$16::text"),
-    ];
-    let listed = sql!(admin, "ListJobs").part(part).template.spell_with(&sql.schema, words);
-    let words: &Words<'_> = &[("listed", &listed.trim_end()), ("order", &order)];
-    let text = sql!(admin, "SearchJobs").template.spell_with(&sql.schema, words);
-    Statement { sql: text.into(), mode: Mode::PlanAndBind(values) }
-}
-
-pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
-    let (part, values) = listing(filter);
-    let serves_one_state = matches!(filter.state, JobState::Available | JobState::Completed);
-    let values = if serves_one_state { values } else { values.one(filter.state.as_str()) };
-    // Planned each time: a plan made for little history would read all of a long one.
-    sql.plan_and_bind(sql!(admin, "ListJobs").part(part).ordered(filter.oldest_first), values)
 }

@@ -186,7 +186,8 @@ async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
     let on = Installation::new("cached_costs").await;
     let list = |state| {
         let filter = ListFilter { jobs: JobFilter::default(), ..ListFilter::newest(state, 1000) };
-        let arguments = "null,'send',null,null,null,0,9223372036854775807,1000,null,'scheduled'";
+        let arguments = "null,'send',null,null,null,'scheduled',false,null,null,null,null,null,null,null,null,null,null,null,'{}',\
+                         0,9223372036854775807,1000";
         (Step::ListJobs { filter }, arguments)
     };
     let load = (Step::LoadJob { job: JobId(1) }, "1");

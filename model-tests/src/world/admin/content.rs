@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::{ContentFilter, FoundJob, JobId, JobKey, JobQuery, JobRow, ListFilter, Reply};
+use awa_core::{
+    ContentFilter, FoundJob, Instant, JobFilter, JobId, JobKey, JobQuery, JobRow, JobState,
+    ListFilter, Reply,
+};
 
 use crate::world::flow::parking::keys_of;
 use crate::world::flow::sha256::sha256;
 use crate::world::job::Found;
-use crate::world::json::{has_arg, has_tag, has_value, member_text, printed};
+use crate::world::json::{has_arg, has_tag, has_value, member_text, path_text, printed};
 use crate::world::lock::SessionId;
+use crate::world::table::View;
 use crate::world::{Done, World};
 
 /// Hexadecimal digits in the random part of a handle or signal token.
@@ -28,16 +32,13 @@ fn without_secrets(mut text: &str) -> String {
     kept + text
 }
 
-fn fits(content: &ContentFilter, row: &JobRow) -> bool {
-    let in_args = |text: &String| {
-        let args = printed(row.args.as_deref().unwrap_or_default());
-        args.contains(text) && without_secrets(&args).contains(text)
-    };
-    let in_tags = |tag: &String| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
-    let args = row.args.as_deref().unwrap_or_default();
-    content.args.as_ref().is_none_or(in_args)
-        && content.tag.as_ref().is_none_or(in_tags)
-        && content.exact_args.iter().all(|arg| has_arg(args, arg))
+fn reason(row: &JobRow) -> Option<String> {
+    let payload = row
+        .payload
+        .as_deref()
+        .filter(|_| matches!(row.state, JobState::Scheduled | JobState::Available))?;
+    let is_current = path_text(payload, &["snoozed", "lease"])? == row.run_lease.0.to_string();
+    path_text(payload, &["snoozed", "why"]).filter(|_| is_current)
 }
 
 fn digest(kind: &str, key: &str) -> JobKey {
@@ -46,6 +47,47 @@ fn digest(kind: &str, key: &str) -> JobKey {
 }
 
 impl World {
+    /// Whether a job that carries `key` meets the conditions.
+    pub(super) fn fits_content(
+        &self,
+        view: &View,
+        (jobs, content): (&JobFilter, &ContentFilter),
+        row: &JobRow,
+        key: Option<JobKey>,
+    ) -> bool {
+        if content.is_empty() {
+            return true;
+        }
+        let args = printed(row.args.as_deref().unwrap_or_default());
+        let is_tagged =
+            |tag: &str| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
+        let has_key = |text: &str| {
+            let sought = digest(&row.kind, text);
+            let newest = self.tables.keys.one(view, |k| k.key == sought).and_then(|k| k.job);
+            key == Some(sought) || newest == Some(row.job)
+        };
+        let in_group = |name: &String| {
+            let limits = jobs.queue.as_ref().and_then(|queue| self.limits(view, queue));
+            limits.is_some_and(|of| of.group_arg().is_some() && keys_of(&args, &of).0 == *name)
+        };
+        !content.hidden_kinds.contains(&row.kind)
+            && content
+                .args
+                .as_ref()
+                .is_none_or(|text| args.contains(text) && without_secrets(&args).contains(text))
+            && content.exact_args.iter().all(|arg| has_arg(&args, arg))
+            && content.tag.as_deref().is_none_or(is_tagged)
+            && content.key.as_deref().is_none_or(has_key)
+            && content.group.as_ref().is_none_or(in_group)
+            && content
+                .reason
+                .as_ref()
+                .is_none_or(|text| reason(row).is_some_and(|why| why.contains(text)))
+            && content.word.as_ref().is_none_or(|word| {
+                has_value(&args, word) || is_tagged(word.text()) || has_key(word.text())
+            })
+    }
+
     /// Judges each job by its current state, where the SQL reads bodies that may be out of date.
     pub(crate) fn find_jobs(
         &mut self,
@@ -56,29 +98,12 @@ impl World {
     ) -> Done<Reply> {
         let (all, view) =
             (self.found(s, |found| low < found.job && found.job < high)?, self.view(s));
-        let fits = |Found { job, key, row, .. }: &&Found| {
+        let (jobs, content) = query.filters();
+        let fits = |Found { key, row, .. }: &&Found| {
             let Some(row) = row else { return false };
-            let args = printed(row.args.as_deref().unwrap_or_default());
-            let is_tagged =
-                |tag: &str| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
-            let has_key = |text: &str| {
-                let sought = digest(&row.kind, text);
-                *key == Some(sought)
-                    || self
-                        .tables
-                        .keys
-                        .one(&view, |k| k.key == sought)
-                        .is_some_and(|k| k.job == Some(*job))
-            };
             query.queue.as_ref().is_none_or(|queue| queue.as_str() == row.queue)
                 && query.kind.as_ref().is_none_or(|kind| kind.as_str() == row.kind)
-                && !(query.reads_content() && query.hidden_kinds.contains(&row.kind))
-                && query.args.iter().all(|arg| has_arg(&args, arg))
-                && query.tag.as_deref().is_none_or(is_tagged)
-                && query.key.as_deref().is_none_or(has_key)
-                && query.word.as_ref().is_none_or(|word| {
-                    has_value(&args, word) || is_tagged(word.text()) || has_key(word.text())
-                })
+                && self.fits_content(&view, (&jobs, &content), row, *key)
         };
         let jobs: BTreeSet<_> = all.iter().filter(fits).map(|found| found.job).collect();
         Ok(Reply::JobsFound(jobs.into_iter().rev().take(limit.max(0) as usize).collect()))
@@ -90,23 +115,45 @@ impl World {
         filter: &ListFilter,
         content: &ContentFilter,
     ) -> Done<Reply> {
-        let found = |(mut row, carries_key): (JobRow, bool)| {
-            let args = row.args.take().map(|args| printed(&args));
-            let args = args.filter(|args| args.len() <= FoundJob::ARGS_READ_BYTES_MAX);
-            let start = args.map(|args| args.chars().take(FoundJob::ARGS_START_CHARS).collect());
-            let turn = row.payload.take().and_then(|payload| member_text(&payload, "turn"));
-            FoundJob::new(row, start, carries_key || turn.is_some())
-        };
-        let view = self.view(s);
-        let limits = filter.jobs.queue.as_ref().and_then(|queue| self.limits(&view, queue));
-        let limits = limits.filter(|limits| limits.group_arg().is_some());
-        let in_group = |row: &JobRow, name: &String| {
-            let keys = row.args.as_ref().zip(limits.as_ref()).map(|(args, of)| keys_of(args, of));
-            keys.is_some_and(|(group, _)| group == *name)
-        };
-        let page = self.page(s, filter, |row| {
-            fits(content, row) && content.group.as_ref().is_none_or(|name| in_group(row, name))
-        })?;
+        let page = self.page(s, filter, content, filter.limit.into())?;
         Ok(Reply::JobsSearched(page.into_iter().map(|listed| listed.map(found)).collect()))
     }
+
+    pub(crate) fn select_ids(
+        &mut self,
+        s: SessionId,
+        filter: &ListFilter,
+        content: &ContentFilter,
+    ) -> Done<Reply> {
+        let page = self.page(s, filter, content, filter.limit.into())?.into_iter();
+        Ok(Reply::JobsFound(
+            page.map(|listed| listed.map_or_else(|bad| bad.job, |(row, _)| row.job)).collect(),
+        ))
+    }
+
+    pub(crate) fn list_due(
+        &mut self,
+        s: SessionId,
+        (filter, content): (&ListFilter, &ContentFilter),
+        after: Option<(Instant, JobId)>,
+    ) -> Done<Reply> {
+        let mut all =
+            Vec::from_iter(self.page(s, filter, content, usize::MAX)?.into_iter().flatten());
+        all.retain(|(row, _)| {
+            matches!(row.state, JobState::Scheduled | JobState::Retryable)
+                && Some((row.run_at, row.job)) > after
+        });
+        all.sort_by_key(|(row, _)| (row.run_at, row.job));
+        Ok(Reply::JobsSearched(
+            all.into_iter().take(filter.limit.into()).map(found).map(Ok).collect(),
+        ))
+    }
+}
+
+fn found((mut row, carries_key): (JobRow, bool)) -> FoundJob {
+    let (reason, args) = (reason(&row), row.args.take().map(|args| printed(&args)));
+    let args = args.filter(|args| args.len() <= FoundJob::ARGS_READ_BYTES_MAX);
+    let start = args.map(|args| args.chars().take(FoundJob::ARGS_START_CHARS).collect());
+    let turn = row.payload.take().and_then(|payload| member_text(&payload, "turn"));
+    FoundJob::new(row, start, carries_key || turn.is_some()).with_reason(reason)
 }

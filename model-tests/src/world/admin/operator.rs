@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use awa_core::limits::ATTEMPTS_MAX;
 use awa_core::{
-    Attempt, Instant, JobFilter, JobId, JobRow, JobState, LaneId, LaneSeq, ListFilter, ReadyRef,
-    Reply, Ring, Segment, Slot, TerminalFilter, TerminalRef, Unreadable, UnreadableJob, Window,
+    Attempt, ContentFilter, Instant, JobFilter, JobId, JobRow, JobState, LaneId, LaneSeq,
+    ListFilter, ReadyRef, Reply, Ring, Segment, Slot, TerminalFilter, TerminalRef, Unreadable,
+    UnreadableJob, Window,
 };
 
 use crate::world::job::{Found, PLACES, hydrate};
-use crate::world::json::{last_error, printed, with_error, with_progress};
+use crate::world::json::{last_error, printed, with_error, with_progress, with_retry};
 use crate::world::lock::{Key, Mode, Rel, SessionId};
 use crate::world::rows::{Body, Done as DoneRow, Evidence, Ready, Saved, Tombstone};
 use crate::world::table::{Ranges, View};
@@ -75,16 +76,17 @@ impl World {
 
     pub(crate) fn list(&mut self, s: SessionId, filter: &ListFilter) -> Done<Reply> {
         let head = |(row, _)| JobRow { args: None, payload: None, ..row };
-        let page = self.page(s, filter, |_| true)?;
+        let page = self.page(s, filter, &ContentFilter::default(), filter.limit.into())?;
         Ok(Reply::JobsListed(page.into_iter().map(|listed| listed.map(head)).collect()))
     }
 
-    /// A page of whole jobs that also satisfy `is_wanted`, and whether each carries a unique key.
+    /// Up to `limit` whole jobs, and whether each carries a unique key.
     pub(in crate::world) fn page(
         &mut self,
         s: SessionId,
         filter: &ListFilter,
-        is_wanted: impl Fn(&JobRow) -> bool,
+        content: &ContentFilter,
+        limit: usize,
     ) -> Done<Vec<Result<(JobRow, bool), UnreadableJob>>> {
         let (low, high) = filter.bounds();
         let between = |f: &Found| low < f.job && f.job < high;
@@ -97,9 +99,9 @@ impl World {
         if !filter.oldest_first {
             found.reverse();
         }
-        let mut page = Vec::new();
+        let (mut page, view) = (Vec::new(), self.view(s));
         for f in found {
-            if page.len() == usize::from(filter.limit) {
+            if page.len() == limit {
                 break;
             }
             // Rows without a body are planted by tests, which list them regardless of queue and kind.
@@ -111,7 +113,7 @@ impl World {
             let at = row.finalized_at.unwrap_or(row.created_at);
             if queue
                 && fits(&filter.jobs, &row.kind, at, row.last_error.as_deref())
-                && is_wanted(&row)
+                && self.fits_content(&view, (&filter.jobs, content), &row, f.key)
             {
                 page.push(Ok((row, f.key.is_some())));
             }
@@ -262,6 +264,16 @@ impl World {
         self.match_rows(s, filter, limit, |d| after.is_none_or(|after| d.job > after))
     }
 
+    pub(crate) fn match_ended(
+        &mut self,
+        s: SessionId,
+        jobs: &[JobId],
+        until: Option<Instant>,
+    ) -> Done<Reply> {
+        let named = TerminalFilter::Jobs(jobs.to_vec());
+        self.match_rows(s, &named, i64::MAX, |d| until.is_none_or(|until| d.finalized_at <= until))
+    }
+
     pub(in crate::world) fn match_rows(
         &mut self,
         s: SessionId,
@@ -364,7 +376,8 @@ impl World {
                 self.tables.ready.take(&view, by, |r| (r.lane, r.seq) == (d.lane, d.seq));
             }
             let args = args.map_or_else(|| body.args.clone(), printed);
-            let body = Arc::new(Body { run_at: self.now, args, ..(*body).clone() });
+            let payload = Some(with_retry(body.payload.as_deref(), self.now));
+            let body = Arc::new(Body { run_at: self.now, args, payload, ..(*body).clone() });
             let key = body.key;
             let (lane, job, attempt, run_lease) = (d.lane, d.job, Attempt(0), d.run_lease);
             self.append_row(

@@ -7,13 +7,11 @@
 -- the planner expect so few rows that it reads and sorts them all instead of walking down their
 -- index (H40). Finding a rare state still means reading past the rows of the others.
 --
--- $1 text: only this queue, NULL for all. $2 to $5: as `unfit_waiting` and `unfit_ended` say. $6 and $7 bigint: only ids between
--- these two. $8 bigint: rows at most. $9 bytea: only jobs with this unique key, NULL for all. $10 text: the state,
--- where a spelling serves several.
--- Columns: as those of LoadJob, and has_key boolean; args and payload are NULL.
+-- $low and $high are exclusive bounds of the ids.
+-- Parameters: {unfit_waiting} {fits_content} low high limit
+-- Columns: as those of LoadJob, has_key boolean and reason text; args and payload are NULL.
 --
--- SearchJobs.sql embeds these statements with {with_args} true and with conditions for `unfit_content`. Here they are
--- constants, so the planner removes all that reads args.
+-- SelectIds.sql embeds these statements, and so does SearchJobs.sql, with {with_args} true.
 
 -- [available]
 -- A job at its first position has that position as its id, so the page is read from the end of each
@@ -21,7 +19,7 @@
 with lanes as materialized (
   select l.lane_id
     from {schema}.queue_lanes l
-   where ($1::text is null or l.queue = $1) and l.lane_id >= 0 and l.lane_id < 9223372036854775807
+   where ($queue::text is null or l.queue = $queue) and l.lane_id >= 0 and l.lane_id < 9223372036854775807
 ),
 {unclaimed_of_many},
 found as (
@@ -29,75 +27,70 @@ found as (
     from stretches s
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.ready_entries r
       where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id
-        and r.lane_seq >= greatest(s.lo, $6::bigint + 1) and r.lane_seq < least(s.hi, $7::bigint)
+        and r.lane_seq >= greatest(s.lo, $low::bigint + 1) and r.lane_seq < least(s.hi, $high::bigint)
         and not s.positions @> r.lane_seq
-        and r.moved_job_id is null and {unfit_waiting} is not true and {unfit_content} is not true
-        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+        and r.moved_job_id is null and {unfit_waiting} is not true and {fits_content}
       order by r.lane_seq {order}
-      limit $8) as r
+      limit $limit) as r
    union all
   select r.*
     from (select distinct o.slot from occupied o) as f
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.ready_entries r
-      where r.ready_slot = f.slot and r.moved_job_id > $6 and r.moved_job_id < $7
+      where r.ready_slot = f.slot and r.moved_job_id > $low and r.moved_job_id < $high
         and not (select p.positions from spent p
                   where p.ready_slot = r.ready_slot and p.lane_id = r.lane_id) @> r.lane_seq
-        and {unfit_waiting} is not true and {unfit_content} is not true
-        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+        and {unfit_waiting} is not true and {fits_content}
       order by r.moved_job_id {order}
-      limit $8) as r
+      limit $limit) as r
    union all
   select r.*
     from {schema}.queue_limits q
    cross join lateral (select l.lane_id from {schema}.queue_lanes l where l.queue = q.queue offset 0) as l
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.due_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key
+            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.deferred_jobs r
-      where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $6 and r.job_id < $7
-        and {unfit_waiting} is not true and {unfit_content} is not true
-        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+      where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $low and r.job_id < $high
+        and {unfit_waiting} is not true and {fits_content}
       order by r.lane_id {order}, r.run_at {order}, r.job_id {order}
-      limit $8) as r
-   where q.{heap_scan} and ($1::text is null or q.queue = $1)
+      limit $limit) as r
+   where q.{heap_scan} and ($queue::text is null or q.queue = $queue)
 )
 select f.job_id, 'available' as state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease,
        f.max_attempts, f.run_at, f.created_at, null::timestamptz as attempted_at,
        null::timestamptz as finalized_at, case when {with_args} then f.args end as args, null::jsonb as payload,
-       f.last_error, null::bigint as worker_id, null::int as history_slot, f.has_key
+       f.last_error, null::bigint as worker_id, null::int as history_slot, f.has_key, f.reason
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
  order by f.job_id {order}
- limit $8
+ limit $limit
 
 -- [deferred] scheduled or retryable. The CASE and the opaque limit keep the planner on the primary key whatever the
 -- statistics, which are stale after an outage. Otherwise it would read and sort the whole table for each page.
 select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at,
        case when {with_args} then r.args end as args, null::jsonb as payload, r.payload #>> '{errors,-1,error}' as last_error,
-       null::bigint as worker_id, null::int as history_slot, {with_args} and {has_key} as has_key
+       null::bigint as worker_id, null::int as history_slot, {with_args} and {has_key} as has_key, {reason} as reason
   from (select r.*
           from {schema}.deferred_jobs r
-         where r.job_id > $6 and r.job_id < $7
-           and case when r.state <> $10 or r.flow_queue is not null or {unfit_waiting} then false
-                    when $1::text is not null
-                     and r.lane_id <> all (array(select lane_id from {schema}.queue_lanes where queue = $1)) then false
-                    when ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key}) is not true or {unfit_content} then false
-                    else not (select {is_suspended} from (select r.job_id, r.state, r.attempted_at, r.run_at, r.run_lease, r.flow_queue) as d) end
+         where r.job_id > $low and r.job_id < $high
+           and case when $queue::text is not null
+                     and r.lane_id <> all (array(select lane_id from {schema}.queue_lanes where queue = $queue)) then false
+                    else {fits_deferred} end
          order by r.job_id {order}
-         limit (select $8::bigint)) as r
+         limit (select $limit::bigint)) as r
   join {schema}.queue_lanes l on l.lane_id = r.lane_id
  order by r.job_id {order}
 
 -- [running] running or waiting_external: an open receipt, and the state of its lease if it has one; or a suspended job.
 with lanes as materialized (
-  select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
+  select l.lane_id from {schema}.queue_lanes l where $queue::text is null or l.queue = $queue
 ),
 {open_of_lanes},
 attempts as (
@@ -129,49 +122,44 @@ found as (
                          from {schema}.ready_entries r
                         where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq
                        offset 0) as r
-   where {unfit_waiting} is not true and {unfit_content} is not true
-        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+   where {unfit_waiting} is not true and {fits_content}
    union all
   (select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at, r.attempted_at,
           r.payload #>> '{errors,-1,error}', 'waiting_external', null, r.args, {with_args} and {has_key}
      from {schema}.watches a
     cross join lateral (select d.* from {schema}.deferred_jobs d where d.job_id = a.job_id and {is_suspended} offset 0) as r
-    where $10 = 'waiting_external' and a.job_id > $6 and a.job_id < $7 and r.lane_id = any (array(select lane_id from lanes))
-      and {unfit_waiting} is not true and {unfit_content} is not true
-        and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+    where $state = 'waiting_external' and a.job_id > $low and a.job_id < $high and r.lane_id = any (array(select lane_id from lanes))
+      and {unfit_waiting} is not true and {fits_content}
     order by a.job_id {order}
-    limit $8)
+    limit $limit)
 )
 select f.job_id, f.state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attempt, f.run_lease, f.max_attempts,
        f.run_at, f.created_at, f.claimed_at as attempted_at, null::timestamptz as finalized_at,
        case when {with_args} then f.args end as args, null::jsonb as payload, f.last_error, f.worker_id,
-       null::int as history_slot, f.has_key
+       null::int as history_slot, f.has_key, null::text as reason
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
- where f.state = $10 and f.job_id > $6 and f.job_id < $7
+ where f.state = $state and f.job_id > $low and f.job_id < $high
  order by f.job_id {order}
- limit $8
+ limit $limit
 
 -- [terminal] failed or cancelled: retryable history, in the order of its index.
 select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
        b.max_attempts, b.run_at, b.created_at, d.attempted_at, d.finalized_at,
        case when {with_args} then b.args end as args, null::jsonb as payload, b.payload #>> '{errors,-1,error}' as last_error,
        null::bigint as worker_id, d.ready_slot as history_slot,
-       {with_args} and (select {has_key} from (select b.unique_key, b.payload) as r) as has_key
+       {with_args} and (select {has_key} from (select b.unique_key, b.payload) as r) as has_key, null::text as reason
   from (select d.*
           from {schema}.done_entries d
-         where d.job_id > $6 and d.job_id < $7
+         where d.job_id > $low and d.job_id < $high
            -- Always true. Dead letters have an index with this condition, so that no completed job among them is read.
            and d.state <> 'completed'
-           and case when d.state <> $10 or {unfit_ended} then false
-                    when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
-                     and d.job_id is distinct from {last_of_key} then false
-                    when coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is not null
-                     and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
-                    else $1::text is null
-                      or d.lane_id = any (array(select lane_id from {schema}.queue_lanes where queue = $1)) end
+           and case when d.state <> $state or {unfit_ended} then false
+                    when not {fits_ended} then false
+                    else $queue::text is null
+                      or d.lane_id = any (array(select lane_id from {schema}.queue_lanes where queue = $queue)) end
          order by d.job_id {order}
-         limit $8) as d
+         limit $limit) as d
   join {schema}.queue_lanes l on l.lane_id = d.lane_id
   left join lateral {body} on true
  order by d.job_id {order}
@@ -181,23 +169,23 @@ select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attemp
 -- kind, error, key or content, batches that lie beyond the point up to which the page is surely full are not opened.
 -- {nearest} and {farthest} say where a batch begins and ends in the order of the list, as numbers that fall along it.
 with lanes as materialized (
-  select l.lane_id from {schema}.queue_lanes l where $1::text is null or l.queue = $1
+  select l.lane_id from {schema}.queue_lanes l where $queue::text is null or l.queue = $queue
 ),
 {lane_set},
 hidden as materialized (
   select count(*) as n from {schema}.receipt_completion_tombstones
 ),
 bound as materialized (
-  select coalesce(max(b.farthest) filter (where b.jobs >= $8 + (select n from hidden)), -9223372036854775807) as farthest
+  select coalesce(max(b.farthest) filter (where b.jobs >= $limit + (select n from hidden)), -9223372036854775807) as farthest
     from (select b.farthest, sum(b.completed_count) over (order by b.farthest desc) as jobs
             -- Each batch has a job at least, so no more than these need be sorted.
             from (select {farthest} as farthest, b.completed_count
                     from {schema}.receipt_completion_batches b
                    where b.{in_lanes} and b.job_ids is null
-                     and b.first_seq > $6 and b.last_seq < $7 and (b.finalized_at < $4 or b.finalized_at > $5) is not true
-                     and $2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is null
+                     and b.first_seq > $low and b.last_seq < $high and (b.finalized_at < $since or b.finalized_at > $until) is not true
+                     and $kind::text is null and $error::text is null and not $has_content::boolean
                    order by 1 desc
-                   limit $8 + (select n from hidden)) as b) as b
+                   limit $limit + (select n from hidden)) as b) as b
 ),
 compact as (
   select coalesce(u.job_id, u.lane_seq) as job_id, b.lane_id, b.ready_slot, b.ready_generation, u.lane_seq,
@@ -207,35 +195,32 @@ compact as (
    cross join lateral unnest(b.lane_seqs, b.job_ids, b.run_leases, b.attempts, b.attempted_at)
       as u (lane_seq, job_id, run_lease, attempt, attempted_at)
    where b.{in_lanes} and {nearest} >= (select farthest from bound)
-     and b.last_seq > $6 and (b.first_seq < $7 or $7 > any (b.job_ids))
+     and b.last_seq > $low and (b.first_seq < $high or $high > any (b.job_ids))
      and b.completed_count >= 1 and b.completed_count <= 2147483647
-     and coalesce(u.job_id, u.lane_seq) > $6 and coalesce(u.job_id, u.lane_seq) < $7
-     and (b.finalized_at < $4 or b.finalized_at > $5) is not true
+     and coalesce(u.job_id, u.lane_seq) > $low and coalesce(u.job_id, u.lane_seq) < $high
+     and (b.finalized_at < $since or b.finalized_at > $until) is not true
      and ((select n from hidden) = 0
           or not exists (select from {schema}.receipt_completion_tombstones t
                           where t.ready_slot = b.ready_slot and t.lane_id = b.lane_id and t.lane_seq = u.lane_seq))
-     and ($2::text is null and $3::text is null and $9::bytea is null and coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is null
-          or (select (r.kind <> $2 or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $3) = 0) is not true
-                     and {unfit_content} is not true and ($9::bytea is null or r.unique_key = $9 or r.job_id = {last_of_key})
+     and ($kind::text is null and $error::text is null and not $has_content::boolean
+          or (select (r.kind <> $kind or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $error) = 0) is not true
+                     and {fits_content}
                 from {schema}.ready_entries r
                where r.ready_slot = b.ready_slot and r.ready_generation = b.ready_generation
                  and r.lane_id = b.lane_id and r.lane_seq = u.lane_seq))
    order by 1 {order}
-   limit $8
+   limit $limit
 ),
 general as (
   select d.*
     from {schema}.done_entries d
-   where d.job_id > $6 and d.job_id < $7
-     and case when d.state <> 'completed' or d.kind <> $2 or d.finalized_at < $4 or d.finalized_at > $5
-                   or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $3) = 0 then false
-              when $9::bytea is not null and (select b.unique_key from {body}) is distinct from $9
-                     and d.job_id is distinct from {last_of_key} then false
-              when coalesce({wanted_args}, {wanted_tag}, {wanted_group}, {wanted_path}) is not null
-                     and (select {unfit_content} from (select b.args, b.payload from {body}) as r) is not false then false
+   where d.job_id > $low and d.job_id < $high
+     and case when d.state <> 'completed' or d.kind <> $kind or d.finalized_at < $since or d.finalized_at > $until
+                   or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $error) = 0 then false
+              when not {fits_ended} then false
               else d.{in_lanes} end
    order by d.job_id {order}
-   limit $8
+   limit $limit
 ),
 found as (
   select c.job_id, c.lane_id, c.ready_slot, c.ready_generation, c.lane_seq, c.attempt, c.run_lease,
@@ -248,7 +233,7 @@ found as (
          g.attempted_at, g.finalized_at, g.kind, g.max_attempts, g.run_at, g.created_at, g.payload, g.args, g.unique_key
     from general g
    order by 1 {order}
-   limit $8
+   limit $limit
 )
 select f.job_id, 'completed' as state, l.queue, l.priority, l.enqueue_shard, coalesce(f.kind, r.kind) as kind,
        f.attempt, f.run_lease, coalesce(f.max_attempts, r.max_attempts) as max_attempts,
@@ -256,7 +241,7 @@ select f.job_id, 'completed' as state, l.queue, l.priority, l.enqueue_shard, coa
        f.attempted_at, f.finalized_at, case when {with_args} then coalesce(f.args, r.args) end as args, null::jsonb as payload,
        coalesce(f.payload, r.payload) #>> '{errors,-1,error}' as last_error,
        null::bigint as worker_id, f.ready_slot as history_slot,
-       {with_args} and ({has_key} or (select {has_key} from (select f.unique_key, f.payload) as r)) as has_key
+       {with_args} and ({has_key} or (select {has_key} from (select f.unique_key, f.payload) as r)) as has_key, null::text as reason
   from found f
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
   left join lateral (select r.kind, r.max_attempts, r.run_at, r.created_at, r.payload, r.args, r.unique_key

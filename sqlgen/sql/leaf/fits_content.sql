@@ -1,0 +1,29 @@
+-- Whether the body `r` meets a selection's conditions on content. Every scan uses this predicate. A condition that is NULL selects
+-- all jobs, and the planner removes it.
+--
+-- $path: a jsonpath that the args satisfy. The argument $hint_name then contains $hint_text, which is far cheaper to test.
+-- $word: a tag or unique key, unless the args satisfy the jsonpath $word_path. $key: a unique key of any kind; $digest: one of a
+-- known kind. $group: a group of $queue; the array has its limits read once. $text: a part of the args, outside the random part of
+-- handles and signal tokens. $reason: see leaf/reason.sql. $hidden_kinds never match.
+-- A job carries its key only if a retry must take it again, so the key's newest job matches too.
+-- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds
+(case when not $has_content::boolean then true
+      when $hint_name::text is not null and (strpos(r.args ->> $hint_name, $hint_text::text) > 0) is not true then false
+      else r.kind <> all ($hidden_kinds::text[])
+       and ($path::text is null or r.args @@ $path::jsonpath)
+       and ($tag::text is null or r.payload -> 'tags' @> jsonb_build_array($tag))
+       and ($reason::text is null or $state::text in ('scheduled', 'available') and strpos({reason}, $reason) > 0)
+       and ($digest::bytea is null or r.unique_key = $digest or r.job_id = (select k.job_id from {schema}.job_keys k where k.key = $digest))
+       and ($key::text is null or r.unique_key = any (array(select k.digest from {named_keys} as k where k.key = $key))
+                               or r.job_id = any (array(select k.holder from {named_keys} as k where k.key = $key)))
+       and ($word::text is null or r.payload -> 'tags' @> jsonb_build_array($word) or r.args @@ $word_path::text::jsonpath
+                                or r.unique_key = any (array(select k.digest from {named_keys} as k where k.key = $word))
+                                or r.job_id = any (array(select k.holder from {named_keys} as k where k.key = $word)))
+       and ($group::text is null
+            or (select f.group_name
+                  from unnest(array(select q from {schema}.queue_limits q where q.queue = $queue::text and q.group_by is not null)) as k
+                 cross join {flow_keys}
+                 limit 1) = $group)
+       and ($text::text is null or strpos(r.args::text, $text) > 0
+            and strpos(regexp_replace(r.args::text, '((job|batch|signal)_[0-9]+_)[0-9a-fA-F]{32}', E'\\1', 'g'), $text) > 0)
+  end is true)
