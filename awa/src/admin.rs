@@ -1,6 +1,8 @@
-//! Filters and outcomes of the [`Client`](crate::Client) methods that list, retry, cancel, move and
-//! pause jobs.
+//! Selections, actions and outcomes: what it takes to list, retry, cancel, move and pause jobs. Start with
+//! [`Client::jobs`](crate::Client::jobs).
 
+#[doc(inline)]
+pub use awa_driver::core::internal::{Effect, Note};
 #[doc(inline)]
 pub use awa_driver::core::ops::{
     CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, MoveOutcome, PauseOutcome,
@@ -13,9 +15,10 @@ pub use awa_driver::core::{
 };
 
 pub use crate::attempt::AttemptLog;
-pub use crate::client::{
-    Bulk, ContentSearch, HoldLost, JobMatch, JobSearch, OnJobs, OnQueue, PruningHold, QueueStatus,
-    RunNowOutcome, Search,
-};
+pub use crate::client::{HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus};
 pub use crate::installations::*;
+pub use crate::jobs::{
+    Action, ActionReport, Bulk, ContentSearch, JobMatch, JobSearch, Jobs, Listing, RunNowOutcome,
+    Search, Selection,
+};
 pub use crate::timeline::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};

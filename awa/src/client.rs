@@ -15,19 +15,16 @@ mod schedules;
 
 mod storage;
 
-mod bulk;
 mod cancel;
 pub(crate) mod coalesce;
 mod commits;
 mod copies;
-mod find;
 mod hold;
 mod installation;
-mod moves;
+pub(crate) mod moves;
 mod overflow;
 mod pause;
 mod requests;
-mod search;
 mod traces;
 mod wake;
 mod warnings;
@@ -48,18 +45,15 @@ use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Re
 use crate::process::Process;
 use crate::workflow::polls::Polls;
 
-pub use bulk::{Bulk, RunNowOutcome};
+pub(crate) use cancel::{JOBS_AT_ONCE, READY_AT_ONCE};
 pub(crate) use drivers::Dedicated;
-pub use find::{JobMatch, JobSearch};
 pub use hold::{HoldLost, PruningHold};
-pub use inspect::ContentSearch;
 pub use installation::{
     connect, drop_installation, installations, lock_schema_name, migrate, migrate_on,
 };
 pub use pause::OnQueue;
 pub use queues::QueueStatus;
 pub use requests::OnJobs;
-pub use search::Search;
 pub use storage::PruneReport;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.

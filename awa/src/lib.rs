@@ -112,7 +112,7 @@
 //! # Monitor and operate
 //!
 //! Failed jobs are retained for [`Maintenance::failed_retention`], and can be retried or discarded
-//! individually or by [`JobFilter`]. The `awa` command and the `awa-page` dashboard are built on
+//! individually or by [`Selection`]. The `awa` command and the `awa-page` dashboard are built on
 //! the same methods.
 //!
 //! ```no_run
@@ -120,8 +120,8 @@
 //! let counts = client.counts("mail").await?;
 //! println!("{} available, {} failed", counts.available, counts.failed);
 //!
-//! let timed_out = awa::JobFilter { error: Some("timed out".into()), ..Default::default() };
-//! client.retry_failed(awa::TerminalFilter::Failed(timed_out)).limit(1_000).await?;
+//! let timed_out = awa::Selection::all().queue("mail").error("timed out");
+//! println!("{}", client.jobs(timed_out).retry_downstream().limit(1_000).await?);
 //! client.cancel(&[job], std::time::Duration::from_secs(10)).await?;
 //! client.pause(Some("mail"), "ada", "the mail server is down", None).await?;
 //!
@@ -140,7 +140,7 @@
 //!
 //! The crate root has what most services need. The items of [`admin`], [`doctor`], [`flow_control`],
 //! [`schedule`], [`schema`], [`worker`] and [`workflow`] can be
-//! imported from the root as well: `awa::JobFilter` is `awa::admin::JobFilter`.
+//! imported from the root as well: `awa::Selection` is `awa::admin::Selection`.
 //!
 //! # Cargo features
 //!
@@ -157,7 +157,7 @@
 //!
 //! You can drop any call of a [`Client`] or an [`AttemptTransaction`], for example with a timeout.
 //! Its outcome is then unknown, but its change happens completely or not at all; calls that process
-//! jobs in batches, such as [`Bulk`], keep the batches that committed. The pool stays within its
+//! jobs in batches, such as an [`Action`], keep the batches that committed. The pool stays within its
 //! size, and your own transaction keeps its settings.
 //!
 //! # Compatibility
@@ -186,6 +186,7 @@ pub mod flow_control;
 mod handler;
 mod installations;
 mod job;
+mod jobs;
 mod maintenance;
 #[cfg(feature = "parse")]
 pub mod parse;

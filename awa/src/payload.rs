@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use awa_driver::core::attempt::{Deferral, REPLACED};
 use awa_driver::core::ops::FORCED;
-use awa_driver::core::{Instant, JobId, JobKey, JobState, RunLease, Until};
+use awa_driver::core::{Instant, JobId, JobKey, JobRow, JobState, RunLease, Until};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -25,6 +25,8 @@ const HOOK_OF: &str = "hook_of";
 const LOGS: &str = "logs";
 const PREDECESSORS: &str = "predecessors";
 const PROGRESS: &str = "progress";
+const RETRIES: &str = "retries";
+const REVIVED: &str = "revived";
 const SNOOZED: &str = "snoozed";
 const TRACKED: &str = "tracked";
 const TURN: &str = "turn";
@@ -68,6 +70,13 @@ pub struct FailedJob {
     pub is_cancelled: bool,
     /// Its last error. A cancelled job may have none.
     pub error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Snoozed {
+    lease: i64,
+    times: u32,
+    why: String,
 }
 
 /// A unique key that a worker must consult before it starts the job.
@@ -135,6 +144,23 @@ impl<'a> Payload<'a> {
     #[must_use]
     pub fn logs(&self) -> Vec<AttemptLog> {
         self.entries(LOGS)
+    }
+
+    /// A loaded job's [`FoundJob::reason`](crate::admin::FoundJob::reason).
+    #[must_use]
+    pub fn reason_of(job: &JobRow) -> Option<String> {
+        let Snoozed { lease, why, .. } = Payload::parse(job.payload.as_deref()).get(SNOOZED)?;
+        (lease == job.run_lease.0 && matches!(job.state, JobState::Scheduled | JobState::Available))
+            .then_some(why)
+    }
+
+    /// The times of the most recent manual retries.
+    pub(crate) fn retries(&self) -> Vec<String> {
+        #[derive(Deserialize)]
+        struct Retry {
+            at: String,
+        }
+        self.entries(RETRIES).into_iter().map(|Retry { at }| at).collect()
     }
 
     /// The payload without its logs, as JSON text. `None` if it has none.
@@ -246,11 +272,14 @@ impl<'a> Payload<'a> {
 /// Facts that the stored format records only as sentences. Earlier releases write and read the same
 /// sentences, so they cannot change. Nothing else may compare a stored error with a text.
 impl Payload<'_> {
+    /// A retry marks the job, because newer errors displace the sentence. Those of earlier releases did not.
     fn was_replaced(&self) -> bool {
-        self.errors()
-            .into_iter()
-            .filter_map(|entry| entry.error)
-            .any(|error| error.starts_with(REPLACED))
+        self.get(REVIVED) == Some(true)
+            || self
+                .errors()
+                .into_iter()
+                .filter_map(|entry| entry.error)
+                .any(|error| error.starts_with(REPLACED))
     }
 
     /// Whether the last attempt was cancelled by force, because its worker did not end it.
@@ -260,12 +289,6 @@ impl Payload<'_> {
 
     /// How many claims in a row before `claim` deferred the job for `reason`.
     pub(crate) fn deferrals(&self, reason: Deferral, claim: RunLease) -> u32 {
-        #[derive(Deserialize)]
-        struct Snoozed {
-            lease: i64,
-            times: u32,
-            why: String,
-        }
         let is_in_a_row = |last: &Snoozed| {
             last.lease.checked_add(1) == Some(claim.0) && Deferral::from_stored(&last.why) == reason
         };

@@ -41,6 +41,8 @@ pub enum TimelineEvent {
         /// The result of a completed job as JSON text, if it set one.
         result: Option<String>,
     },
+    /// The job was retried manually, after it had failed or was cancelled.
+    Retried,
 }
 
 /// One attempt in a timeline.
@@ -96,7 +98,7 @@ impl Client {
     /// Returns what happened to a job, oldest first: its enqueue, its attempts with their errors and logs, its steps and
     /// waits, and its result. It is empty if nothing is stored about the job.
     ///
-    /// A job keeps its last 16 errors. A run that snoozed, suspended or was released appears only if it wrote a log.
+    /// A job keeps its last 16 errors and manual retries. A run that snoozed, suspended or was released appears only if it wrote a log.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -172,6 +174,8 @@ fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
             AttemptRecord { number, end, duration: None, error: None, log: Some(log) },
         )
     }));
+    let retried = |at: &String| TimelineEntry { at: instant(at), event: TimelineEvent::Retried };
+    all.extend(payload.retries().iter().map(retried));
     all.extend(last);
     all
 }

@@ -16,9 +16,9 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// The longest of these pauses.
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// Jobs that are looked at in one transaction.
-pub(super) const JOBS_AT_ONCE: usize = 100;
+pub(crate) const JOBS_AT_ONCE: usize = 100;
 /// Jobs in lanes that are cancelled in one transaction. Claims of their lane wait for it.
-pub(super) const READY_AT_ONCE: usize = 1_000;
+pub(crate) const READY_AT_ONCE: usize = 1_000;
 /// How often in a row a job may be busy: it changed its state at each look, or another session held a lock.
 const BUSY_MAX: u32 = 20;
 
@@ -66,7 +66,7 @@ impl Client {
     }
 
     /// Cancels those of the jobs that wait, one by one, and leaves alone those that run by now. For jobs of which most have been claimed.
-    pub(super) async fn cancel_unless_running(
+    pub(crate) async fn cancel_unless_running(
         &self,
         jobs: &[JobId],
     ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
@@ -93,7 +93,7 @@ impl Client {
     }
 
     /// Cancels those of the jobs that wait, many in a transaction. The others have no outcome, and need another look.
-    pub(super) async fn cancel_together(
+    pub(crate) async fn cancel_together(
         &self,
         jobs: &[JobId],
     ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {

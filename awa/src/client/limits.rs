@@ -273,7 +273,7 @@ impl Client {
         Ok(paths.into_iter().filter(|_| has_jobs).map(owned).collect())
     }
 
-    pub(super) async fn limits_of(&self, queue: &QueueName) -> Result<Option<Limits>, Error> {
+    pub(crate) async fn limits_of(&self, queue: &QueueName) -> Result<Option<Limits>, Error> {
         let read = self.run_settled(ReadFlow { queue: queue.clone() }).await?;
         Ok(read.settings.and_then(|settings| settings.limits))
     }

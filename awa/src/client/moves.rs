@@ -1,6 +1,7 @@
 //! Moves waiting jobs to another queue or priority.
 
 use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
@@ -11,8 +12,8 @@ use awa_driver::core::ops::{
     ClaimLimited, FailUnclaimable, LimitedOutcome, MoveJob, MoveOrdered, MoveOutcome, lane_of,
 };
 use awa_driver::core::{
-    ContentFilter, JobFilter, JobId, JobState, Lane, LaneId, LaneSeq, ListFilter, Priority,
-    QueueName, Shard, UserError, Window,
+    JobFilter, JobId, JobState, Lane, LaneId, LaneSeq, ListFilter, Priority, QueueName, Shard,
+    UserError, Window,
 };
 
 use super::Client;
@@ -21,62 +22,42 @@ use super::Client;
 const PIECE: u16 = 1_000;
 
 /// A move of many jobs.
-pub(super) struct Route {
-    pub(super) from: QueueName,
-    pub(super) to: QueueName,
+pub(crate) struct Route<'a> {
+    pub(crate) from: QueueName,
+    pub(crate) to: QueueName,
     /// The lanes whose jobs move, each with its destination.
-    pub(super) pairs: Vec<(Lane, LaneId)>,
+    pub(crate) pairs: Vec<(Lane, LaneId)>,
+    /// Gets the number of jobs that each transaction has moved.
+    pub(crate) on_moved: Mutex<&'a mut (dyn FnMut(u64) + Send)>,
 }
 
-impl Route {
+impl Route<'_> {
+    fn counted(&self, jobs: u64) -> u64 {
+        self.on_moved.lock().unwrap_or_else(PoisonError::into_inner)(jobs);
+        jobs
+    }
+
     fn destinations(&self) -> Vec<LaneId> {
         Vec::from_iter(BTreeSet::from_iter(self.pairs.iter().map(|(_, to)| *to)))
     }
 }
 
 impl Client {
-    /// Moves all waiting jobs that match, and returns how many.
-    pub(super) async fn move_all(
+    /// Moves all waiting jobs, and returns how many.
+    pub(crate) async fn move_queue(
         &self,
-        route: &Route,
-        content: &ContentFilter,
+        route: &Route<'_>,
+        keeps_order: bool,
     ) -> Result<u64, Error> {
-        let selected = if *content == ContentFilter::default() {
-            None
-        } else {
-            Some(self.waiting_jobs(&route.from, content, |row| (row.priority, row.shard)).await?)
-        };
-        let order_of = |limits: &Option<Limits>| limits.as_ref()?.order_arg().map(String::from);
-        let (old, new) = (self.limits_of(&route.from).await?, self.limits_of(&route.to).await?);
-        let of_group = content
-            .group
-            .as_deref()
-            .into_iter()
-            .fold(ContentFilter::default(), ContentFilter::in_group);
-        let has_whole_keys = *content == of_group;
-        let keeps_order =
-            has_whole_keys && order_of(&old).is_some() && order_of(&old) == order_of(&new);
-        if let Some(keys) = old.filter(|_| keeps_order && route.from != route.to) {
-            let is_selected = |job| selected.as_ref().is_none_or(|jobs| jobs.contains_key(&job));
-            return self.move_in_order(route, keys, content.group.as_deref(), is_selected).await;
-        }
         // First the jobs that wait for a time: one that becomes due meanwhile is in its lane then.
-        let mut moved =
-            if selected.is_none() { self.move_deferred(route, |_| true).await? } else { 0 };
+        let mut moved = self.move_deferred(route, |_| true).await?;
         if keeps_order {
             // Parked jobs keep their places in their keys, whereas new positions would reorder them.
             self.sort_queue(&route.from).await?;
         }
-        if let Some(selected) = selected {
-            for (job, place) in selected {
-                moved += self.move_one(route, job, place).await?;
-                self.wake(route.destinations());
-            }
-            return Ok(moved);
-        }
         moved += self.move_parked(route, Limits::new(), |_| true).await?;
         for (Lane { lane, .. }, to) in route.pairs.iter().filter(|_| !keeps_order) {
-            moved += self.move_lane(*lane, *to).await?;
+            moved += self.move_lane(route, *lane, *to).await?;
             self.wake(vec![*to]);
         }
         Ok(moved)
@@ -84,19 +65,20 @@ impl Client {
 
     async fn move_one(
         &self,
-        route: &Route,
+        route: &Route<'_>,
         job: JobId,
         place: (Priority, Shard),
     ) -> Result<u64, Error> {
         let pair = route.pairs.iter().find(|(lane, _)| (lane.priority, lane.shard) == place);
         let Some((_, to)) = pair else { return Ok(0) };
-        Ok(u64::from(self.run_settled(MoveJob::new(job, *to)).await? == MoveOutcome::Moved))
+        let outcome = self.run_settled(MoveJob::new(job, *to)).await?;
+        Ok(route.counted(u64::from(outcome == MoveOutcome::Moved)))
     }
 
     /// Moves each ordering key of the queue or the group whole or not at all, and the selected jobs without a key.
-    async fn move_in_order(
+    pub(crate) async fn move_in_order(
         &self,
-        route: &Route,
+        route: &Route<'_>,
         keys: Limits,
         group: Option<&str>,
         is_selected: impl Fn(JobId) -> bool,
@@ -116,7 +98,7 @@ impl Client {
     /// Returns how many jobs were moved, and the jobs of the keys that were not.
     async fn move_keys(
         &self,
-        route: &Route,
+        route: &Route<'_>,
         group: Option<&str>,
     ) -> Result<(u64, BTreeSet<JobId>), Error> {
         self.sort_queue(&route.from).await?;
@@ -133,13 +115,13 @@ impl Client {
             let page = self.run_settled(page).await?.ok_or(UserError::Unsupported { why })?;
             self.wake(route.destinations());
             left.extend(page.left);
-            (moved, next) = (moved + page.moved, page.next);
+            (moved, next) = (moved + route.counted(page.moved), page.next);
         }
         Ok((moved, left))
     }
 
     /// Parks the jobs that an ordered queue has now, as its workers do unless it is paused.
-    async fn sort_queue(&self, queue: &QueueName) -> Result<(), Error> {
+    pub(crate) async fn sort_queue(&self, queue: &QueueName) -> Result<(), Error> {
         let lanes = self.lanes(queue).await?;
         let Some(Lane { lane, .. }) = lanes.first() else { return Ok(()) };
         let (last, ..) = self.run_settled(ReadPosition { lane: *lane }).await?;
@@ -162,7 +144,7 @@ impl Client {
 
     async fn move_deferred(
         &self,
-        route: &Route,
+        route: &Route<'_>,
         is_wanted: impl Fn(JobId) -> bool,
     ) -> Result<u64, Error> {
         let mut moved = 0;
@@ -199,7 +181,7 @@ impl Client {
     /// Moves the jobs that limits hold back, which are older than those in the lanes.
     async fn move_parked(
         &self,
-        route: &Route,
+        route: &Route<'_>,
         keys: Limits,
         is_wanted: impl Fn(&Arrival) -> bool,
     ) -> Result<u64, Error> {
@@ -213,12 +195,15 @@ impl Client {
                 |lane| route.pairs.iter().find(|(from, _)| from.lane == lane).map(|(_, to)| *to);
             let wanted = page.iter().filter(|parked| is_wanted(parked));
             let jobs = wanted.filter_map(|parked| Some((parked.job, to(parked.lane)?))).collect();
-            moved += self.run_settled((WaitBriefly, MoveParked { jobs })).await?.1.len() as u64;
+            moved +=
+                route.counted(
+                    self.run_settled((WaitBriefly, MoveParked { jobs })).await?.1.len() as u64
+                );
             self.wake(route.destinations());
         }
     }
 
-    async fn move_lane(&self, lane: LaneId, to: LaneId) -> Result<u64, Error> {
+    async fn move_lane(&self, route: &Route<'_>, lane: LaneId, to: LaneId) -> Result<u64, Error> {
         let (last, ..) = self.run_settled(ReadPosition { lane }).await?;
         let (first, limit, mut all) = (LaneSeq(1), PIECE.into(), 0);
         loop {
@@ -227,13 +212,13 @@ impl Client {
             if moved.is_empty() {
                 return Ok(all);
             }
-            all += moved.len() as u64;
+            all += route.counted(moved.len() as u64);
         }
     }
 }
 
 /// The lane of `queue` that takes the jobs of a lane.
-pub(super) fn destination(
+pub(crate) fn destination(
     queue: &QueueName,
     lanes: &[Lane],
     (from, shard): (Priority, Shard),

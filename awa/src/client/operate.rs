@@ -8,17 +8,13 @@ use awa_driver::Error;
 use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DeleteCompleted, DeleteOutcome,
-    DiscardOutcome, Finish, Finished, MoveJob, MoveOutcome, Reschedule, RescheduleOutcome,
-    RetryFailed, RetryFailedOutcome,
+    DiscardFailed, DiscardOutcome, Finish, Finished, MoveJob, MoveOutcome, Reschedule,
+    RescheduleOutcome, RetryFailed, RetryFailedOutcome,
 };
-use awa_driver::core::{
-    Asked, BelowZero, ContentFilter, Field, JobFilter, JobId, JobState, Kind, QueueName,
-    TerminalFilter, UserError,
-};
+use awa_driver::core::{Asked, Field, JobId, QueueName, TerminalFilter, UserError};
 use serde::Serialize;
 
-use super::bulk::{Bulk, Extent, RunNowOutcome, rows};
-use super::moves::{Route, destination};
+use super::moves::destination;
 use super::{Client, OnJobs};
 use crate::attempt::Attempt;
 use crate::job::time::instant;
@@ -136,24 +132,17 @@ impl Client {
         )
     }
 
-    /// Retries all failed jobs of a kind, across all queues.
-    ///
-    /// # Errors
-    /// Fails on a database error. Some jobs may already have been retried; call it again for the
-    /// rest.
-    pub async fn retry_failed_by_kind(&self, kind: &str) -> Result<RetryFailedOutcome, Error> {
-        self.retry_failed(TerminalFilter::Failed(JobFilter::of_kind(Kind::existing(kind)?))).await
-    }
-
-    /// Retries all failed jobs in a queue. The outcome also reports how many failed jobs have been
-    /// pruned and so cannot be retried.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared. After any other error, some jobs may already have been
-    /// retried; call it again for the rest.
-    pub async fn retry_failed_by_queue(&self, queue: &str) -> Result<RetryFailedOutcome, Error> {
-        self.retry_failed(TerminalFilter::Failed(JobFilter::of_queue(QueueName::existing(queue)?)))
-            .await
+    pub(crate) async fn run_discard(
+        &self,
+        mut scan: DiscardFailed,
+        on_progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<DiscardOutcome, Error> {
+        while let Some(piece) = scan.next() {
+            let did = self.run_settled(piece).await?;
+            scan.take(did)?;
+            on_progress(scan.matched().unsigned_abs());
+        }
+        Ok(scan.outcome())
     }
 
     /// Runs all pieces of a retry, and calls `on_progress` after each with the number of jobs that matched so far.
@@ -175,12 +164,6 @@ impl Client {
         ended?;
         let mut done = scan.outcome();
         self.name_replayed(&mut done).await;
-        if let Some(BelowZero(count)) = done.pruned_failed_wrong {
-            tracing::error!(
-                count,
-                "the count of failures that were pruned is below zero: somebody changed it"
-            );
-        }
         Ok(done)
     }
 
@@ -189,26 +172,18 @@ impl Client {
     ///
     /// The jobs stay `failed` and the counts don't change. From now on, they are retained for
     /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention), counted
-    /// from their failure. The call is idempotent. [`Client::dead_letter_failed`] takes a filter.
+    /// from their failure. The call is idempotent. [`Client::jobs`] takes a selection.
     ///
     /// # Errors
     /// Fails on a database error.
     pub async fn dead_letter(&self, jobs: &[JobId]) -> Result<DeadLetterOutcome, Error> {
-        self.run_dead_letter(DeadLetterFailed::jobs(jobs.to_vec()), &mut |_| ()).await
-    }
-
-    pub(super) async fn run_dead_letter(
-        &self,
-        first: DeadLetterFailed,
-        on_progress: &mut (dyn FnMut(u64) + Send),
-    ) -> Result<DeadLetterOutcome, Error> {
-        let (mut all, mut next) = (DeadLetterOutcome::default(), Some(first));
+        let (mut all, mut next) =
+            (DeadLetterOutcome::default(), Some(DeadLetterFailed::jobs(jobs.to_vec())));
         while let Some(page) = next {
             let done;
             (done, next) = self.run_settled(page).await?;
             all.moved.extend(done.moved);
             all.matched += done.matched;
-            on_progress(all.matched.unsigned_abs());
         }
         Ok(all)
     }
@@ -249,147 +224,5 @@ impl Client {
         let outcome = self.run_settled(MoveJob::new(job, to)).await?;
         self.wake(vec![to]);
         Ok(outcome)
-    }
-
-    /// Moves all `available`, `scheduled` and `retryable` jobs in `from`, like
-    /// [`Client::move_job`], and returns how many moved. Running jobs and jobs enqueued during the
-    /// call stay behind, so repeat it until none remain.
-    ///
-    /// Available jobs move up to 1,000 per transaction; other jobs move one at a time. Between queues that are
-    /// [ordered](crate::Limits::order_by_arg) by the same argument, each key moves whole and keeps its order; one whose
-    /// head is running stays behind.
-    ///
-    /// # Errors
-    /// Fails if either queue is not declared or the priority is out of range.
-    pub async fn move_jobs(
-        &self,
-        from: &str,
-        queue: Option<&str>,
-        priority: Option<i64>,
-    ) -> Result<u64, Error> {
-        self.move_matching(from, &ContentFilter::default(), queue, priority).await
-    }
-
-    /// Like [`Client::move_jobs`], for the jobs that match `content`, such as the jobs of one group. Ordering keys
-    /// keep their order only if it selects nothing but a group.
-    ///
-    /// # Errors
-    /// See [`Client::move_jobs`] and [`Client::list_matching`].
-    pub async fn move_matching(
-        &self,
-        from: &str,
-        content: &ContentFilter,
-        queue: Option<&str>,
-        priority: Option<i64>,
-    ) -> Result<u64, Error> {
-        let from = QueueName::existing(from)?;
-        let queue = queue.map_or_else(|| Ok(from.clone()), QueueName::existing)?;
-        let lanes = self.find_open_lanes(&queue).await?;
-        let mut pairs = Vec::new();
-        for lane in self.find_lanes(&from).await?.iter() {
-            let to = destination(&queue, &lanes, (lane.priority, lane.shard), priority)?;
-            pairs.extend((to != lane.lane).then_some((lane.clone(), to)));
-        }
-        self.move_all(&Route { from, to: queue, pairs }, content).await
-    }
-
-    /// Retries failed or cancelled jobs, a thousand or more per transaction. The outcome accounts
-    /// for every matching job as retried, in conflict, lost or raced.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
-        let counted = filter.clone();
-        Bulk::new(
-            move |content| Box::pin(self.count_terminal(counted, content)),
-            move |extent| Box::pin(self.retry_within(filter, extent)),
-        )
-    }
-
-    /// Discards failed or cancelled jobs, so that they can no longer be listed, loaded or retried.
-    ///
-    /// Discarded jobs are removed from the queue's counts. This is not secure erasure: their args
-    /// remain on disk until their slot is pruned.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
-        let counted = filter.clone();
-        Bulk::new(
-            move |content| Box::pin(self.count_terminal(counted, content)),
-            move |extent| Box::pin(self.discard_within(filter, extent)),
-        )
-    }
-
-    /// Moves the failed jobs that match `filter` to the dead letters. See [`Client::dead_letter`].
-    /// Jobs that are already dead letters don't match.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
-        let counted = filter.clone();
-        Bulk::new(
-            move |content| Box::pin(self.count_failed(counted, content)),
-            move |extent| {
-                Box::pin(async move {
-                    if extent.has_content() {
-                        return self.dead_letter_matching(filter, extent).await;
-                    }
-                    let Extent { limit, mut on_progress, .. } = extent;
-                    self.check(&filter).await?;
-                    let filter = self.jobs_until_now(filter).await?;
-                    let first = DeadLetterFailed::matching(filter, rows(limit)?)?;
-                    self.run_dead_letter(first, &mut *on_progress).await
-                })
-            },
-        )
-    }
-
-    /// Cancels all unfinished jobs that match `filter`, optionally only those in `state`, and
-    /// returns the outcome for each. Running handlers have `grace` to stop, as with
-    /// [`Client::cancel`].
-    ///
-    /// Workers keep claiming jobs during the operation, so pause the queue first if no more
-    /// matching jobs may start.
-    ///
-    /// With a `state` or an error filter, only jobs that match at the start are affected. If you
-    /// select a waiting state, a job that a worker claims in the meantime is skipped and reported
-    /// as [`CancelOutcome::Running`].
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn cancel_all(
-        &self,
-        state: Option<JobState>,
-        jobs: JobFilter,
-        grace: Duration,
-    ) -> Bulk<'_, BTreeMap<JobId, CancelOutcome>> {
-        let counted = jobs.clone();
-        Bulk::new(
-            move |content| Box::pin(self.count_open(state, counted, content)),
-            move |extent| Box::pin(self.cancel_within(state, jobs, grace, extent)),
-        )
-    }
-
-    /// Makes the `retryable` jobs that match `filter` available without waiting for their backoff,
-    /// for example after an outage. Each transaction takes up to 100 jobs, lowest ids first.
-    ///
-    /// Attempt counts and errors are unchanged, and pauses and limits still apply. The call promotes
-    /// each job at most once. A job that becomes due, runs and is deferred again just before its
-    /// turn skips that new delay.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn run_retryable_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
-        self.run_now(JobState::Retryable, filter)
-    }
-
-    /// Like [`Client::run_retryable_now`], for `scheduled` jobs. Jobs that wait for a signal or for
-    /// other jobs are not affected.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the filter is invalid ([`JobFilter::check`]).
-    pub fn run_scheduled_now(&self, filter: JobFilter) -> Bulk<'_, RunNowOutcome> {
-        self.run_now(JobState::Scheduled, filter)
     }
 }

@@ -1,4 +1,4 @@
-//! Failed jobs that go soon, or that are copied from slot to slot.
+//! Failed jobs that go soon or are copied from slot to slot, and the dependants of retried ones.
 
 use std::time::Duration;
 
@@ -68,4 +68,26 @@ fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {
     );
     Finding::new(Problem::FailuresCopied, Severity::Note, queue, sentence)
         .mended_by(Command::new(scene.schema, "keep-dead-letters").name(queue))
+}
+
+/// Dependants that stay cancelled although their parents were retried.
+#[derive(Debug, Deserialize)]
+pub(super) struct Stranded {
+    jobs: i64,
+    first: Vec<i64>,
+}
+
+pub(super) fn stranded(scene: &Scene<'_>, found: Vec<Stranded>) -> Vec<Finding> {
+    let found = found.into_iter().map(|Stranded { jobs, first }| {
+        let part = if jobs > first.len() as i64 { format!(" This command takes the first {}.", first.len()) } else { String::new() };
+        let sentence = format!(
+            "A retry has left {} stranded: the failed parents were retried, but not downstream. Retry the dependants, or discard them if they should not run.{part}",
+            counted(jobs, "cancelled dependant")
+        );
+        let ids = Vec::from_iter(first.iter().map(i64::to_string)).join(" ");
+        // That may be intended, so it must not change the doctor's exit code.
+        Finding::new(Problem::DependantsStranded, Severity::Note, scene.schema.as_str(), sentence)
+            .mended_by(Command::new(scene.schema, &format!("retry {ids} --downstream")))
+    });
+    found.collect()
 }

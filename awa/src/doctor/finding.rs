@@ -116,6 +116,8 @@ problems! {
     GrantExcess = "grant_excess",
     /// None of a queue's newest jobs has the argument that it is grouped or ordered by. Subject: the queue.
     LimitArgMissing = "limit_arg_missing",
+    /// Dependants stay cancelled, because their parents were retried without them. Subject: the schema.
+    DependantsStranded = "dependants_stranded",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

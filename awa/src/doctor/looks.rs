@@ -128,6 +128,7 @@ impl Examination<'_> {
         self.judge(Look::Kinds, jobs::unknown).await?;
         self.judge(Inspection::Orders, limits::blocked).await?;
         self.judge(Inspection::Stranded, limits::stranded).await?;
+        self.judge(Inspection::Dependants, failures::stranded).await?;
         self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;

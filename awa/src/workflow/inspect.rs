@@ -52,6 +52,14 @@ impl Workflow {
     /// How many parents, dependants and children are listed.
     pub const NEIGHBOURS_MAX: usize = 100;
 
+    /// The names of its steps, signals, waits and sleeps in the order in which they first ended, with the pending ones last.
+    #[must_use]
+    pub fn step_names(&self) -> Vec<&str> {
+        let (mut steps, mut seen) = (Vec::from_iter(&self.steps), BTreeSet::new());
+        steps.sort_by_key(|step| (step.settled_at.is_none(), step.settled_at));
+        steps.into_iter().map(|step| step.name.as_str()).filter(|name| seen.insert(*name)).collect()
+    }
+
     /// The job's result or error.
     #[must_use]
     pub fn result(&self) -> Option<JobResult> {
@@ -117,11 +125,14 @@ impl Client {
     }
 
     /// The kinds and states of those of these jobs that are stored.
-    pub(super) async fn describe(
+    pub(crate) async fn describe(
         &self,
         jobs: impl IntoIterator<Item = JobId>,
     ) -> Result<BTreeMap<JobId, JobSummary>, Error> {
         let jobs = Vec::from_iter(BTreeSet::from_iter(jobs));
+        if jobs.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         let described = self.run_settled(DescribeJobs { jobs }).await?;
         Ok(described.into_iter().map(|job| (job.id, job)).collect())
     }

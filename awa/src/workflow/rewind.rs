@@ -3,6 +3,7 @@
 use std::future::IntoFuture;
 
 use awa_driver::core::ask::ReadFailures;
+use awa_driver::core::internal::RolledBack;
 use awa_driver::core::ops::{self, RetryFailedOutcome, Rewound};
 use awa_driver::core::promise::StoredFailure;
 use awa_driver::core::{Field, JobId, UserError, limits};
@@ -110,6 +111,29 @@ impl Rewind<'_> {
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }
+
+    /// Returns what the retry would forget and retry now. It runs in a transaction that is rolled back, so it needs the same
+    /// privileges.
+    ///
+    /// # Errors
+    /// Those of the retry.
+    pub async fn plan(self) -> Result<Rewound, Error> {
+        let (client, job) = (self.client, self.job);
+        let (mut plan, _) = client.run_settled(RolledBack(self.operation()?)).await??;
+        plan.retry.replayed = client.stored_failures(&plan.retry.retried).await?;
+        plan.retry
+            .replayed
+            .retain(|failure| failure.job != job || !plan.forgotten.contains(&failure.step));
+        Ok(plan)
+    }
+
+    fn operation(self) -> Result<ops::Rewind, UserError> {
+        let rewind = match self.forget {
+            Forget::From(step) => ops::Rewind::new(self.job, step, self.args?)?,
+            Forget::Failures(steps) => ops::Rewind::failures(self.job, steps, self.args?)?,
+        };
+        Ok(if self.is_downstream { rewind.downstream() } else { rewind })
+    }
 }
 
 impl<'a> IntoFuture for Rewind<'a> {
@@ -117,14 +141,9 @@ impl<'a> IntoFuture for Rewind<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { client, job, forget, args, is_downstream } = self;
         Box::pin(async move {
-            let rewind = match forget {
-                Forget::From(step) => ops::Rewind::new(job, step, args?)?,
-                Forget::Failures(steps) => ops::Rewind::failures(job, steps, args?)?,
-            };
-            let rewind = if is_downstream { rewind.downstream() } else { rewind };
-            let (mut rewound, lanes) = client.run_settled(rewind).await??;
+            let client = self.client;
+            let (mut rewound, lanes) = client.run_settled(self.operation()?).await??;
             client.wake(lanes);
             client.name_replayed(&mut rewound.retry).await;
             Ok(rewound)

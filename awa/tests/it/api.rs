@@ -7,6 +7,7 @@ pub mod find;
 mod job_types;
 mod operate;
 mod run_now;
+mod selections;
 mod surface;
 mod testing;
 mod timeline;

@@ -16,12 +16,12 @@ use crate::common::Bench;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Runs a test in memory and on PostgreSQL, which must agree.
-async fn on_both(test: impl AsyncFn(&Client)) {
+pub async fn on_both(test: impl AsyncFn(&Client)) {
     test(&testing::client(&["q"]).await.unwrap()).await;
     test(&Bench::new().await.client).await;
 }
 
-fn job(kind: &str, args: Value) -> Job {
+pub fn job(kind: &str, args: Value) -> Job {
     Job::new(kind, &args).queue("q")
 }
 
@@ -35,7 +35,7 @@ async fn ids(client: &Client, query: &str) -> Vec<JobId> {
 }
 
 /// Runs all available jobs. Each ends as its kind says.
-async fn drain(client: &Client) {
+pub async fn drain(client: &Client) {
     let worker =
         Worker::new(client.clone()).queue("q", 8).fallback(|attempt: Attempt| async move {
             match attempt.kind() {

@@ -10,6 +10,8 @@ use super::transactions::{IN_HANDLER, IN_TRANSACTION};
 const INTERRUPTED: &str =
     "only calls Client::run; workflows::steps interrupts handlers that use it";
 
+const READS: &str = "only reads, through Client::run";
+
 /// Calls without a case, and the reason.
 const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::cancelled", "only waits for a signal in the process"),
@@ -31,6 +33,12 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Child::try_result", INTERRUPTED),
     ("Children::results", INTERRUPTED),
     ("Children::try_results", INTERRUPTED),
+    ("Action::plan", READS),
+    ("Client::preview_retry", READS),
+    ("Client::review_retry", READS),
+    ("Jobs::count", READS),
+    ("Jobs::delayed", READS),
+    ("Jobs::list", READS),
     ("TreeLevels::read", "forwards to Client::tree"),
     ("TreeLevels::next", "forwards to Client::tree"),
     ("Attempt::parents", INTERRUPTED),

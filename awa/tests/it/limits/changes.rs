@@ -219,3 +219,24 @@ async fn jobs_that_were_parked_run_before_those_that_stay_in_their_lanes() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_new_ordering_key_does_not_refill_the_rates_of_groups() {
+    on_both(async |client| {
+        let rate = Limit::rate(Rate::per_hour(1).burst(1));
+        client.set_limits("q", grouped().each_group(rate)).await.unwrap();
+        enqueue(client, "a1 a2 b1").await;
+        assert_eq!(drain(client).await, "a1 b1");
+        client.set_limits("q", grouped().each_group(rate).order_by_arg("other")).await.unwrap();
+        assert_eq!(drain(client).await, "");
+        // The idle group outlasts the usual expiry.
+        testing::advance(client, HOUR / 2).await.unwrap();
+        assert_eq!(drain(client).await, "");
+        enqueue(client, "b2 c1").await;
+        assert_eq!(drain(client).await, "c1");
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(claim(client, 5).await.len(), 2);
+    })
+    .await;
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Client, Failure, JobArgs, JobState, ListFilter, Worker};
+use awa::{Client, Failure, JobArgs, Worker};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize, JobArgs)]
@@ -15,8 +15,8 @@ async fn charge_card(card: ChargeCard) -> Result<(), Failure> {
     if card.order == 2 { Err(Failure::permanent("card declined")) } else { Ok(()) }
 }
 
-async fn print_queues(jobs: &Client) -> anyhow::Result<()> {
-    for status in jobs.queues().await? {
+async fn print_queues(client: &Client) -> anyhow::Result<()> {
+    for status in client.queues().await? {
         let counts = status.counts?;
         let waiting = counts.available + counts.scheduled + counts.retryable;
         println!(
@@ -24,8 +24,8 @@ async fn print_queues(jobs: &Client) -> anyhow::Result<()> {
             status.queue, counts.running, counts.failed
         );
     }
-    for job in jobs.list(ListFilter::newest(JobState::Failed, 20)).await? {
-        let job = job?;
+    for job in client.jobs("state:failed".parse()?).list(20).await? {
+        let job = job?.row;
         println!("{} failed: awa show {}", job.kind, job.job);
     }
     Ok(())
@@ -35,13 +35,14 @@ async fn print_queues(jobs: &Client) -> anyhow::Result<()> {
 async fn main() -> anyhow::Result<()> {
     let url = std::env::var("DATABASE_URL")?;
     awa::migrate(&url, "awa").await?;
-    let jobs = Client::connect(&url, "awa").await?;
-    jobs.declare_queue("orders", 1).await?;
-    jobs.enqueue_many([1, 2, 3].map(|order| ChargeCard { order })).await?;
+    let client = Client::connect(&url, "awa").await?;
+    client.declare_queue("orders", 1).await?;
+    client.enqueue_many([1, 2, 3].map(|order| ChargeCard { order })).await?;
 
-    let worker = Worker::new(jobs.clone()).queue("orders", 8).handler(charge_card).start().await?;
+    let worker =
+        Worker::new(client.clone()).queue("orders", 8).handler(charge_card).start().await?;
     worker.watch().wait_for(|stats| stats.completed + stats.failed == 3).await?;
-    print_queues(&jobs).await?;
+    print_queues(&client).await?;
     worker.shutdown(Duration::from_secs(8)).await?;
     Ok(())
 }

@@ -1,12 +1,15 @@
-//! The bulk retry of `docs/guide/repair.md`.
+//! The bulk retry of `docs/guide/select.md`.
 
 use std::time::Duration;
 
-use awa::{Client, Failure, Job, JobFilter, TerminalFilter, Worker, testing};
+use awa::{Client, Failure, Job, Selection, Worker, testing};
 
-async fn retry_timeouts(jobs: &Client) -> anyhow::Result<usize> {
-    let filter = JobFilter { error: Some("timed out".into()), ..Default::default() };
-    Ok(jobs.retry_failed(TerminalFilter::Failed(filter)).await?.retried.len())
+async fn retry_timeouts(client: &Client) -> anyhow::Result<u64> {
+    let jobs = client.jobs(Selection::all().error("timed out"));
+    let plan = jobs.retry_downstream().plan().await?;
+    println!("{plan}");
+    let report = client.jobs(plan.selection().clone()).retry_downstream().await?;
+    Ok(report.changed())
 }
 
 #[tokio::test]

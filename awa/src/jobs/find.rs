@@ -1,20 +1,18 @@
-//! Finds jobs in all states by id, handle, key, tag or argument.
-
-use std::time::Duration;
+//! Searches all states in short steps.
 
 use awa_driver::Error;
 use awa_driver::core::ask::{FindJobs, LoadJob, ReadJournal, ReadLastId};
 use awa_driver::core::promise::{PromiseKind, PromiseOutcome};
 use awa_driver::core::runtime::search::SearchRanges;
 use awa_driver::core::{
-    Field, FoundJob, Instant, JobId, JobQuery, JobRow, JobState, ListFilter, Ring, RingView,
-    SlotState, in_range,
+    FoundJob, Instant, JobId, JobRow, JobState, ListFilter, Ring, RingView, SlotState,
 };
 
-use super::Client;
+use super::Jobs;
+use super::scope::{Scope, TURN, check_limit};
+use crate::client::Client;
+use crate::payload::Payload;
 
-/// About how long one step reads, in statements of a third of that. A prune gets its lock between two of them.
-const TURN: Duration = Duration::from_millis(150);
 /// Jobs that one step loads at most, each with all its args.
 const LOADS_MAX: usize = 50;
 
@@ -26,21 +24,23 @@ pub struct JobMatch {
     pub row: JobRow,
     /// The first [`FoundJob::ARGS_START_CHARS`] characters of its args.
     pub args_start: String,
+    /// See [`FoundJob::reason`].
+    pub reason: Option<String>,
 }
 
 impl JobMatch {
     fn of(mut row: JobRow) -> Self {
         let args = row.args.take().unwrap_or_default();
         let args_start = args.chars().take(FoundJob::ARGS_START_CHARS).collect();
-        Self { row: JobRow { payload: None, ..row }, args_start }
+        Self { reason: Payload::reason_of(&row), row: JobRow { payload: None, ..row }, args_start }
     }
 }
 
-/// A search of all states, from [`Client::find`] or [`Client::start_find`]. It holds no connection or lock between steps.
+/// A search of all states, from [`Jobs::find`] or [`Jobs::start_find`]. It holds no connection or lock between steps.
 #[derive(Clone, Debug)]
 pub struct JobSearch {
     client: Client,
-    query: JobQuery,
+    scope: Scope,
     limit: usize,
     first: JobId,
     /// `None` once all ids have been read.
@@ -54,16 +54,15 @@ pub struct JobSearch {
     history_since: Instant,
 }
 
-/// # Finding jobs
-impl Client {
-    /// Finds the newest `limit` jobs that match, in any state. This needs `reader` privileges.
+impl Jobs<'_> {
+    /// Finds the newest `limit` jobs, and reports how far back history reaches.
     ///
     /// Args, tags and keys are not indexed, so this reads those of the stored jobs until it has enough. It does so in short
-    /// steps, which don't hold up pruning. [`Client::start_find`] lets you show progress or stop early.
+    /// steps, which don't hold up pruning. [`Jobs::start_find`] lets you show progress or stop early.
     ///
     /// ```no_run
     /// # async fn support(client: awa::Client) -> Result<(), awa::Error> {
-    /// let search = client.find("order=123".parse()?, 50).await?;
+    /// let search = client.jobs("order=123".parse()?).find(50).await?;
     /// for job in search.found() {
     ///     println!("job {} is {}", job.row.job, job.row.state);
     /// }
@@ -73,47 +72,41 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Fails if the query is [invalid](JobQuery::check), its queue is not declared or `limit` is 0, and on a database error.
-    pub async fn find(&self, query: JobQuery, limit: u16) -> Result<JobSearch, Error> {
-        let mut search = self.start_find(query, None, limit).await?;
+    /// Fails if `limit` is 0. See also [`Jobs`].
+    pub async fn find(&self, limit: u16) -> Result<JobSearch, Error> {
+        let mut search = self.start_find(None, limit).await?;
         while !search.is_finished() {
             search.advance().await?;
         }
         Ok(search)
     }
 
-    /// Starts [`Client::find`] for the ids below `before`, or for all that exist now. Call [`JobSearch::advance`] until it
+    /// Starts [`Jobs::find`] for the ids below `before`, or for all that exist now. Call [`JobSearch::advance`] until it
     /// [has finished](JobSearch::is_finished).
     ///
     /// # Errors
-    /// See [`Client::find`].
-    pub async fn start_find(
-        &self,
-        query: JobQuery,
-        before: Option<JobId>,
-        limit: u16,
-    ) -> Result<JobSearch, Error> {
-        query.check()?;
-        in_range(Field::Limit, limit.into(), 1, u16::MAX.into())?;
-        if let Some(queue) = &query.queue {
-            self.lanes(queue).await?;
-        }
-        let last = self.run_settled(ReadLastId).await?;
+    /// See [`Jobs::find`].
+    pub async fn start_find(&self, before: Option<JobId>, limit: u16) -> Result<JobSearch, Error> {
+        check_limit(limit)?;
+        let (client, scope) = (self.client, Scope::of(self.client, &self.selection).await?);
+        let last = client.run_settled(ReadLastId).await?;
         let first = before.map_or(last, |before| last.min(JobId(before.0.saturating_sub(1))));
         let mut search = JobSearch {
-            client: self.clone(),
-            ranges: query.id.is_none().then(|| ranges(first, limit)),
-            query,
+            client: client.clone(),
+            ranges: (!scope.is_by_id()).then(|| ranges(first, limit)),
+            scope,
             limit: limit.into(),
             first,
             unloaded: Vec::new(),
             last_loaded: JobId(first.0.saturating_add(1)),
             found: Vec::new(),
             tracked: None,
-            history_since: history_since(&self.ring(Ring::Queue).await?),
+            history_since: history_since(&client.ring(Ring::Queue).await?),
         };
-        if let Some(id) = search.query.named_id().filter(|_| before.is_none()) {
-            search.look_up(id).await?;
+        if before.is_none() {
+            for id in search.scope.named.clone().into_iter().rev() {
+                search.look_up(id).await?;
+            }
         }
         Ok(search)
     }
@@ -122,6 +115,14 @@ impl Client {
 /// The ranges of ids from `first` downwards. Their state is not used.
 fn ranges(first: JobId, limit: u16) -> SearchRanges {
     SearchRanges::new(ListFilter::newest(JobState::Available, limit), first, TURN.into())
+}
+
+fn highest(of_states: Vec<Vec<JobId>>, wanted: usize) -> Vec<JobId> {
+    std::collections::BTreeSet::from_iter(of_states.concat())
+        .into_iter()
+        .rev()
+        .take(wanted)
+        .collect()
 }
 
 /// When the oldest slot was opened after which none has been pruned.
@@ -139,16 +140,8 @@ impl JobSearch {
     async fn look_up(&mut self, job: JobId) -> Result<(), Error> {
         let (row, (_, promises)) =
             self.client.run_settled((LoadJob { job }, ReadJournal { job, name: None })).await?;
-        // Another installation's handle may have the same id.
-        if self
-            .query
-            .handle
-            .is_some_and(|handle| promises.iter().all(|own| own.handle != Some(handle)))
-        {
-            return Ok(());
-        }
         let own = promises.iter().find(|own| own.name.is_empty()).filter(|_| row.is_none());
-        self.tracked = own.map(|own| (job, own.kind, own.outcome));
+        self.tracked = own.map(|own| (job, own.kind, own.outcome)).or(self.tracked);
         self.found.extend(row.map(JobMatch::of));
         Ok(())
     }
@@ -162,13 +155,25 @@ impl JobSearch {
             return Ok(());
         }
         if let Some(ranges) = self.ranges.as_mut().filter(|_| self.unloaded.is_empty()) {
-            let query = &self.query;
-            let find = |range: ListFilter| FindJobs {
-                query: Box::new(query.clone()),
-                between: range.bounds(),
-                limit: range.limit.into(),
-            };
-            self.client.search_turn(ranges, find, &mut self.unloaded).await?;
+            let scope = &self.scope;
+            if let Some(query) = scope.query() {
+                let find = |range: ListFilter| FindJobs {
+                    query: Box::new(query.clone()),
+                    between: range.bounds(),
+                    limit: range.limit.into(),
+                };
+                self.client.search_turn(ranges, find, |ids, _| ids, &mut self.unloaded).await?;
+            } else {
+                let select = |range: ListFilter| {
+                    Vec::from_iter(
+                        scope
+                            .states
+                            .iter()
+                            .map(|&state| scope.ids(ListFilter { state, ..range.clone() })),
+                    )
+                };
+                self.client.search_turn(ranges, select, highest, &mut self.unloaded).await?;
+            }
         }
         // A prune may have run meanwhile.
         self.history_since = history_since(&self.client.ring(Ring::Queue).await?);
@@ -176,8 +181,11 @@ impl JobSearch {
             let Some(&job) = self.unloaded.first().filter(|_| self.found.len() < self.limit) else {
                 break;
             };
-            if self.query.named_id() != Some(job) {
-                self.found.extend(self.client.load(job).await?.map(JobMatch::of));
+            if !self.scope.named.contains(&job) {
+                let row = self.client.load(job).await?;
+                self.found.extend(
+                    row.filter(|row| self.scope.states.contains(&row.state)).map(JobMatch::of),
+                );
             }
             self.last_loaded = self.unloaded.remove(0);
         }
@@ -206,7 +214,7 @@ impl JobSearch {
     }
 
     /// The id from which all higher ids have been searched, or `None` if the search is complete. Pass it to
-    /// [`Client::start_find`] for the next page.
+    /// [`Jobs::start_find`] for the next page.
     #[must_use]
     pub fn reached(&self) -> Option<JobId> {
         let read = self.ranges.as_ref()?.reached().filter(|_| self.unloaded.is_empty());

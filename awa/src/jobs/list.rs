@@ -1,0 +1,191 @@
+//! Lists a page of selected jobs.
+
+use std::collections::BTreeMap;
+use std::future::IntoFuture;
+use std::time::Duration;
+
+use awa_driver::core::ask::{ListDue, SearchJobs};
+use awa_driver::core::runtime::search::SearchRanges;
+use awa_driver::core::{
+    ContentFilter, FoundJob, Instant, JobId, JobState, ListFilter, UnreadableJob, UserError,
+};
+use awa_driver::{BoxFuture, Error};
+
+use super::Jobs;
+use super::scope::{Scope, check_limit};
+use crate::client::Client;
+
+type Listed = Result<FoundJob, UnreadableJob>;
+
+/// A page of jobs with the beginning of their args, newest first. Await it. An unreadable job appears as an `Err` item that
+/// explains how to fix it.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is read until this is awaited"]
+pub struct Listing<'a> {
+    jobs: Jobs<'a>,
+    limit: u16,
+    order: Order,
+    after: Option<JobId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Order {
+    Newest,
+    Oldest,
+    Due(Option<(Instant, JobId)>),
+}
+
+impl<'a> Jobs<'a> {
+    /// Lists up to `limit` jobs. Only states and queues are indexed, so other conditions read jobs until the page is full.
+    pub fn list(&self, limit: u16) -> Listing<'a> {
+        Listing { jobs: self.clone(), limit, order: Order::Newest, after: None }
+    }
+}
+
+impl Listing<'_> {
+    /// Sorts by ascending id.
+    pub fn oldest_first(self) -> Self {
+        Self { order: Order::Oldest, ..self }
+    }
+
+    /// Continues a list by id after the last job of its previous page.
+    pub fn after(self, job: impl Into<Option<JobId>>) -> Self {
+        Self { after: job.into(), ..self }
+    }
+
+    /// Lists only scheduled and retryable jobs, the next due first. `after` is the `run_at` and the id of the last job on
+    /// the previous page.
+    pub fn by_due_time(self, after: Option<(Instant, JobId)>) -> Self {
+        Self { order: Order::Due(after), ..self }
+    }
+
+    fn page(&self, state: JobState) -> ListFilter {
+        ListFilter {
+            oldest_first: self.order == Order::Oldest,
+            after: self.after,
+            ..ListFilter::newest(state, self.limit)
+        }
+    }
+
+    /// Reads the page in steps of about `turn` each, so that you can show partial results or stop early.
+    ///
+    /// # Errors
+    /// Fails unless the selection has exactly one state and the order is by id. See also [`Jobs`].
+    pub async fn in_steps(self, turn: Duration) -> Result<ContentSearch, Error> {
+        check_limit(self.limit)?;
+        let client = self.jobs.client.clone();
+        let scope = Scope::of(&client, &self.jobs.selection).await?;
+        let (&[state], Order::Newest | Order::Oldest) = (&scope.states[..], self.order) else {
+            return Err(UserError::Unsupported {
+                why: "a list in steps has one state, and is sorted by id",
+            }
+            .into());
+        };
+        let (filter, content) = scope.filters(self.page(state));
+        Ok(ContentSearch {
+            ranges: client.search_ranges(filter, turn).await?,
+            client,
+            content,
+            found: Vec::new(),
+        })
+    }
+
+    async fn read(self) -> Result<Vec<Listed>, Error> {
+        check_limit(self.limit)?;
+        let Jobs { client, selection } = &self.jobs;
+        let is_listed = |state: &JobState| {
+            !matches!(self.order, Order::Due(_))
+                || matches!(state, JobState::Scheduled | JobState::Retryable)
+        };
+        if !selection.states.iter().all(is_listed)
+            || matches!((self.order, self.after), (Order::Due(_), Some(_)))
+        {
+            let why = "a list by due time has only scheduled and retryable jobs, and continues after a due time";
+            return Err(UserError::Unsupported { why }.into());
+        }
+        let scope = Scope::of(client, selection).await?;
+        let mut scans =
+            Vec::from_iter(scope.states.iter().map(|state| scope.filters(self.page(*state))));
+        for job in client.describe(scope.named.iter().copied()).await?.into_values() {
+            let (low, high) = self.page(job.state).bounds();
+            scans.extend(
+                (low < job.id && job.id < high)
+                    .then(|| (only(job.id, job.state), ContentFilter::default())),
+            );
+        }
+        let mut by_id = BTreeMap::new();
+        for (filter, content) in scans {
+            let page = match self.order {
+                _ if !is_listed(&filter.state) => continue,
+                Order::Due(after) => client.run_settled(ListDue { filter, content, after }).await?,
+                Order::Newest | Order::Oldest => {
+                    client.run_settled(SearchJobs { filter, content }).await?
+                }
+            };
+            by_id.extend(
+                page.into_iter()
+                    .map(|job| (job.as_ref().map_or_else(|bad| bad.job, |job| job.row.job), job)),
+            );
+        }
+        let mut all = Vec::from_iter(by_id.into_values());
+        match self.order {
+            Order::Newest => all.reverse(),
+            Order::Oldest => {}
+            Order::Due(_) => all.sort_by_key(|job| job.as_ref().ok().map(|job| job.row.run_at)),
+        }
+        all.truncate(self.limit.into());
+        Ok(all)
+    }
+}
+
+/// The page that has only this job.
+pub(crate) fn only(job: JobId, state: JobState) -> ListFilter {
+    ListFilter {
+        after: Some(JobId(job.0.saturating_add(1))),
+        short_of: Some(JobId(job.0.saturating_sub(1))),
+        ..ListFilter::newest(state, 1)
+    }
+}
+
+impl<'a> IntoFuture for Listing<'a> {
+    type Output = Result<Vec<Listed>, Error>;
+    type IntoFuture = BoxFuture<'a, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.read())
+    }
+}
+
+/// An incremental search of one state, from [`Listing::in_steps`]. It holds no connection
+/// or lock between steps.
+#[derive(Clone, Debug)]
+pub struct ContentSearch {
+    pub(super) client: Client,
+    pub(super) ranges: SearchRanges,
+    pub(super) content: ContentFilter,
+    pub(super) found: Vec<Result<FoundJob, UnreadableJob>>,
+}
+
+impl ContentSearch {
+    /// Runs one step of the search. Does nothing if the search has finished.
+    ///
+    /// # Errors
+    /// Fails on a database error. The search can be continued afterwards.
+    pub async fn advance(&mut self) -> Result<(), Error> {
+        let Self { client, ranges, content, found } = self;
+        let list = |filter| SearchJobs { filter, content: content.clone() };
+        client.search_turn(ranges, list, |jobs, _| jobs, found).await
+    }
+
+    /// Returns the jobs found so far, in list order.
+    pub fn found(&self) -> &[Result<FoundJob, UnreadableJob>] {
+        &self.found
+    }
+
+    /// Returns the id that the search has reached; pass it to [`Listing::after`] to continue in a new search. Returns `None`
+    /// once the page is full or no jobs remain.
+    #[must_use]
+    pub fn reached(&self) -> Option<JobId> {
+        self.ranges.reached()
+    }
+}

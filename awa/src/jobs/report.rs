@@ -1,0 +1,170 @@
+//! What an action would do, or has done.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use awa_driver::core::internal::{Effect, Note};
+use awa_driver::core::{Instant, Pause, counted};
+
+use super::Selection;
+use super::action::Verb;
+
+/// The plan or the result of an [`Action`](super::Action): the number of jobs with each [`Effect`], and a sample of them. A plan
+/// is a forecast, so the result differs if jobs change in between. `Display` writes a line for each effect.
+#[derive(Clone, Debug)]
+pub struct ActionReport {
+    pub(super) verb: Verb,
+    pub(super) is_plan: bool,
+    pub(super) selection: Selection,
+    pub(super) matched: u64,
+    pub(super) effects: BTreeMap<Effect, (u64, Vec<Note>)>,
+    pub(super) pruned_failed: Option<i64>,
+    pub(super) pauses: Vec<Pause>,
+}
+
+impl ActionReport {
+    /// The most notes that it keeps of each effect.
+    pub const SAMPLE_MAX: usize = 10;
+
+    /// The selection with its cutoff, so that it leaves out jobs that fail or are enqueued later.
+    #[must_use]
+    pub const fn selection(&self) -> &Selection {
+        &self.selection
+    }
+
+    /// That cutoff. `None` for a selection of ids.
+    #[must_use]
+    pub fn cutoff(&self) -> Option<Instant> {
+        self.selection.period()[1]
+    }
+
+    /// The number of selected jobs: those that are changed, plus those that are skipped.
+    #[must_use]
+    pub const fn matched(&self) -> u64 {
+        self.matched
+    }
+
+    /// The number of selected jobs that are changed.
+    #[must_use]
+    pub fn changed(&self) -> u64 {
+        self.count(Effect::Changed)
+    }
+
+    /// The number of jobs with this effect.
+    #[must_use]
+    pub fn count(&self, effect: Effect) -> u64 {
+        self.effects.get(&effect).map_or(0, |(count, _)| *count)
+    }
+
+    /// The first jobs with this effect.
+    #[must_use]
+    pub fn sample(&self, effect: Effect) -> &[Note] {
+        self.effects.get(&effect).map_or(&[], |(_, notes)| notes)
+    }
+
+    /// The effects that occur.
+    pub fn effects(&self) -> impl Iterator<Item = Effect> {
+        self.effects.keys().copied()
+    }
+
+    /// For a retry in one queue, how many of that queue's failed jobs have ever been pruned, whatever the other conditions.
+    /// They can no longer be retried.
+    #[must_use]
+    pub fn pruned_failed_count(&self) -> Option<u64> {
+        self.pruned_failed.and_then(|count| count.try_into().ok())
+    }
+
+    /// The pauses of queues that keep selected jobs from starting after a retry, a move or a new run time.
+    #[must_use]
+    pub fn pauses(&self) -> &[Pause] {
+        &self.pauses
+    }
+
+    /// A label for the jobs with this effect, such as `Would be retried`.
+    #[must_use]
+    pub fn label(&self, effect: Effect) -> String {
+        let changed = match self.verb {
+            Verb::Retry | Verb::RetryDownstream => "retried",
+            Verb::Discard => "discarded",
+            Verb::Cancel(_) => "cancelled",
+            Verb::Reschedule(None) => "made available",
+            Verb::Reschedule(Some(_)) => "rescheduled",
+            Verb::DeadLetter | Verb::Move(..) => "moved",
+        };
+        let what = match effect {
+            Effect::Changed => changed,
+            Effect::KeyHeld => "skipped, because another job holds the unique key",
+            Effect::ArgsMissing => "skipped, because the args are missing",
+            Effect::WrongState => "skipped, because the action does not apply",
+            Effect::NotFound => "skipped as not found",
+            Effect::Raced => "skipped, because another session was first",
+            Effect::MayRun => "skipped as claimed or locked, and may still run",
+            Effect::LeftBehind => "left behind to keep an ordering key together",
+            Effect::Revived => "retried downstream, as dependants, children or waiting workflows",
+            Effect::Stranded => "left stranded, as cancelled dependants or failed workflows",
+            Effect::CancelledAgain => {
+                "retried only to be cancelled again, because a parent has not succeeded"
+            }
+            Effect::FailsAgain => "retried only to see the same failure of another job",
+            Effect::Replays => {
+                "retried with a stored failure, which is replayed instead of its step"
+            }
+            Effect::Stopped => "stopped while running",
+            Effect::Forced => "cancelled by force",
+            Effect::AlsoCancelled => "cancelled too, as dependants or children",
+            Effect::LeftRunning => "left running below a finished job",
+            Effect::LosesOrder => "moved out of the order of an ordering key",
+            other => other.as_str(),
+        };
+        if self.is_plan {
+            format!("Would be {what}")
+        } else {
+            what[..1].to_uppercase() + &what[1..]
+        }
+    }
+
+    /// The label with the number of jobs and the sample.
+    #[must_use]
+    pub fn line(&self, effect: Effect) -> String {
+        let (count, notes) = (self.count(effect), self.sample(effect));
+        let one = |Note { job, detail, .. }: &Note| match detail {
+            Some(step) if effect == Effect::Replays => format!("{job}: {step:?}"),
+            Some(detail) => format!("{job}: {detail}"),
+            None => job.to_string(),
+        };
+        let more = if count > notes.len() as u64 { ", ..." } else { "" };
+        let sample = if notes.is_empty() {
+            String::new()
+        } else {
+            format!(" ({}{more})", Vec::from_iter(notes.iter().map(one)).join(", "))
+        };
+        let noun = if effect == Effect::Replays { "step" } else { "job" };
+        format!("{}: {}{sample}.", self.label(effect), counted(count, noun))
+    }
+
+    pub(super) fn add(&mut self, effect: Effect, jobs: u64, note: Option<Note>) {
+        if jobs > 0 {
+            let (count, notes) = self.effects.entry(effect).or_default();
+            *count += jobs;
+            notes.extend(note.filter(|_| notes.len() < Self::SAMPLE_MAX));
+        }
+    }
+}
+
+impl fmt::Display for ActionReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Matched {}.", counted(self.matched, "job"))?;
+        self.effects().try_for_each(|effect| write!(f, "\n{}", self.line(effect)))?;
+        if let Some(pruned @ 1..) = self.pruned_failed_count() {
+            write!(
+                f,
+                "\nPruned from this queue, and no longer retryable: {}.",
+                counted(pruned, "failed job")
+            )?;
+        }
+        self.pauses.iter().try_for_each(|pause| match &pause.queue {
+            Some(queue) => write!(f, "\nQueue {:?} is paused.", queue.as_str()),
+            None => f.write_str("\nAll queues are paused."),
+        })
+    }
+}

@@ -1,0 +1,195 @@
+//! Checks a selection, and reads its jobs in pages and short turns.
+
+use std::time::Duration;
+
+use awa_driver::Error;
+use awa_driver::core::JobState::{
+    Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
+};
+use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SelectIds};
+use awa_driver::core::limits::MOVE_ROWS_MAX;
+use awa_driver::core::ops::Ask;
+use awa_driver::core::runtime::search::SearchRanges;
+use awa_driver::core::{
+    ContentFilter, Field, Instant, JobFilter, JobId, JobQuery, JobState, Kind, ListFilter,
+    QueueName, UserError, in_range,
+};
+use awa_driver::tokio_postgres::error::SqlState;
+
+use super::selection::Selection;
+use crate::client::Client;
+use crate::key_digest;
+
+/// The most jobs in one statement that handles only their ids.
+pub(super) const PAGE: usize = MOVE_ROWS_MAX as usize;
+/// About how long a search reads at a time, in statements of a third of that. A prune gets its lock between two of them.
+pub(super) const TURN: Duration = Duration::from_millis(150);
+/// In the order in which jobs usually advance, so that a job that does so meanwhile is still found.
+const STATES: [JobState; JobState::ALL.len()] =
+    [WaitingExternal, Scheduled, Retryable, Available, Running, Completed, Failed, Cancelled];
+
+/// A selection in the engine's terms.
+#[derive(Clone, Debug)]
+pub(super) struct Scope {
+    /// Jobs that are selected whatever the conditions.
+    pub(super) named: Vec<JobId>,
+    /// The states to scan; none for a selection of ids.
+    pub(super) states: Vec<JobState>,
+    pub(super) jobs: JobFilter,
+    pub(super) content: ContentFilter,
+}
+
+impl Scope {
+    pub(super) async fn of(client: &Client, selection: &Selection) -> Result<Self, Error> {
+        selection.check_ids()?;
+        let Selection { ids, handle, states, queue, kind, error, since, until, content } =
+            selection.clone();
+        let now = if selection.has_ages() { client.database_time().await? } else { Instant::FIRST };
+        let jobs = JobFilter {
+            queue: queue.as_deref().map(QueueName::existing).transpose()?,
+            kind: kind.as_deref().map(Kind::existing).transpose()?,
+            error,
+            since: since.map(|time| time.resolve(now)),
+            until: until.map(|time| time.resolve(now)),
+        };
+        client.check_filters(&jobs, &content).await?;
+        let is_scanned =
+            |state: &JobState| ids.is_none() && (states.is_empty() || states.contains(state));
+        let states = STATES.into_iter().filter(is_scanned).collect();
+        let mut scope = Self { named: ids.unwrap_or_default(), states, jobs, content };
+        scope.named.extend(scope.query().and_then(|query| query.named_id()));
+        // Another installation's handle may have the same id.
+        if let Some(handle) = handle {
+            let (_, promises) =
+                client.run_settled(ReadJournal { job: handle.id(), name: None }).await?;
+            scope.named.retain(|_| promises.iter().any(|own| own.handle == Some(handle)));
+        }
+        Ok(scope)
+    }
+
+    pub(super) const fn is_by_id(&self) -> bool {
+        self.states.is_empty()
+    }
+
+    /// The same as a query of bodies, which is the fastest scan of all states. `None` if a body cannot decide it.
+    pub(super) fn query(&self) -> Option<JobQuery> {
+        let (mut query, content) = (JobQuery::default(), self.content.clone());
+        (query.queue, query.kind) = (self.jobs.queue.clone(), self.jobs.kind.clone());
+        (query.word, query.args, query.tag) = (content.word, content.exact_args, content.tag);
+        (query.key, query.hidden_kinds) = (content.key, content.hidden_kinds);
+        let (jobs, content) = query.filters();
+        (self.states == STATES && jobs == self.jobs && content == self.content).then_some(query)
+    }
+
+    /// The conditions for one page. With a kind, the key's digest is computed once instead of for each job.
+    pub(super) fn filters(&self, page: ListFilter) -> (ListFilter, ContentFilter) {
+        let mut content = self.content.clone();
+        let key = self.jobs.kind.as_ref().and_then(|kind| {
+            Some(key_digest(kind, &content.key.take_if(|_| self.content.hidden_kinds.is_empty())?))
+        });
+        (ListFilter { jobs: self.jobs.clone(), key, ..page }, content)
+    }
+
+    pub(super) fn ids(&self, page: ListFilter) -> SelectIds {
+        let (filter, content) = self.filters(page);
+        SelectIds { filter, content }
+    }
+
+    pub(super) fn cursor(&self, state: JobState) -> Cursor {
+        Cursor(Some(
+            self.ids(ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) }),
+        ))
+    }
+}
+
+/// The ascending ids of the jobs in one state.
+pub(super) struct Cursor(Option<SelectIds>);
+
+impl Cursor {
+    pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
+        let Some(mut step) = self.0.take() else { return Ok(None) };
+        let mut page = Vec::new();
+        if step.content.is_empty() && step.filter.key.is_none() {
+            page = client.run_settled(step.clone()).await?;
+        } else {
+            let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
+            while ranges.reached().is_some() {
+                let select = |filter| SelectIds { filter, content: step.content.clone() };
+                client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
+            }
+        }
+        step.filter.after = page.last().copied();
+        self.0 = (page.len() == PAGE).then_some(step);
+        Ok(Some(page))
+    }
+}
+
+pub(super) fn check_limit(limit: u16) -> Result<(), UserError> {
+    in_range(Field::Limit, limit.into(), 1, u16::MAX.into()).map(drop)
+}
+
+impl Client {
+    /// Checks that the texts can be searched for, that the queue is declared, and that it has groups if one is sought.
+    pub(super) async fn check_filters(
+        &self,
+        jobs: &JobFilter,
+        content: &ContentFilter,
+    ) -> Result<(), Error> {
+        jobs.check()?;
+        if let Some(queue) = &jobs.queue {
+            self.lanes(queue).await?;
+        }
+        content.check()?;
+        if content.group.is_none() {
+            return Ok(());
+        }
+        let why = "a group belongs to one queue: also select that queue";
+        let queue = jobs.queue.as_ref().ok_or(UserError::Unsupported { why })?;
+        let limited = self.limited_queues().await?;
+        let limits = limited.iter().find(|of| of.queue == *queue).and_then(|of| of.limits.as_ref());
+        if limits.and_then(|limits| limits.group_arg()).is_none() {
+            return Err(UserError::NotGrouped { queue: queue.to_string() }.into());
+        }
+        Ok(())
+    }
+
+    pub(super) async fn search_ranges(
+        &self,
+        filter: ListFilter,
+        turn: Duration,
+    ) -> Result<SearchRanges, Error> {
+        Ok(SearchRanges::new(filter, self.run_settled(ReadLastId).await?, turn.into()))
+    }
+
+    /// Runs the steps of `list` for each range of one turn, and appends to `found` what `read` takes from their replies, given
+    /// the number of jobs that are still wanted.
+    pub(super) async fn search_turn<L: Ask + Clone, T>(
+        &self,
+        ranges: &mut SearchRanges,
+        list: impl Fn(ListFilter) -> L,
+        read: fn(L::Answer, usize) -> Vec<T>,
+        found: &mut Vec<T>,
+    ) -> Result<(), Error> {
+        let mut spent = Duration::ZERO;
+        while let Some((filter, limit)) = ranges.next(spent.into()) {
+            let (begun, wanted) = (tokio::time::Instant::now(), filter.limit.into());
+            match self.run_settled((limit.map(|limit| LimitTime { limit }), list(filter))).await {
+                Ok((_, replies)) => {
+                    let jobs = read(replies, wanted);
+                    ranges.handle_listed(jobs.len(), begun.elapsed().into());
+                    found.extend(jobs);
+                }
+                Err(error) if limit.is_some() && has_code(&error, &SqlState::QUERY_CANCELED) => {
+                    ranges.handle_timeout()
+                }
+                Err(error) => return Err(error),
+            }
+            spent += begun.elapsed();
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn has_code(error: &Error, code: &SqlState) -> bool {
+    error.sqlstate().is_some_and(|state| state.code() == code.code())
+}
