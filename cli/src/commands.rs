@@ -1,8 +1,8 @@
 //! Runs each command: calls `awa` and reports the result.
 
 mod absent;
+mod actions;
 mod activation;
-mod any_state;
 mod blocker;
 mod cancel;
 mod completions;
@@ -15,12 +15,14 @@ pub(crate) mod find;
 pub(crate) mod hold;
 mod installations;
 mod limits;
+mod list;
 mod moves;
 mod pause;
 mod prune;
 mod queues;
 mod removal;
 mod repair;
+mod reschedule;
 pub(crate) mod retention;
 mod schedules;
 pub(crate) mod script;
@@ -35,13 +37,13 @@ use std::process::ExitCode;
 
 use awa::engine::ops::RotateOutcome;
 use awa::engine::{BelowZero, Miscount, Ring, WrongCounts};
-use awa::{Client, ClientOptions, JobId, ListFilter, QueueCounts, RescheduleOutcome};
+use awa::{Client, ClientOptions, JobId, QueueCounts};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::draw::{self, Style};
-use crate::options::{Command, Explain, List, Options};
-use crate::output::{Failed, ListedView, NOT_ALLOWED, instant, listed_line, say};
+use crate::options::{Command, Explain, Options};
+use crate::output::{Failed, NOT_ALLOWED, say};
 use crate::progress::Progress;
 use crate::suggest;
 use crate::wording::counted;
@@ -111,7 +113,15 @@ pub(crate) async fn run(options: Options) -> Done {
     if place.list.len() > 1 && !installations::takes_list(&options.command) {
         return installations::run_each(&place, &options.command).await;
     }
-    run_on(place, options.command).await
+    let (url, schema, client_options) = (place.url(), place.schema.clone(), place.client_options());
+    match run_on(place, options.command).await {
+        Err(failed) => Err(absent::with_nearest_queue(
+            failed,
+            Client::connect_with(url, &schema, client_options),
+        )
+        .await),
+        done => done,
+    }
 }
 
 async fn run_on(place: Place, command: Command) -> Done {
@@ -131,7 +141,8 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Completions { shell } => completions::print(&place, shell),
         Command::Version => version::print(&place),
         Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
-        Command::Enqueue { input, token } => {
+        Command::Enqueue { input, dry_run: true, .. } => enqueue::dry_run(&place, &input).await,
+        Command::Enqueue { input, token, dry_run: false } => {
             enqueue::enqueue(&place, &input, token.as_deref()).await
         }
         Command::Workflows(command) => workflows::run(&place, command).await,
@@ -143,11 +154,11 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Doctor(options) => doctor::doctor(&place, &options).await,
         Command::Drain(options) => drain::drain(&place, &options).await,
         Command::Workers => workers::list(&place).await,
-        Command::List(list) => self::list(&place, list).await,
+        Command::List(list) => list::list(&place, list).await,
         Command::Find(options) => find::find(&place, &options).await,
         Command::Show { job } => show::show(&place, JobId(job)).await,
         Command::Cancel(cancel) => cancel::cancel(&place, &cancel).await,
-        Command::Reschedule { job, at } => reschedule(&place, JobId(job), at).await,
+        Command::Reschedule(options) => reschedule::reschedule(&place, &options).await,
         Command::Move(options) => moves::move_jobs(&place, &options).await,
         Command::Retry(options) => repair::retry(&place, &options).await,
         Command::Discard(options) => repair::discard(&place, &options).await,
@@ -301,60 +312,6 @@ fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
         .collect();
     lines.push(suggest::in_text(&format!("  {counts}")));
     (lines, Value::Object(fields))
-}
-
-async fn list(place: &Place, list: List) -> Done {
-    let client = place.client().await?;
-    let jobs = list.conditions.filter(&client).await?;
-    let key = jobs.kind.as_ref().zip(list.key).map(|(kind, key)| awa::key_digest(kind, &key));
-    let filter = |state| ListFilter {
-        jobs: jobs.clone(),
-        key,
-        oldest_first: list.oldest,
-        after: list.after.map(JobId),
-        ..ListFilter::newest(state, list.limit)
-    };
-    let content = list.conditions.content();
-    let rows = any_state::list(&client, list.state, list.limit.into(), filter, &content).await?;
-    let retention = list.retention.or_stored(client.retention().await?);
-    let style = Style::of_stdout();
-    let mut text: Vec<_> = rows.iter().map(|row| listed_line(row, retention, style)).collect();
-    if rows.is_empty() {
-        let state = list.state.map(|state| format!("{state} ")).unwrap_or_default();
-        text.push(format!("No {state}jobs match."));
-    }
-    let views: Vec<_> = rows.iter().map(|row| ListedView::of(row, retention)).collect();
-    place.say(&text.join("\n"), &views)?;
-    Ok(ExitCode::SUCCESS)
-}
-
-async fn reschedule(place: &Place, job: JobId, at: Option<awa::parse::When>) -> Done {
-    let client = place.client().await?;
-    let at = crate::options::times::resolve(at, &client).await?;
-    let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
-    client.flush_notifications().await;
-    let (text, code) = match (outcome, at) {
-        (RescheduleOutcome::Rescheduled(_), None) => (format!("Job {job} is now available."), 0),
-        (RescheduleOutcome::Rescheduled(_), Some(at)) => {
-            (format!("Job {job} will run at {}.", instant(at)), 0)
-        }
-        (RescheduleOutcome::NotFound, _) => return not_a_job(place, &client, job).await,
-        (RescheduleOutcome::NotDeferred(awa::JobState::WaitingExternal), _) => (
-            suggest::in_text(&format!(
-                "Job {job} is waiting for a signal or another job, so it cannot be rescheduled: see `awa show {job}`."
-            )),
-            NOT_ALLOWED,
-        ),
-        (RescheduleOutcome::NotDeferred(state), _) => (
-            format!("Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."),
-            NOT_ALLOWED,
-        ),
-        (RescheduleOutcome::KeptMoving, _) => {
-            (format!("Job {job} changed state concurrently; try again."), NOT_ALLOWED)
-        }
-    };
-    place.say(&text, &json!({ "job": job.0, "rescheduled": code == 0 }))?;
-    Ok(ExitCode::from(code))
 }
 
 async fn rotate(place: &Place, ring: Ring) -> Done {

@@ -180,7 +180,8 @@ pub(crate) fn read_jobs(source: impl Read) -> Result<Vec<JobLine>, InputError> {
 
 /// Reads a small text in the encodings that jobs may have, with LF as its line end.
 pub(crate) fn read_text(source: impl Read) -> Result<String, InputError> {
-    let (mut text, _) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
+    let (mut text, _) =
+        encoding::decode(source, None).map_err(|e| Position::START.unreadable(e))?;
     let mut bytes = Vec::new();
     let read = text.read_to_end(&mut bytes);
     let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
@@ -216,7 +217,8 @@ enum Form<'a> {
 
 impl<'a> JobReader<'a> {
     pub(crate) fn new(source: impl Read + 'a, args: Option<&ArgsOnly>) -> Result<Self, InputError> {
-        let (text, head) = encoding::decode(source).map_err(|e| Position::START.unreadable(e))?;
+        let (text, head) = encoding::decode(source, args.and_then(|args| args.options.encoding))
+            .map_err(|e| Position::START.unreadable(e))?;
         let json = |text, may_be_csv| {
             let kind = args.map(|args| args.kind.clone());
             Form::Json(Values { values: Splitter::new(text), head, kind, may_be_csv })
@@ -228,6 +230,11 @@ impl<'a> JobReader<'a> {
             Chosen::Csv(table) => Form::Csv(table, args.kind.clone()),
         };
         Ok(Self { form, note })
+    }
+
+    /// Says where the names of a table's columns come from.
+    pub(crate) fn header(&self) -> Option<String> {
+        if let Form::Csv(table, _) = &self.form { table.described() } else { None }
     }
 
     /// Returns the next job, or `None` at the end of the input.

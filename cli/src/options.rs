@@ -10,6 +10,7 @@ pub(crate) mod limits;
 #[cfg(test)]
 mod reference;
 pub(crate) mod schedules;
+pub(crate) mod select;
 pub(crate) mod serve;
 pub(crate) mod times;
 mod work;
@@ -23,7 +24,8 @@ use awa::parse::When;
 use awa::{Access, ClientOptions, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jobs::CANCEL_HELP;
-pub(crate) use jobs::{Cancel, Discard, List, Retry, Which, content};
+pub(crate) use jobs::{Cancel, Discard, List, Move, Reschedule, Retry};
+pub(crate) use select::Which;
 pub(crate) use work::Work;
 
 use crate::commands::doctor::Doctor;
@@ -123,6 +125,9 @@ pub(crate) enum Command {
         /// enqueues nothing and reports the original ids.
         #[arg(long)]
         token: Option<String>,
+        /// Check the input and show its first jobs, but enqueue nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
     #[command(flatten)]
     Workflows(workflows::Workflows),
@@ -156,7 +161,7 @@ pub(crate) enum Command {
     Doctor(Doctor),
     /// List worker processes with their queues, kinds and last heartbeats.
     Workers,
-    /// List jobs with their last errors, newest first.
+    /// List jobs with their args and last errors, newest first.
     List(List),
     /// Find jobs in any state by id, handle, key, tag or argument.
     #[command(after_help = crate::commands::find::HELP)]
@@ -170,18 +175,11 @@ pub(crate) enum Command {
     /// Cancel waiting or running jobs.
     #[command(after_help = CANCEL_HELP)]
     Cancel(Cancel),
-    /// Run a scheduled or retryable job now, or at another time.
+    /// Run scheduled or retryable jobs now, or at another time.
     ///
     /// A durable sleep ends at the new time. A job that waits for a signal or for other jobs is left
     /// alone, and the command exits with 3.
-    Reschedule {
-        /// Job id.
-        #[arg(value_parser = installations::job_id)]
-        job: i64,
-        /// New run time, such as 2026-11-30T08:15:00+01:00, or a delay such as 10m. Default: now.
-        #[arg(long, value_name = "TIME", value_parser = times::future)]
-        at: Option<When>,
-    },
+    Reschedule(Reschedule),
     /// Move waiting jobs to another queue or priority.
     Move(Move),
     /// Retry failed or cancelled jobs.
@@ -304,27 +302,6 @@ const SHARDS_MAX: i64 = bounds::SHARDS_MAX as i64;
 const WORK_HELP: &str = include_str!("work_help.txt");
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("jobs").required(true))]
-#[command(group = clap::ArgGroup::new("goal").required(true).multiple(true))]
-pub(crate) struct Move {
-    /// Job id.
-    #[arg(group = "jobs", value_parser = installations::job_id)]
-    pub(crate) job: Option<i64>,
-    /// Move all waiting jobs in this queue.
-    #[arg(long, value_name = "QUEUE", group = "jobs")]
-    pub(crate) all_of: Option<String>,
-    /// With --all-of, move only the jobs in this group (see `awa limit`).
-    #[arg(long, value_name = "NAME", conflicts_with = "job", allow_negative_numbers = true)]
-    pub(crate) group: Option<String>,
-    /// Target queue. Default: unchanged.
-    #[arg(long, value_name = "QUEUE", group = "goal")]
-    pub(crate) to: Option<String>,
-    /// Target priority, 1 to 4. Default: unchanged.
-    #[arg(long, group = "goal")]
-    pub(crate) priority: Option<i64>,
-}
-
-#[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Paused {
     /// Queue name.
@@ -344,6 +321,9 @@ pub(crate) struct PauseQueue {
     /// When to resume automatically, such as 2026-11-30T08:15:00+01:00 or 2h. Default: never.
     #[arg(long, value_name = "TIME", value_parser = times::future)]
     pub(crate) until: Option<When>,
+    /// Resume automatically after this long, such as 90s, 30m, 2h or 7d.
+    #[arg(long = "for", value_name = "DURATION", value_parser = times::duration, conflicts_with = "until")]
+    pub(crate) duration: Option<Duration>,
     /// Who is pausing the queue. Default: `$USER`, or the account's name.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
@@ -433,7 +413,7 @@ fn command(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-fn state(word: &str) -> Result<JobState, String> {
+pub(crate) fn state(word: &str) -> Result<JobState, String> {
     JobState::from_word(word).ok_or_else(|| {
         let words: Vec<_> = JobState::ALL.iter().map(|s| s.as_str()).collect();
         format!("one of {}", words.join(", "))

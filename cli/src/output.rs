@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use awa::engine::limits;
-use awa::{Instant, JobRow, JobState, UnreadableJob};
+use awa::{FoundJob, Instant, JobRow, JobState, UnreadableJob};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tracing_subscriber::Layer as _;
@@ -30,16 +30,17 @@ const BAD_INPUT: u8 = 65;
 pub(crate) struct Failed {
     what: String,
     code: u8,
+    unknown_queue: Option<String>,
 }
 
 impl Failed {
     // `{:#}`: an error of Awa's includes its causes.
     pub(crate) fn other(doing: &str, error: impl fmt::Display) -> Self {
-        Self { what: format!("{doing}: {error:#}"), code: 1 }
+        Self { what: format!("{doing}: {error:#}"), code: 1, unknown_queue: None }
     }
 
     pub(crate) fn input(error: impl fmt::Display) -> Self {
-        Self { what: format!("{error:#}"), code: BAD_INPUT }
+        Self { what: format!("{error:#}"), code: BAD_INPUT, unknown_queue: None }
     }
 
     /// The same error with another exit code.
@@ -50,6 +51,20 @@ impl Failed {
     /// The error with another sentence.
     pub(crate) fn with(self, also: &str) -> Self {
         Self { what: format!("{}. {also}", self.what), ..self }
+    }
+
+    /// Remembers the queue, if the error is that it was never declared.
+    pub(crate) fn caused_by(self, error: &awa::Error) -> Self {
+        match error.as_user_error() {
+            Some(awa::UserError::UnknownQueue { queue }) if !error.is_removed_queue() => {
+                Self { unknown_queue: Some(queue.clone()), ..self }
+            }
+            Some(_) | None => self,
+        }
+    }
+
+    pub(crate) fn unknown_queue(&self) -> Option<&str> {
+        self.unknown_queue.as_deref()
     }
 
     /// Whether the input is at fault.
@@ -72,9 +87,8 @@ impl fmt::Display for Failed {
 impl From<awa::Error> for Failed {
     fn from(error: awa::Error) -> Self {
         let code = if error.as_user_error().is_some() { BAD_INPUT } else { 1 };
-        let failed = Self { what: format!("{error:#}"), code };
-        let is_unknown = matches!(error.as_user_error(), Some(awa::UserError::UnknownQueue { .. }));
-        if is_unknown && !error.is_removed_queue() {
+        let failed = Self { code, ..Self::input(&error) }.caused_by(&error);
+        if failed.unknown_queue.is_some() {
             return failed.with("If the name is mistyped, `awa queues` lists the declared ones");
         }
         failed
@@ -89,7 +103,7 @@ impl From<awa::UserError> for Failed {
 
 impl From<awa_devpg::DevPgError> for Failed {
     fn from(error: awa_devpg::DevPgError) -> Self {
-        Self { what: error.to_string(), code: 1 }
+        Self { what: error.to_string(), code: 1, unknown_queue: None }
     }
 }
 
@@ -161,6 +175,10 @@ pub(crate) enum ListedView<'a> {
         job: JobView<'a>,
         /// Null unless the job has failed.
         retryable_until: Option<String>,
+        /// Null if the args are too large to list.
+        args_start: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reason: Option<&'a str>,
     },
     Unreadable {
         job: i64,
@@ -169,9 +187,11 @@ pub(crate) enum ListedView<'a> {
 }
 
 impl<'a> ListedView<'a> {
-    pub(crate) fn of(listed: &'a Result<JobRow, UnreadableJob>, kept: Retention) -> Self {
+    pub(crate) fn of(listed: &'a Result<FoundJob, UnreadableJob>, kept: Retention) -> Self {
         match listed {
-            Ok(row) => Self::Job {
+            Ok(FoundJob { row, args_start, reason, .. }) => Self::Job {
+                args_start: args_start.as_deref(),
+                reason: reason.as_deref(),
                 job: JobView::head(row),
                 retryable_until: kept.retryable_until(row).map(instant),
             },
@@ -245,6 +265,10 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
         ("attempted_at", row.attempted_at.map(instant)),
         ("finalized_at", row.finalized_at.map(instant)),
         ("last_error", row.last_error.as_deref().map(|error| error_lines(error, style))),
+        (
+            "cannot_run",
+            awa::engine::Payload::reason_of(row).map(|reason| error_lines(&reason, style)),
+        ),
         ("args", row.args.as_deref().map(body)),
         ("payload", payload.as_deref().map(body)),
     ];
@@ -268,33 +292,50 @@ pub(crate) fn json_shown(text: &str, style: Style) -> String {
     shown
 }
 
-/// Characters of an error that a list shows.
+/// Characters of args or of an error that a list shows.
 const ERROR_WIDTH: usize = 160;
 
-/// A job as an entry of a list: a line with the instant that matters, when it is due, began or ended, and a line with the beginning of its last
-/// error.
+/// A job as an entry of a list: a line with the instant that matters, when it is due, began or ended, and its details.
 pub(crate) fn listed_line(
-    listed: &Result<JobRow, UnreadableJob>,
+    listed: &Result<FoundJob, UnreadableJob>,
     kept: Retention,
     style: Style,
 ) -> String {
     match listed {
-        Ok(row) => {
+        Ok(FoundJob { row, args_start, reason, .. }) => {
             let mut text = job_line(row, style);
             if let Some(until) = kept.retryable_until(row) {
                 text += &format!("  retryable until {}", instant(until));
             }
-            if let Some(error) = listed_error(row, style) {
-                text += &format!("\n{:14}{error}", "");
-            }
-            text
+            text + &details(
+                row,
+                args_start.as_deref().filter(|args| *args != "{}"),
+                reason.as_deref(),
+                style,
+            )
         }
         Err(bad) => draw::shown(&suggest::in_text(&bad.to_string()), usize::MAX, style),
     }
 }
 
+/// The lines below a job in a list: its args, its last error and why it cannot run.
+pub(crate) fn details(
+    row: &JobRow,
+    args: Option<&str>,
+    reason: Option<&str>,
+    style: Style,
+) -> String {
+    let args = args.map(|args| draw::shown(&json_shown(args, style), ERROR_WIDTH, style));
+    let reason = reason.map(|reason| format!("cannot run: {}", error_line(reason, style)));
+    [args, listed_error(row, style), reason]
+        .into_iter()
+        .flatten()
+        .map(|line| format!("\n{:14}{line}", ""))
+        .collect()
+}
+
 /// A job's last error in a list. It is labelled under a completed job, which would otherwise seem to have failed.
-pub(crate) fn listed_error(row: &JobRow, style: Style) -> Option<String> {
+fn listed_error(row: &JobRow, style: Style) -> Option<String> {
     let label = if row.state == JobState::Completed { "earlier error: " } else { "" };
     row.last_error.as_deref().map(|error| format!("{label}{}", error_line(error, style)))
 }
@@ -467,10 +508,13 @@ mod tests {
     fn a_list_shows_errors() {
         let row = JobRow { last_error: Some("\n  no\taddress\nat line 7".to_owned()), ..row() };
         let kept = Retention { failed_retention_s: 60, dead_letter_retention_s: 3_600 };
-        let dead_letter =
-            listed_line(&Ok(JobRow { is_kept_apart: true, ..row.clone() }), kept, PLAIN);
+        let dead_letter = listed_line(
+            &Ok(FoundJob::new(JobRow { is_kept_apart: true, ..row.clone() }, None, false)),
+            kept,
+            PLAIN,
+        );
         assert!(dead_letter.contains("retryable until 1970-01-01T01:00:00"), "{dead_letter}");
-        let shown = listed_line(&Ok(row), kept, PLAIN);
+        let shown = listed_line(&Ok(FoundJob::new(row, None, false)), kept, PLAIN);
         assert!(shown.contains("retryable until 1970-01-01T00:01:00"), "{shown}");
         assert_eq!(shown.lines().nth(1), Some("              no\\taddress"));
     }

@@ -33,11 +33,6 @@ impl Progress {
         Self { shown: terminal && told, told }
     }
 
-    /// Whether a person watches the bars.
-    pub(crate) fn is_shown(self) -> bool {
-        self.shown
-    }
-
     /// Whether events are reported in words, also to a log.
     pub(crate) fn is_told(self) -> bool {
         self.told

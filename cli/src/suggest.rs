@@ -4,6 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::error::ContextKind;
+
 use crate::options::{Options, SCHEMA_VARIABLE};
 
 /// The flags that select this process's installation. Empty if a plain `awa` does.
@@ -24,11 +27,22 @@ pub(crate) fn init(Options { schema, selection, .. }: &Options) {
 }
 
 fn flag(name: &str, value: &str) -> String {
-    if value.chars().all(|c| c.is_ascii_alphanumeric() || "_.-/".contains(c)) {
-        format!("--{name}={value}")
+    format!("--{name}={}", word(value))
+}
+
+/// Quotes a text for a shell, if it needs that.
+pub(crate) fn word(text: &str) -> String {
+    if text.chars().all(|c| c.is_ascii_alphanumeric() || "_.-/:=@,".contains(c)) {
+        text.to_owned()
     } else {
-        format!("--{name}='{}'", value.replace('\'', r"'\''"))
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
+}
+
+/// A command that takes these jobs, safe to print.
+pub(crate) fn on_jobs(name: &str, jobs: &awa::Selection) -> String {
+    let terms = Vec::from_iter(awa::engine::internal::terms(&jobs.to_string()).map(word)).join(" ");
+    format!("{} {}", command(&format!("awa {name}")), crate::draw::shown_lines(&terms))
 }
 
 /// Completes each command in backticks. Don't pass text that shows a job's data.
@@ -39,6 +53,21 @@ pub(crate) fn in_text(text: &str) -> String {
 /// Completes a command that stands alone.
 pub(crate) fn command(command: &str) -> String {
     in_text(&format!("`{command}")).split_off(1)
+}
+
+/// The name that clap would suggest for a mistyped value.
+pub(crate) fn nearest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
+    // clap takes only static names, and the process is about to exit.
+    let names = Vec::from_iter(names.map(|name| &*name.to_owned().leak()));
+    if let Some(name) = names.iter().find(|name| name.eq_ignore_ascii_case(typed)) {
+        return Some((*name).to_owned());
+    }
+    let parsed = PossibleValuesParser::new(names).parse_ref(
+        &clap::Command::new("awa"),
+        None,
+        typed.as_ref(),
+    );
+    parsed.err()?.get(ContextKind::SuggestedValue).map(ToString::to_string)
 }
 
 fn name_of(flag: &str) -> &str {

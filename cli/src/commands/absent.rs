@@ -49,3 +49,19 @@ fn report(place: &Place, job: JobId, why: &str) -> Done {
     place.say(&text, &json!({ "job": job.0, "found": false }))?;
     Ok(ExitCode::from(NOT_FOUND))
 }
+
+/// Adds the most similar declared name to an error about an unknown queue. A role that may not list queues gets the error alone.
+pub(super) async fn with_nearest_queue(
+    failed: Failed,
+    client: impl Future<Output = Result<Client, awa::Error>>,
+) -> Failed {
+    let Some(typed) = failed.unknown_queue() else { return failed };
+    let queues = async { client.await?.queues().await }.await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "the queues could not be listed");
+        Vec::new()
+    });
+    match crate::suggest::nearest(typed, queues.iter().map(|status| status.queue.as_str())) {
+        Some(name) => failed.with(&format!("Did you mean {name:?}?")),
+        None => failed,
+    }
+}

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{CancelOutcome, Client, JobId, JobState};
+use awa::{CancelOutcome, Client, Effect, JobId, Selection};
 use serde_json::{Value, json};
 
-use super::repair::{LISTED_MAX, followed, limited, selected, would};
-use super::{Done, Place, no_such, why_absent};
+use super::repair::LISTED_MAX;
+use super::{Done, Place, actions, no_such, why_absent};
 use crate::draw::thousands;
-use crate::options::{Cancel, Which};
+use crate::options::Cancel;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 use crate::wording::counted;
@@ -19,21 +19,22 @@ use crate::wording::counted;
 const MAY_RUN: u8 = 1;
 
 pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
-    let Cancel { which, state, key, grace_s, free_key, tree } = cancel;
+    let Cancel { which, state, grace_s, free_key, tree } = cancel;
+    let (mut jobs, key) = (which.named(*state)?, which.only_key(*state));
     if *free_key && key.is_none() {
-        return Err(Failed::input("--free-key requires --key"));
+        return Err(Failed::input("--free-key requires --key and --kind, and no other condition"));
     }
-    let (mut jobs, kind) = (which.named(), &which.conditions.kind);
     if jobs.is_empty() && key.is_none() {
         if *tree {
             return Err(Failed::input("--tree requires job ids or --key"));
         }
-        return cancel_all(place, which, *state, Duration::from_secs(*grace_s)).await;
+        let client = place.client().await?;
+        return cancel_all(place, &client, which.selection(&client, *state).await?, cancel).await;
     }
     let client = place.client().await?;
     let mut freed = None;
-    if let (Some(kind), Some(key)) = (kind, key) {
-        freed = if *free_key { client.free_key(kind, key).await? } else { None };
+    if let Some((kind, key)) = key {
+        freed = if *free_key && !which.dry_run { client.free_key(kind, key).await? } else { None };
         // Another job may have got the key since it was freed.
         let found = if freed.is_some() { freed } else { client.find_by_key(kind, key).await? };
         let Some(job) = found else {
@@ -42,6 +43,12 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
             return Ok(ExitCode::from(NOT_FOUND));
         };
         jobs.push(job);
+    }
+    if which.dry_run {
+        if *tree {
+            jobs.extend(client.left_running(&jobs).await?.into_values().flatten());
+        }
+        return cancel_all(place, &client, Selection::ids(jobs), cancel).await;
     }
     if *tree {
         return cancel_trees(place, &client, &jobs, Duration::from_secs(*grace_s)).await;
@@ -115,26 +122,31 @@ async fn warn_of_descendants(client: &Client, jobs: &[JobId]) -> BTreeMap<JobId,
 /// Cancels all jobs that match.
 async fn cancel_all(
     place: &Place,
-    which: &Which,
-    state: Option<JobState>,
-    grace: Duration,
+    client: &Client,
+    selection: Selection,
+    Cancel { which, grace_s, .. }: &Cancel,
 ) -> Done {
-    let client = place.client().await?;
-    let jobs = selected(which, &client).await?;
-    let cancel = || client.cancel_all(state, jobs.clone(), grace);
+    let report = actions::run(
+        place,
+        "Cancelling",
+        which,
+        client.jobs(selection).cancel(Duration::from_secs(*grace_s)),
+    )
+    .await?;
     if which.dry_run {
-        let state = state.map_or("unfinished", JobState::as_str);
-        let cancel = limited(which, cancel());
-        return would(place, "cancel", state, cancel, &jobs, "are enqueued later").await;
+        return actions::would(place, "cancel", "unfinished", &report);
     }
-    let outcomes = followed(place, "Cancelling", which, cancel(), cancel()).await?;
-    let said = Sum::of(outcomes.values().copied());
-    let left = warn_of_descendants(&client, &Vec::from_iter(outcomes.into_keys())).await;
+    let [forced, ended, may_run, gone] =
+        [Effect::Forced, Effect::WrongState, Effect::MayRun, Effect::NotFound]
+            .map(|effect| report.count(effect));
+    let said = Sum { cancelled: report.changed() - forced, forced, ended, may_run, gone };
     let mut json = said.to_json();
-    if !left.is_empty() {
-        json["left_running"] = left.values().map(Vec::len).sum::<usize>().into();
+    if let left @ 1.. = report.count(Effect::LeftRunning) {
+        json["left_running"] = left.into();
     }
-    place.say(&said.sentences(), &json)?;
+    let text =
+        said.sentences() + &actions::lines(&report, |effect| effect == Effect::AlsoCancelled);
+    actions::print(place, &text, json, &report)?;
     Ok(ExitCode::from(if said.may_run > 0 { MAY_RUN } else { 0 }))
 }
 
@@ -251,7 +263,7 @@ mod tests {
     /// The numbers of a cancel of many jobs add up, and those that are zero aren't mentioned.
     #[test]
     fn a_cancel_of_many_jobs_adds_up() {
-        let ended = CancelOutcome::AlreadyEnded(JobState::Completed);
+        let ended = CancelOutcome::AlreadyEnded(awa::JobState::Completed);
         let sum = |of: &[CancelOutcome]| Sum::of(of.iter().copied());
         assert_eq!(sum(&[]).sentences(), "No jobs matched; nothing was cancelled.");
         assert_eq!(sum(&[CancelOutcome::Cancelled]).sentences(), "Cancelled 1 job.");

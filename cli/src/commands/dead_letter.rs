@@ -2,12 +2,11 @@
 
 use std::process::ExitCode;
 
-use awa::{Client, DeadLetterOutcome, JobId, JobState};
+use awa::{Client, JobId, JobState};
 use clap::Args;
 use serde_json::json;
 
-use super::repair::{LATER, followed, limited, selected, would};
-use super::{Done, Place, why_absent};
+use super::{Done, Place, actions, why_absent};
 use crate::options::Which;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::wording::counted;
@@ -26,19 +25,18 @@ pub(crate) struct DeadLetter {
 }
 
 pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
-    let (which, client) = (&options.which, place.client().await?);
-    let named = which.named();
-    if !named.is_empty() {
+    let (which, state) = (&options.which, options.state.as_ref().map(|_| JobState::Failed));
+    let (named, client) = (which.named(state)?, place.client().await?);
+    if !named.is_empty() && !which.dry_run {
         return move_named(place, &client, &named).await;
     }
-    let jobs = selected(which, &client).await?;
-    let [count, change] = [(); 2].map(|()| client.dead_letter_failed(jobs.clone()));
+    let action = client.jobs(which.selection(&client, state).await?).dead_letter();
+    let report = actions::run(place, "Moving", which, action).await?;
     if which.dry_run {
-        return would(place, "move", JobState::Failed, limited(which, count), &jobs, LATER).await;
+        return actions::would(place, "move", "failed", &report);
     }
-    let DeadLetterOutcome { moved, matched, .. } =
-        followed(place, "Moving", which, count, change).await?;
-    let (moved, skipped) = (moved.len() as i64, matched - moved.len() as i64);
+    let (moved, matched) = (report.changed(), report.matched());
+    let skipped = matched - moved;
     let mut text = format!("Moved {} to the dead letters.", counted(moved, "failed job"));
     if skipped > 0 {
         let skipped = counted(skipped, "job");

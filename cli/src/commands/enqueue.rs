@@ -3,6 +3,7 @@
 //! A first pass validates the input before anything is sent. An input of one chunk is then a single
 //! call to the library. A larger input is read again, and sent chunk by chunk in one transaction.
 
+mod dry_run;
 mod keys;
 mod replay;
 mod report;
@@ -15,6 +16,7 @@ use std::process::ExitCode;
 use awa::engine::{Field, JobsDigester, check_name, limits};
 use awa::tokio_postgres::{self, IsolationLevel, Transaction};
 use awa::{Client, Connector, EnqueueOutcome, JobId, QueueName};
+pub(super) use dry_run::dry_run;
 use indicatif::ProgressBar;
 pub(super) use keys::Keys;
 use replay::Replay;

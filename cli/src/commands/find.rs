@@ -2,39 +2,50 @@
 
 use std::process::ExitCode;
 
-use awa::{JobId, JobMatch, JobQuery, JobSearch};
+use awa::{JobId, JobMatch, JobSearch, JobState, Selection};
 use clap::Args;
 use serde::Serialize;
 
 use super::show::state_of;
 use super::{Done, Place};
 use crate::draw::{self, Style};
-use crate::output::{JobView, instant, job_line, json_shown, listed_error};
+use crate::options::select::Conditions;
+use crate::output::{JobView, details, instant, job_line};
 use crate::progress::Unit;
+use crate::suggest;
 use crate::wording::counted;
 
 pub(crate) const HELP: &str = "\
 Terms, all of which must hold:
-  order=17          an argument: the number 17 or the string \"17\", but not 170
-  customer.id=7     a nested argument; in an array, any element may match
-  tag:vip           a tag
-  key:order-17      a unique key
-  kind:ship         a kind
-  queue:mail        a queue
-  id:17, a handle   that job or batch
-  any other text    a job id, a tag, a unique key or the value of any argument
+  order=17              an argument: the number 17 or the string \"17\", but not 170
+  customer.id=7         a nested argument; in an array, any element may match
+  tag:vip key:order-17  a tag; a unique key
+  kind:ship queue:mail  a kind; a queue
+  queue:api group:acme  a group of that queue
+  state:failed,running  any of these states
+  error:timeout         a part of the last error
+  reason:handler        a part of the reason why a worker could not run the job
+  contains:Ada          a part of the args
+  since:2h until:1h     when it finished or was enqueued: an age, or a time (UTC by default)
+  id:17, a handle       that job or batch
+  any other text        a job id, a tag, a unique key or the value of any argument
+
+list, retry, cancel, discard, dead-letter, move and reschedule take the same terms and flags,
+but a command that changes jobs rejects handles and other text.
 
 Nothing is indexed, so a search reads the args of all stored jobs, newest first, until it
 has enough. It exits with 0 whether or not a job matches.";
 
-/// Characters of args that a result shows.
-const ARGS_WIDTH: usize = 160;
-
 #[derive(Debug, Args)]
 pub(crate) struct Find {
     /// What to look for, such as order=17.
-    #[arg(required = true, value_name = "TERM", allow_negative_numbers = true)]
+    #[arg(required_unless_present_any = ["state", "Conditions"], value_name = "TERM", allow_negative_numbers = true)]
     terms: Vec<String>,
+    /// Only jobs in this state.
+    #[arg(long, value_parser = crate::options::state)]
+    state: Option<JobState>,
+    #[command(flatten)]
+    conditions: Conditions,
     /// Search only ids below this one, to continue an earlier search.
     #[arg(long, value_name = "JOB")]
     before: Option<i64>,
@@ -52,6 +63,10 @@ struct View<'a> {
     /// The value of `--before` that continues the search.
     before: Option<i64>,
     history_since: String,
+    /// The selection as it was read, in terms.
+    query: String,
+    /// Empty if a job was found.
+    other_readings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -59,6 +74,8 @@ struct MatchView<'a> {
     #[serde(flatten)]
     job: JobView<'a>,
     args_start: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -69,9 +86,10 @@ struct TrackedView {
 }
 
 pub(super) async fn find(place: &Place, options: &Find) -> Done {
-    let query = JobQuery::from_terms(options.terms.iter().map(String::as_str))?;
     let client = place.client().await?;
-    let mut search = client.start_find(query, options.before.map(JobId), options.limit).await?;
+    let selection = options.conditions.selection(&client, &options.terms, options.state).await?;
+    let mut search =
+        client.jobs(selection.clone()).start_find(options.before.map(JobId), options.limit).await?;
     let ids = search.reached().map_or(0, |first| first.0.unsigned_abs().saturating_sub(1));
     let bar = place.progress.bar("Searching", Some(ids), Unit::Jobs);
     while !search.is_finished() {
@@ -81,11 +99,17 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
     }
     bar.finish_and_clear();
 
-    let jobs = search
-        .found()
-        .iter()
-        .map(|job| MatchView { job: JobView::head(&job.row), args_start: &job.args_start });
+    let jobs = search.found().iter().map(|job| MatchView {
+        job: JobView::head(&job.row),
+        args_start: &job.args_start,
+        reason: job.reason.as_deref(),
+    });
+    let is_empty =
+        search.found().is_empty() && search.tracked().is_none() && options.before.is_none();
+    let others = if is_empty { selection.other_readings() } else { Vec::new() };
     let view = View {
+        query: selection.to_string(),
+        other_readings: others.iter().map(Selection::to_string).collect(),
         jobs: jobs.collect(),
         tracked: search.tracked().map(|(id, kind, outcome)| TrackedView {
             kind: kind.as_str(),
@@ -103,22 +127,26 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
         .map(|TrackedView { kind, id, state }| format!("{id:>12}  {state:<10} tracked {kind}"));
     let lines = tracked
         .chain(search.found().iter().map(|job| match_text(job, style)))
-        .chain([summary(&search)]);
+        .chain([summary(&search, !others.is_empty()), readings("find", &selection, &others)]);
     place.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn match_text(JobMatch { row, args_start, .. }: &JobMatch, style: Style) -> String {
-    let args = draw::shown(&json_shown(args_start, style), ARGS_WIDTH, style);
-    [job_line(row, style), args]
-        .into_iter()
-        .chain(listed_error(row, style))
-        .collect::<Vec<_>>()
-        .join(&format!("\n{:14}", ""))
+fn match_text(JobMatch { row, args_start, reason, .. }: &JobMatch, style: Style) -> String {
+    job_line(row, style) + &details(row, Some(args_start), reason.as_deref(), style)
 }
 
-fn summary(search: &JobSearch) -> String {
-    let found = counted(search.found().len() as i64, "job");
+/// How the terms were read, and a command for each other reading.
+pub(super) fn readings(command: &str, selection: &Selection, others: &[Selection]) -> String {
+    let commands: String =
+        others.iter().map(|other| format!("\n  {}", suggest::on_jobs(command, other))).collect();
+    let question = if others.is_empty() { "" } else { " Did you mean:" };
+    format!("Read as: {}.{question}{commands}", draw::shown_lines(&selection.describe()))
+}
+
+fn summary(search: &JobSearch, has_readings: bool) -> String {
+    let found = counted(search.found().len() as i64, "job")
+        + if has_readings { " with this reading" } else { "" };
     let extent = match search.reached() {
         None => "The search is complete.".to_owned(),
         Some(job) => format!("The search stopped at its limit: add --before {job} for older jobs."),

@@ -10,7 +10,7 @@ use awa::engine::ask::ReadGroups;
 use awa::{Client, Limit, Limits, QueueName, UserError};
 use serde_json::{Map, Value, json};
 
-use super::pause::still_paused;
+use super::pause::{still_paused, still_waiting};
 use super::{Done, Place, shown};
 use crate::options::limits::{Action, Group, Override, Set};
 use crate::output::{Failed, NOT_ALLOWED};
@@ -209,5 +209,7 @@ async fn resume(client: &Client, of: &Group) -> Result<Output, Failed> {
         eprintln!("awa: {}", Failed::other("could not check for other pauses", error));
         Vec::new()
     });
-    Ok(([vec![text], others].concat().join("\n"), value, resumed))
+    let waiting =
+        still_waiting(client, awa::Selection::all().queue(&of.queue).group(&of.group)).await;
+    Ok(([vec![text], others, waiting].concat().join("\n"), value, resumed))
 }

@@ -27,10 +27,12 @@ pub(super) fn user(by: Option<String>) -> String {
 }
 
 pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
-    let PauseQueue { paused, reason, until, by } = options;
+    let PauseQueue { paused, reason, until, duration, by } = options;
     let by = user(by.clone());
     let client = place.client().await?;
-    let until = times::resolve(*until, &client).await?.map(awa::system_time);
+    let until = times::resolve(until.or(duration.map(awa::parse::When::In)), &client)
+        .await?
+        .map(awa::system_time);
     let outcome = client.pause(paused.queue.as_deref(), &by, reason, until).await?;
     let (pause, is_stored) = (outcome.holds(), matches!(outcome, PauseOutcome::Paused(_)));
     let mut text = pause_text(pause);
@@ -68,8 +70,24 @@ pub(super) async fn resume(place: &Place, paused: &Paused) -> Done {
         (None, Some(_)) => format!("{} is not paused.", subject(queue)),
     };
     let value = json!({ "queue": queue, "resumed": ended.is_some(), "paused": !still.is_empty() });
-    place.say(&[vec![first], still, groups].concat().join("\n"), &value)?;
+    let resumed = queue.into_iter().fold(awa::Selection::all(), awa::Selection::queue);
+    let waiting = if ended.is_some() { still_waiting(&client, resumed).await } else { Vec::new() };
+    place.say(&[vec![first], still, groups, waiting].concat().join("\n"), &value)?;
     Ok(ExitCode::from(if ended.is_some() { 0 } else { NOT_ALLOWED }))
+}
+
+/// A line about the resumed jobs that still wait for their own time, with the command that runs them.
+pub(super) async fn still_waiting(client: &Client, resumed: awa::Selection) -> Vec<String> {
+    let delayed = client.jobs(resumed).delayed().await.unwrap_or_else(|error| {
+        eprintln!("awa: {}", Failed::other("could not check for delayed jobs", error));
+        None
+    });
+    Vec::from_iter(delayed.map(|(job, all)| {
+        format!(
+            "Job {} is still {} until {}, and holds back any later jobs of its ordering key. To run such jobs now: {}",
+            job.job, job.state, instant(job.run_at), suggest::on_jobs("reschedule", &all)
+        )
+    }))
 }
 
 /// A line for each pause that holds the queue, or any queue, with the command that ends it.

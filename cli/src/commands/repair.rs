@@ -6,17 +6,15 @@ mod steps;
 use std::process::ExitCode;
 
 use awa::{
-    Bulk, Client, DiscardOutcome, JobFilter, JobId, JobState, ListFilter, RetryFailedOutcome,
-    TerminalFilter,
+    Client, Effect, JobId, JobState, KeyConflict, RetryFailedOutcome, Selection, TerminalFilter,
 };
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::{Done, Place, why_absent};
+use super::{Done, Place, actions, why_absent};
 use crate::draw::thousands;
 use crate::options::{Discard, Retry, Which};
-use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
-use crate::progress::Unit;
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 use crate::wording::{RetryFailed, add_replayed, counted};
 
@@ -27,12 +25,16 @@ pub(super) const LISTED_MAX: usize = 10;
 
 pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
     let Retry { which, flag, state, args, downstream, .. } = options;
-    let client = place.client().await?;
-    let jobs = flag.job.map_or_else(|| which.named(), |job| vec![JobId(job)]);
+    let (named, client) = (which.named(*state)?, place.client().await?);
+    let jobs = flag.job.map_or(named, |job| vec![JobId(job)]);
     let args = args.clone().map(RawValue::from_string).transpose();
     let args = args.map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?;
     let rewinds = options.rewinds();
     match (&jobs[..], args) {
+        ([job], args) if which.dry_run && rewinds => {
+            steps::plan(place, &client, *job, options, args.as_deref()).await
+        }
+        ([_], _) if which.dry_run => selected(place, &client, options).await,
         ([job], args) if rewinds || args.is_some() || !downstream => {
             one(place, &client, *job, options, args.as_deref()).await
         }
@@ -41,30 +43,8 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
         )),
         // The parser lets --args pass where there are filters.
         (_, Some(_)) => Err(Failed::input("--args requires exactly one job id")),
-        ([], None) if *downstream && *state == JobState::Retryable => {
-            Err(Failed::input("--downstream requires --state failed or cancelled"))
-        }
-        ([], None) if *downstream => downstream::matching(place, &client, which, *state).await,
+        (jobs, None) if jobs.is_empty() || which.dry_run => selected(place, &client, options).await,
         (jobs, None) if *downstream => downstream::named(place, &client, jobs).await,
-        ([], None) if *state == JobState::Retryable => run_retryable(place, &client, which).await,
-        ([], None) => {
-            let jobs = selected(which, &client).await?;
-            let again = client.retry_failed(in_state(*state, jobs.clone()));
-            if which.dry_run {
-                return would(place, "retry", *state, limited(which, again), &jobs, LATER).await;
-            }
-            let count = client.retry_failed(in_state(*state, jobs.clone()));
-            let done = followed(place, "Retrying", which, count, again).await?;
-            client.flush_notifications().await;
-            downstream::warn(&client, &done).await;
-            let said = RetryFailed::of(&done).map_err(|fault| Failed::other("retry", fault))?;
-            let mut text = said.of_state(*state).sentences();
-            if done.matched == 0 && *state == JobState::Failed {
-                text += retryable_hint(&client, which, jobs).await;
-            }
-            place.say(&text, &said.to_json())?;
-            Ok(ExitCode::SUCCESS)
-        }
         (jobs, None) => {
             let done = client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?;
             client.flush_notifications().await;
@@ -74,10 +54,77 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
     }
 }
 
+/// Retries the jobs that match, or plans any retry that forgets nothing.
+async fn selected(
+    place: &Place,
+    client: &Client,
+    Retry { which, state, downstream, .. }: &Retry,
+) -> Done {
+    let selection = which.selection(client, *state).await?;
+    match (selection.states(), downstream) {
+        ([JobState::Retryable], true) => {
+            return Err(Failed::input("--downstream requires --state failed or cancelled"));
+        }
+        ([JobState::Retryable], false) => {
+            return run_retryable(place, client, which, selection).await;
+        }
+        _ => {}
+    }
+    let (jobs, mut conflicts, mut replayed) =
+        (client.jobs(selection.clone()), Vec::new(), Vec::new());
+    let action =
+        if *downstream { jobs.retry_downstream() } else { jobs.retry() }.on_note(|note| match note
+            .effect
+        {
+            Effect::KeyHeld if !which.dry_run => {
+                conflicts.push(KeyConflict { job: note.job, holder: note.cause })
+            }
+            Effect::Replays if place.json && !which.dry_run => {
+                replayed.push(json!({ "job": note.job.0, "step": note.detail }))
+            }
+            _ => {}
+        });
+    let report = actions::run(place, "Retrying", which, action).await;
+    client.flush_notifications().await;
+    let report = report?;
+    if which.dry_run {
+        return if *downstream {
+            downstream::would(place, &report)
+        } else {
+            actions::would(place, "retry", "failed", &report)
+        };
+    }
+    let [retried, matched] =
+        [report.changed(), report.matched()].map(|jobs| jobs + report.count(Effect::Revived));
+    let (pruned, lost) =
+        (report.pruned_failed_count().map(u64::cast_signed), report.count(Effect::ArgsMissing));
+    let said = RetryFailed::new(
+        retried.cast_signed(),
+        matched.cast_signed(),
+        pruned,
+        &conflicts,
+        lost.cast_signed(),
+    );
+    let said = said.map_err(|fault| Failed::other("retry", fault))?;
+    let mut text = match (selection.states(), downstream) {
+        ([] | [JobState::Failed], false) if matched == 0 => {
+            said.sentences() + retryable_hint(client, selection.clone()).await
+        }
+        ([], false) => said.sentences(),
+        ([state], false) => said.of_state(*state).sentences(),
+        _ => said.of_any_state().sentences(),
+    };
+    text += &actions::lines(&report, |effect| effect == Effect::Revived);
+    let mut value = if place.json { said.to_json() } else { json!({}) };
+    if !replayed.is_empty() {
+        value["replayed"] = replayed.into();
+    }
+    actions::print(place, &text, value, &report)
+}
+
 /// Jobs whose attempts fail are retryable, and not failed, until they have none left.
-async fn retryable_hint(client: &Client, which: &Which, jobs: JobFilter) -> &'static str {
-    let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Retryable, 1) };
-    match client.list_matching(filter, &which.conditions.content()).await {
+async fn retryable_hint(client: &Client, selection: Selection) -> &'static str {
+    match client.jobs(selection.in_any_state().state(JobState::Retryable)).list(1).await {
         Ok(found) if found.is_empty() => "",
         Ok(_) => " Retryable jobs match: --state retryable runs them now.",
         Err(error) => {
@@ -103,7 +150,7 @@ async fn one(
     };
     let (mut text, mut json, code) = retried(client, job, &done).await?;
     if let Some(rewound) = &rewound {
-        steps::report(rewound, &mut text, &mut json);
+        steps::report(rewound, ["Forgot", "Abandoned, but not cancelled"], &mut text, &mut json);
     }
     if !options.downstream {
         if let others @ 1.. = done.retried.len() as i64 - 1 {
@@ -137,57 +184,68 @@ async fn one(
 }
 
 /// Makes retryable jobs available without waiting for their backoff.
-async fn run_retryable(place: &Place, client: &Client, which: &Which) -> Done {
-    let jobs = selected(which, client).await?;
-    let run = || client.run_retryable_now(jobs.clone());
-    if which.dry_run {
-        let (state, later) = (JobState::Retryable, "are enqueued later");
-        return would(place, "run", state, limited(which, run()), &jobs, later).await;
-    }
-    let done = followed(place, "Retrying", which, run(), run()).await;
+async fn run_retryable(
+    place: &Place,
+    client: &Client,
+    which: &Which,
+    selection: Selection,
+) -> Done {
+    let report =
+        actions::run(place, "Retrying", which, client.jobs(selection).reschedule(None)).await;
     client.flush_notifications().await;
-    let awa::RunNowOutcome { matched, promoted, .. } = done?;
+    let report = report?;
+    if which.dry_run {
+        return actions::would(place, "run", "retryable", &report);
+    }
+    let (matched, promoted) = (report.matched(), report.changed());
     let raced = matched - promoted;
     let mut text = format!("Made {} available.", counted(promoted, "retryable job"));
     if raced > 0 {
         text += &format!(" Another {} became due or changed concurrently.", thousands(raced));
     }
-    place.say(&text, &json!({ "retried": promoted, "matched": matched, "raced": raced }))?;
-    Ok(ExitCode::SUCCESS)
+    actions::print(
+        place,
+        &text,
+        json!({ "retried": promoted, "matched": matched, "raced": raced }),
+        &report,
+    )
 }
 
 pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
     let Discard { which, flag, state } = options;
-    let client = place.client().await?;
+    let (jobs, client) = (which.named(*state)?, place.client().await?);
     if let Some(job) = flag.job {
         return discard_by_flag(place, &client, JobId(job)).await;
     }
-    let jobs = which.named();
-    if !jobs.is_empty() {
+    if !jobs.is_empty() && !which.dry_run {
         let done = client.discard_failed(TerminalFilter::Jobs(jobs.clone())).await?;
         return each(place, &client, &jobs, "discarded", &done.discarded, None).await;
     }
-    let jobs = selected(which, &client).await?;
-    let discard = client.discard_failed(in_state(*state, jobs.clone()));
+    let report = actions::run(
+        place,
+        "Discarding",
+        which,
+        client.jobs(which.selection(&client, *state).await?).discard(),
+    )
+    .await?;
     if which.dry_run {
-        return would(place, "discard", *state, limited(which, discard), &jobs, LATER).await;
+        return actions::would(place, "discard", "failed", &report);
     }
-    let count = client.discard_failed(in_state(*state, jobs));
-    let DiscardOutcome { discarded, matched, .. } =
-        followed(place, "Discarding", which, count, discard).await?;
-    let discarded = discarded.len() as i64;
+    let (discarded, matched, noun) =
+        (report.changed(), report.matched(), actions::noun(&report, "failed"));
     let text = match matched - discarded {
-        _ if matched == 0 => format!("No {state} jobs matched; nothing was discarded."),
-        0 => format!("Discarded {}.", counted(discarded, &format!("{state} job"))),
+        _ if matched == 0 => format!("No {noun}s matched; nothing was discarded."),
+        0 => format!("Discarded {}.", counted(discarded, &noun)),
         raced => format!(
             "Discarded {} of the {} that matched; {} raced: retried, discarded or pruned by another session.",
             thousands(discarded),
-            counted(matched, &format!("{state} job")),
+            counted(matched, &noun),
             thousands(raced)
         ),
     };
     let value = json!({ "discarded": discarded, "matched": matched, "raced": matched - discarded });
-    place.say(&text, &value)?;
+    let text = text + &actions::lines(&report, |effect| effect == Effect::Stranded);
+    place.say(&text, &actions::with_effects(value, &report))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -201,81 +259,6 @@ async fn discard_by_flag(place: &Place, client: &Client, job: JobId) -> Done {
     };
     place.say(&text, &json!({ "discarded": done.discarded.len(), "matched": done.matched }))?;
     Ok(ExitCode::from(code))
-}
-
-/// The conditions of the options. Without --until they hold until now: jobs that come to match later are left alone.
-pub(super) async fn selected(which: &Which, client: &Client) -> Result<JobFilter, Failed> {
-    let mut jobs = which.conditions.filter(client).await?;
-    if jobs.until.is_none() {
-        jobs.until = Some(client.database_time().await?);
-    }
-    Ok(jobs)
-}
-
-/// Failed or cancelled jobs; the options take no other state.
-fn in_state(state: JobState, jobs: JobFilter) -> TerminalFilter {
-    if state == JobState::Cancelled {
-        TerminalFilter::Cancelled(jobs)
-    } else {
-        TerminalFilter::Failed(jobs)
-    }
-}
-
-/// Jobs that a later retry or discard with the same --until doesn't take.
-pub(super) const LATER: &str = "match later";
-
-/// The change, with the group and the limit of the options.
-pub(super) fn limited<'a, Out: 'a>(which: &Which, change: Bulk<'a, Out>) -> Bulk<'a, Out> {
-    let change = change.matching(which.conditions.content());
-    match which.limit {
-        Some(limit) => change.limit(limit),
-        None => change,
-    }
-}
-
-/// Answers a dry run with the number of jobs that match, and with the time that leaves out `later` ones in the command that follows.
-pub(super) async fn would<Out>(
-    place: &Place,
-    verb: &str,
-    state: impl std::fmt::Display,
-    change: Bulk<'_, Out>,
-    jobs: &JobFilter,
-    later: &str,
-) -> Done {
-    let matched = change.count().await?;
-    let until = jobs.until.map(instant);
-    let mut text = format!("Would {verb} {}.", counted(matched, &format!("{state} job")));
-    if let (Some(until), 1..) = (&until, matched) {
-        text += &format!(" Pass --until {until} to exclude jobs that {later}.");
-    }
-    place.say(&text, &json!({ "matched": matched, "until": until, "dry_run": true }))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Runs a change with a progress bar. A person who watches it sees how many jobs there are, so they are counted first.
-pub(super) async fn followed<'a, Out: 'a>(
-    place: &Place,
-    what: &'static str,
-    which: &Which,
-    count: Bulk<'a, Out>,
-    change: Bulk<'a, Out>,
-) -> Result<Out, Failed> {
-    let (count, change) = (limited(which, count), limited(which, change));
-    let length = if place.progress.is_shown() { Some(count.count().await?) } else { None };
-    let bar = place.progress.bar(what, length, Unit::Jobs);
-    let moves = bar.clone();
-    let done = change.on_progress(move |jobs| moves.set_position(jobs)).await;
-    let reached = bar.position();
-    bar.finish_and_clear();
-    done.map_err(|error| {
-        if reached == 0 && error.as_user_error().is_some() {
-return error.into();
-}
-        let reached = counted(reached, "job");
-        Failed::from(error).with(&format!(
-            "Already processed: {reached}. Those changes are committed; run the command again for the rest"
-        ))
-    })
 }
 
 /// The answer to a retry of one job: its text, its JSON and the exit code.

@@ -102,6 +102,9 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
 struct Extras {
     has_key: bool,
     worker: Option<WorkerView>,
+    /// Why a worker could not run it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 /// The host and process are null if the worker is no longer listed.
@@ -120,7 +123,11 @@ impl Extras {
             let (host, process) = listed.map(|known| (known.host, known.process)).unzip();
             worker = Some(WorkerView { id: id.0, host, process });
         }
-        Ok(Self { has_key: client.has_unique_key(row).await?, worker })
+        Ok(Self {
+            has_key: client.has_unique_key(row).await?,
+            worker,
+            reason: awa::engine::Payload::reason_of(row),
+        })
     }
 
     fn text(&self, style: Style) -> String {

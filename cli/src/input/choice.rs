@@ -1,4 +1,5 @@
-//! Decides whether an input of args is JSON or CSV. Whatever is valid as JSON is JSON, unless the options say otherwise.
+//! Decides whether an input of args is JSON or CSV. Valid JSON is JSON, unless the options say otherwise or its
+//! values are the cells of a table.
 
 use std::io::{BufRead, Cursor, Read as _};
 
@@ -36,14 +37,21 @@ pub(super) fn choose<'a>(
     if options.format.is_none() && !options.describes_csv() {
         let first = start.trim_ascii_start().first();
         let is_nested = matches!(first, Some(b'{' | b'['));
-        let is_json = !is_nested && is_json(start);
+        let line = start
+            .trim_ascii_start()
+            .split(|byte| b"\r\n".contains(byte))
+            .next()
+            .unwrap_or_default()
+            .trim_ascii_end();
+        let has_cells = *is_named_csv && (first == Some(&b'"') || line.contains(&b'\t'));
+        let is_json = !is_nested && !has_cells && is_json(start);
         let is_csv = || {
             formats::may_be_table(start, *is_named_csv) && (*is_named_csv || table::is_table(start))
         };
         if is_nested || is_json || !is_csv() {
             let has_quoted_tabs = start.windows(3).any(|bytes| bytes == b"\"\t\"");
             let note = (is_json && first.is_some() && (*is_named_csv || has_quoted_tabs)).then(|| {
-                "this is valid JSON, so each value is the args of one job. To read CSV with a header, pass --format csv".to_owned()
+                "this is valid JSON, so each value is the args of one job. To read CSV with a header, pass --format csv, or without one, --columns".to_owned()
             });
             let text = Box::new(Cursor::new(head).chain(rest));
             return Ok((Chosen::Json { text, may_be_csv: !is_nested || *is_named_csv }, note));

@@ -11,10 +11,10 @@ use super::InputError;
 use crate::options::format::{ColumnType, FormatOptions};
 pub(crate) use flaw::TableFlaw;
 pub(super) use layout::{Layout, is_table};
-use rows::{Row, Rows};
+use rows::Rows;
 
 struct Column {
-    /// Empty for a column that must have no values.
+    /// Empty for a column that is skipped.
     name: String,
     /// The name as a JSON string.
     key: String,
@@ -25,7 +25,10 @@ pub(super) struct Table<'a> {
     rows: Rows<Box<dyn Read + 'a>>,
     /// Up to the last column that has a name.
     columns: Vec<Column>,
-    header_line: usize,
+    /// `None` if `--columns` gives the names.
+    header_line: Option<usize>,
+    /// The last row number in a first column without a name, as pandas and R write it.
+    index: Option<u64>,
     /// Whether spaces after delimiters belong to the layout, and not to the values.
     is_padded: bool,
     numbers: cells::Numbers,
@@ -39,19 +42,31 @@ impl<'a> Table<'a> {
         options: &FormatOptions,
     ) -> Result<Self, InputError> {
         let mut rows = Rows::new(source, layout.delimiter, layout.line);
-        let (columns, header_line, is_padded) = match rows.advance()? {
-            Some(header) => {
-                let columns = columns(header, options).map_err(|flaw| flaw.at(header.line))?;
-                (columns, header.line, header.is_padded())
-            }
-            None => (Vec::new(), layout.line, false),
+        let header = if options.has_header() { rows.advance()? } else { None };
+        let (line, is_padded) =
+            header.map_or((layout.line, false), |header| (header.line, header.is_padded()));
+        let columns = match (header, &options.columns[..]) {
+            (None, []) => Ok(Vec::new()),
+            (Some(header), []) => columns(header.cells.iter().take(header.width()), options),
+            (_, given) => columns(given.iter().map(String::as_str), options),
         };
+        let (columns, header_line) =
+            (columns.map_err(|flaw| flaw.at(line))?, options.columns.is_empty().then_some(line));
         let numbers = cells::Numbers::new(options.decimal_mark, layout.delimiter);
-        Ok(Self { rows, columns, header_line, is_padded, numbers })
+        Ok(Self { rows, columns, header_line, index: None, is_padded, numbers })
     }
 
     pub(super) fn names(&self) -> Vec<&str> {
         self.columns.iter().map(|column| column.name.as_str()).collect()
+    }
+
+    pub(super) fn described(&self) -> Option<String> {
+        let index = if self.columns.first()?.name.is_empty() {
+            ", and skips row numbers in the unnamed column"
+        } else {
+            ""
+        };
+        Some(format!("takes line {} for the header, {:?}{index}", self.header_line?, self.names()))
     }
 
     /// Returns the line and the args of the next row, or `None` at the end of the input.
@@ -73,7 +88,11 @@ impl<'a> Table<'a> {
         for (index, (cell, column)) in row.cells.iter().zip(&self.columns).enumerate() {
             let cell = if self.is_padded && !row.quoted[index] { cell.trim() } else { cell };
             if column.name.is_empty() {
-                if !cell.trim().is_empty() {
+                let is_next =
+                    |n: &u64| index == 0 && self.index.map_or(*n <= 1, |last| *n == last + 1);
+                if let Some(number) = cell.parse().ok().filter(is_next) {
+                    self.index = Some(number);
+                } else if let Some(header_line) = header_line.filter(|_| !cell.trim().is_empty()) {
                     return Err(TableFlaw::Unnamed { column: index + 1, header_line }.at(line));
                 }
                 continue;
@@ -88,16 +107,22 @@ impl<'a> Table<'a> {
     }
 }
 
-fn columns(header: &Row, options: &FormatOptions) -> Result<Vec<Column>, TableFlaw> {
-    let names: Vec<_> = header.cells.iter().take(header.width()).map(str::trim).collect();
+fn columns<'a>(
+    names: impl Iterator<Item = &'a str>,
+    options: &FormatOptions,
+) -> Result<Vec<Column>, TableFlaw> {
+    let names: Vec<_> = names.map(str::trim).collect();
     let mut seen = std::collections::BTreeSet::new();
     for &name in names.iter().filter(|name| !name.is_empty()) {
-        if options.header_line.is_none() && is_value(name) {
+        if options.header_line.is_none() && options.has_header() && is_value(name) {
             return Err(TableFlaw::NoHeader(name.to_owned()));
         }
         if !seen.insert(name) {
             return Err(TableFlaw::RepeatedName(name.to_owned()));
         }
+    }
+    if seen.is_empty() {
+        return Err(TableFlaw::NoNames);
     }
     if seen.contains("kind") && seen.contains("args") {
         return Err(TableFlaw::WholeJobs);
@@ -119,11 +144,12 @@ fn columns(header: &Row, options: &FormatOptions) -> Result<Vec<Column>, TableFl
     names.into_iter().map(column).collect()
 }
 
-/// Whether a cell is a number, a date or an address, which a header rarely has.
+/// Whether a cell is a number, a date, a UUID or an address, which a header rarely has.
 fn is_value(cell: &str) -> bool {
     let count = |fits: fn(char) -> bool| cell.chars().filter(|c| fits(*c)).count();
     let is_numeric = !cell.starts_with(char::is_alphabetic)
         && count(char::is_numeric) > count(char::is_alphabetic);
     let is_mail = cell.split_once('@').is_some_and(|(to, at)| !to.is_empty() && at.contains('.'));
-    is_numeric || is_mail || cell.contains("://")
+    let is_uuid = cell.len() >= 24 && cell.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
+    is_numeric || is_uuid || is_mail || cell.contains("://")
 }

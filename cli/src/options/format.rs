@@ -7,7 +7,7 @@ const CSV: &str = "CSV options";
 /// How to read an input that has only args.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct FormatOptions {
-    /// Format of the input. Default: JSON if it is valid JSON, and otherwise CSV if --kind is given.
+    /// Format of the input. Default: JSON, or with --kind whichever the content and the name suggest.
     #[arg(long, value_enum, requires_if("csv", "kind"))]
     pub(crate) format: Option<Format>,
     /// Type of a column, such as order=integer: text (the default), integer, number, boolean or
@@ -22,6 +22,13 @@ pub(crate) struct FormatOptions {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     #[arg(requires = "kind", help_heading = CSV)]
     pub(crate) header_line: Option<u16>,
+    /// Names of the columns, such as order,email, for a file without a header. With --header-line, they
+    /// replace that header. An empty name skips its column.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "kind", help_heading = CSV)]
+    pub(crate) columns: Vec<String>,
+    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as Excel's plain CSV.
+    #[arg(long, value_enum, ignore_case = true, requires = "kind", help_heading = CSV)]
+    pub(crate) encoding: Option<Encoding>,
     /// Decimal mark in columns of type number. Default: a point, where that is unambiguous.
     #[arg(long, value_name = "MARK", value_enum, requires = "kind", help_heading = CSV)]
     pub(crate) decimal_mark: Option<DecimalMark>,
@@ -50,11 +57,26 @@ pub(crate) enum DecimalMark {
     Comma,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Encoding {
+    #[value(name = "windows-1252", aliases = ["cp1252", "latin1"])]
+    Windows1252,
+}
+
 impl FormatOptions {
+    pub(crate) const fn has_header(&self) -> bool {
+        self.columns.is_empty() || self.header_line.is_some()
+    }
+
     /// Whether an option is given that only CSV has. That selects the format.
     pub(crate) fn describes_csv(&self) -> bool {
-        let Self { format: _, types, delimiter, header_line, decimal_mark } = self;
-        !types.is_empty() || delimiter.is_some() || header_line.is_some() || decimal_mark.is_some()
+        let Self { format: _, encoding: _, columns, types, delimiter, header_line, decimal_mark } =
+            self;
+        !types.is_empty()
+            || !columns.is_empty()
+            || delimiter.is_some()
+            || header_line.is_some()
+            || decimal_mark.is_some()
     }
 }
 

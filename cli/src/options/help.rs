@@ -1,6 +1,7 @@
 //! The top-level help, which lists commands by topic. clap can only list them in one block.
 
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
 use super::Options;
 use crate::draw::{COLUMNS, wrapped};
@@ -24,11 +25,30 @@ pub(crate) fn parse() -> Options {
         topics(&command)
     );
     let mut command = command.help_template(template);
-    let matches = command.get_matches_mut();
+    let matches = match command.clone().try_get_matches() {
+        Err(error)
+            if error.kind() == ErrorKind::UnknownArgument
+                && error
+                    .get(ContextKind::InvalidArg)
+                    .is_some_and(|flag| flag.to_string() == "--queue") =>
+        {
+            with_queue_flag(command.clone()).get_matches()
+        }
+        parsed => parsed.unwrap_or_else(|error| error.exit()),
+    };
     let options = Options::from_arg_matches(&matches);
     let mut options = options.unwrap_or_else(|error| error.format(&mut command).exit());
     options.selection.read_job_refs(&matches);
     options
+}
+
+/// Takes a command's queue as `--queue` instead of an argument, because clap cannot accept one value in both forms.
+fn with_queue_flag(command: Command) -> Command {
+    let is_queue =
+        |arg: &Arg| arg.is_positional() && ["queue", "queues"].contains(&arg.get_id().as_str());
+    command
+        .mut_args(|arg| if is_queue(&arg) { arg.long("queue") } else { arg })
+        .mut_subcommands(with_queue_flag)
 }
 
 fn topics(root: &Command) -> String {
@@ -53,6 +73,6 @@ fn topics(root: &Command) -> String {
         }
     }
     text + &format!(
-        "\nRun `awa help COMMAND` for the options of a command.\n\n{header}Global options:{header:#}"
+        "\nRun `awa help COMMAND` for the options of a command.\nAny QUEUE argument can also be --queue QUEUE.\n\n{header}Global options:{header:#}"
     )
 }

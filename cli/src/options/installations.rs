@@ -32,12 +32,17 @@ impl Selection {
         for name in ["job", "jobs", "handle", "after"] {
             // Other commands have arguments of another type with these names.
             let has_refs = match name {
-                "job" | "jobs" => matches!(command.try_get_many::<i64>(name), Ok(Some(_))),
+                "jobs" => {
+                    matches!(command.try_get_many::<super::select::Target>(name), Ok(Some(_)))
+                }
+                "job" => matches!(command.try_get_many::<i64>(name), Ok(Some(_))),
                 _ => matches!(command.try_get_many::<String>(name), Ok(Some(_))),
             };
             if has_refs {
                 let texts = command.get_raw(name).into_iter().flatten();
-                let refs = texts.filter_map(|text| text.to_str()?.parse::<JobRef>().ok());
+                let refs = texts.filter_map(|text| {
+                    text.to_str()?.trim_start_matches("id:").parse::<JobRef>().ok()
+                });
                 self.of_jobs.extend(refs.map(|job| job.installation().map(str::to_owned)));
             }
         }

@@ -1,82 +1,29 @@
-//! Options that select jobs: for lists, cancels, retries and discards.
+//! Options of the commands that list and change jobs.
 
+use awa::JobState;
 use awa::parse::When;
-use awa::{ArgMatch, Client, ContentFilter, Instant, JobFilter, JobId, JobState, Kind, QueueName};
 use clap::{ArgGroup, Args};
 
+use super::select::{Conditions, Which};
 use super::{Retention, state, times};
-use crate::output::Failed;
-
-/// Conditions that commands on jobs share.
-#[derive(Debug, Args)]
-pub(crate) struct Conditions {
-    /// Only jobs in this queue.
-    #[arg(long)]
-    pub(crate) queue: Option<String>,
-    /// Only jobs in this group of the queue (see `awa limit`). Requires --queue.
-    #[arg(long, value_name = "NAME", requires = "queue", allow_negative_numbers = true)]
-    pub(crate) group: Option<String>,
-    /// Only jobs of this kind.
-    #[arg(long)]
-    pub(crate) kind: Option<String>,
-    /// Only jobs with exactly this argument, such as order=17 or customer.id=7. Can be repeated.
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub(crate) arg: Vec<ArgMatch>,
-    /// Only jobs whose last error contains this text (case-sensitive).
-    #[arg(long, value_name = "TEXT")]
-    pub(crate) error: Option<String>,
-    /// Only jobs that finished (or, if unfinished, were enqueued) at or after this time: a
-    /// timestamp such as 2026-11-30T08:15:00+01:00, a date in UTC, or an age such as 30m or 7d.
-    #[arg(long, value_name = "TIME", value_parser = times::since)]
-    pub(crate) since: Option<When>,
-    /// Like --since, but at or before this time. A date includes the whole day.
-    #[arg(long, value_name = "TIME", value_parser = times::until)]
-    pub(crate) until: Option<When>,
-}
-
-/// The conditions on args that --group stands for.
-pub(crate) fn content(group: Option<&str>) -> ContentFilter {
-    group.into_iter().fold(ContentFilter::default(), ContentFilter::in_group)
-}
-
-impl Conditions {
-    pub(crate) fn content(&self) -> ContentFilter {
-        self.arg.iter().cloned().fold(content(self.group.as_deref()), ContentFilter::with_arg)
-    }
-
-    /// The filter. Times that are given as ages are counted from the database's clock.
-    pub(crate) async fn filter(&self, client: &Client) -> Result<JobFilter, Failed> {
-        let Self { queue, kind, error, since, until, group: _, arg: _ } = self;
-        let has_ages = [since, until].into_iter().flatten().any(|when| when.absolute().is_none());
-        let now = if has_ages { client.database_time().await? } else { Instant::FIRST };
-        let [since, until] = [since, until].map(|when| when.map(|when| when.resolve(now)));
-        if let Some((since, until)) = since.zip(until).filter(|(since, until)| until < since) {
-            let (since, until) = (since.rfc3339(), until.rfc3339());
-            eprintln!(
-                "awa: warning: no job can match, because --until ({until}) is before --since ({since})"
-            );
-        }
-        Ok(JobFilter {
-            queue: queue.as_deref().map(QueueName::existing).transpose()?,
-            kind: kind.as_deref().map(Kind::existing).transpose()?,
-            error: error.clone(),
-            since,
-            until,
-        })
-    }
-}
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
+    /// Terms such as order=17 and tag:vip (see `awa help find`).
+    #[arg(value_name = "TERM")]
+    pub(crate) terms: Vec<String>,
     /// Only jobs in this state: available, scheduled, retryable, running, waiting_external, completed,
     /// failed or cancelled. Default: all states.
     #[arg(long, value_parser = state)]
     pub(crate) state: Option<JobState>,
     #[command(flatten)]
     pub(crate) conditions: Conditions,
-    /// Only jobs enqueued with this unique key. Requires --kind.
-    #[arg(long, requires = "kind")]
-    pub(crate) key: Option<String>,
+    /// Print only the number of jobs that match.
+    #[arg(long, conflicts_with_all = ["by_due", "oldest", "after", "limit"])]
+    pub(crate) count: bool,
+    /// List scheduled and retryable jobs, the next due first.
+    #[arg(long, conflicts_with = "oldest")]
+    pub(crate) by_due: bool,
     /// List the oldest jobs (lowest ids) first.
     #[arg(long)]
     pub(crate) oldest: bool,
@@ -91,44 +38,12 @@ pub(crate) struct List {
     pub(crate) retention: Retention,
 }
 
-/// The jobs that a command changes: named ones, or all that match.
-#[derive(Debug, Args)]
-#[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "arg", "error", "all"]))]
-pub(crate) struct Which {
-    /// Job ids.
-    #[arg(conflicts_with_all = ["queue", "group", "kind", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
-    #[arg(value_parser = super::installations::job_id)]
-    pub(crate) jobs: Vec<i64>,
-    #[command(flatten)]
-    pub(crate) conditions: Conditions,
-    /// Select all jobs. Required if no ids, --queue, --kind, --arg or --error are given.
-    #[arg(long)]
-    pub(crate) all: bool,
-    /// Count the matching jobs without changing them.
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Change at most this many jobs, lowest ids first. Cancellation takes waiting jobs before
-    /// running jobs.
-    #[arg(long, value_name = "JOBS", value_parser = clap::value_parser!(u64).range(1..=i64::MAX as u64))]
-    pub(crate) limit: Option<u64>,
-}
-
-impl Which {
-    /// The jobs that are named, each once.
-    pub(crate) fn named(&self) -> Vec<JobId> {
-        let mut jobs: Vec<_> = self.jobs.iter().copied().map(JobId).collect();
-        jobs.sort();
-        jobs.dedup();
-        jobs
-    }
-}
-
 /// How release v033 named one job.
 #[derive(Debug, Args)]
 pub(crate) struct JobFlag {
     /// Deprecated: pass the job id as an argument.
     #[arg(long, hide = true, group = "selected")]
-    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "contains", "tag", "key", "reason", "error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) job: Option<i64>,
 }
 
@@ -138,10 +53,10 @@ pub(crate) struct Retry {
     pub(crate) which: Which,
     #[command(flatten)]
     pub(crate) flag: JobFlag,
-    /// Retry jobs in this state: failed, cancelled or retryable. Retryable jobs run now instead of
+    /// Retry jobs in this state: failed (the default), cancelled or retryable. Retryable jobs run now instead of
     /// after their backoff, and keep their attempt count.
-    #[arg(long, default_value = "failed", value_parser = retried)]
-    pub(crate) state: JobState,
+    #[arg(long, value_parser = retried)]
+    pub(crate) state: Option<JobState>,
     /// Replace the job's args with this JSON. Requires exactly one job id.
     #[arg(long, value_name = "JSON", requires = "jobs")]
     pub(crate) args: Option<String>,
@@ -182,14 +97,15 @@ pub(crate) struct Discard {
     pub(crate) which: Which,
     #[command(flatten)]
     pub(crate) flag: JobFlag,
-    /// Discard jobs in this state: failed or cancelled.
-    #[arg(long, default_value = "failed", value_parser = ended)]
-    pub(crate) state: JobState,
+    /// Discard jobs in this state: failed (the default) or cancelled.
+    #[arg(long, value_parser = ended)]
+    pub(crate) state: Option<JobState>,
 }
 
 pub(super) const CANCEL_HELP: &str = "\
 Workers keep claiming jobs, oldest first, while this runs. To stop matching jobs from
-starting, run `awa pause QUEUE` first.
+starting, run `awa pause QUEUE` first. With only --kind and --key, it cancels the job that
+holds the key.
 
 Exit codes:
   0  at least one job was cancelled, or none matched; any others had already finished
@@ -208,9 +124,6 @@ pub(crate) struct Cancel {
     /// Default: all of these.
     #[arg(long, value_parser = open)]
     pub(crate) state: Option<JobState>,
-    /// Cancel the job that holds this unique key. Requires --kind.
-    #[arg(long, requires = "kind", conflicts_with_all = ["jobs", "queue", "group", "arg", "error", "since", "until", "all", "state", "dry_run", "limit"])]
-    pub(crate) key: Option<String>,
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]
     pub(crate) free_key: bool,
@@ -225,6 +138,35 @@ pub(crate) struct Cancel {
     /// least 21 s in total), the job is force-cancelled.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = times::seconds)]
     pub(crate) grace_s: u64,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Reschedule {
+    #[command(flatten)]
+    pub(crate) which: Which,
+    /// Only jobs in this state: scheduled or retryable. Default: both.
+    #[arg(long, value_parser = state)]
+    pub(crate) state: Option<JobState>,
+    /// New run time, such as 2026-11-30T08:15:00+01:00, or a delay such as 10m. Default: now.
+    #[arg(long, value_name = "TIME", value_parser = times::future)]
+    pub(crate) at: Option<When>,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("goal").required(true).multiple(true))]
+pub(crate) struct Move {
+    #[command(flatten)]
+    pub(crate) which: Which,
+    /// Only jobs in this state: available, scheduled, retryable or waiting_external. Default: all of
+    /// these.
+    #[arg(long, value_parser = state)]
+    pub(crate) state: Option<JobState>,
+    /// Target queue. Default: unchanged.
+    #[arg(long, value_name = "QUEUE", group = "goal")]
+    pub(crate) to: Option<String>,
+    /// Target priority, 1 to 4. Default: unchanged.
+    #[arg(long, group = "goal")]
+    pub(crate) priority: Option<i64>,
 }
 
 fn ended(word: &str) -> Result<JobState, String> {

@@ -166,6 +166,9 @@ pub(crate) struct Input {
     /// the args of a job of this kind.
     #[arg(long)]
     pub(crate) kind: Option<String>,
+    /// Enqueue one job with these args, instead of reading a file.
+    #[arg(long, value_name = "JSON", requires = "kind", conflicts_with_all = ["file", "FormatOptions"], allow_negative_numbers = true)]
+    pub(crate) args: Option<String>,
     #[command(flatten)]
     pub(crate) format: super::format::FormatOptions,
 }

@@ -31,7 +31,7 @@ fn a_list_shows_errors_and_takes_filters() {
         jobs(&bench.run(&[&args[..], &["--json"]].concat()).done().json())
     };
     let text = bench.run(&["list", "--state", "failed", "--error", "address 1"]).done().out;
-    assert!(text.contains("no address 1") && text.lines().count() == 2, "{text}");
+    assert!(text.contains("no address 1") && text.lines().count() == 3, "{text}");
     assert_eq!(list(&["--oldest"]), ids);
     assert_eq!(list(&["--kind", "a", "--limit", "1"]), ids[2..]);
     assert_eq!(list(&["--kind", "a", "--after", &ids[2]]), ids[..1]);

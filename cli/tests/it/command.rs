@@ -261,7 +261,7 @@ fn a_large_file_is_enqueued_whole_and_in_order() {
         assert_eq!(shown["args"], json!(place));
     }
     let said = bench.feed(&["enqueue", "--queue", "q"], "{\"kind\":\"k\"}").done();
-    assert_eq!((said.out.as_str(), said.err.as_str()), ("Enqueued 1 job.\n", ""));
+    assert_eq!((said.out.as_str(), said.err.as_str()), ("Enqueued 1 job. Its id is 12002.\n", ""));
 }
 
 /// `enqueue --help` describes what a line may hold; see also the test beside the reader.

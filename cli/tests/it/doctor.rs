@@ -61,6 +61,7 @@ cases! {
     OrderBlocked: jobs::a_head_that_awaits_its_successor,
     LimitsMissing: jobs::deleted_limits,
     LimitArgMissing: jobs::a_mistyped_argument,
+    DependantsStranded: jobs::a_stranded_dependant,
     WorkerSilent: workers::a_silent_worker,
     WorkerExcluded: workers::an_excluded_worker,
     OlderLeader: workers::an_older_leader,

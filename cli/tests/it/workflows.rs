@@ -251,13 +251,16 @@ async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
     assert!(bench.run(&["show", job]).done().out.contains("no stock\""));
     let warnings = bench.run(&["retry", job, "--args", "5"]).done().err;
     assert!(
-        warnings.contains(r#"failure of "ship""#) && warnings.contains(r#"values of "refund""#)
+        warnings.contains(&format!(r#"1 step ({job}: "ship")"#))
+            && warnings.contains(r#"values of "refund""#)
     );
 
     assert_eq!(bench.run(&["retry", job, "--fresh"]).code, Some(3));
     fail().await;
     bench.run(&["retry", job, "--from-step", "shp"]).fails(65, &[r#"no step "shp""#]);
     bench.run(&["retry", "--queue", "q", "--fresh"]).fails(65, &["exactly one job id"]);
+    let plan = bench.run(&["retry", job, "--from-step", "refund", "--dry-run"]).done().out;
+    assert!(plan.contains(r#"repeat, "refund""#) && plan.contains(r#""ship""#), "{plan}");
     let rewound = bench.run(&["retry", job, "--from-step", "refund", "--json"]).done().json();
     assert_eq!((&rewound["retried"], &rewound["forgotten"]), (&json!(1), &json!(["refund"])));
     fail().await;

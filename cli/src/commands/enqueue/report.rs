@@ -17,11 +17,12 @@ pub(super) struct Report {
     repeated: i64,
     /// The ids in input order. Only JSON output and tokens need them.
     ids: Spool,
+    last: Option<JobId>,
 }
 
 impl Report {
     pub(super) fn new(as_json: bool, has_token: bool) -> Self {
-        Self { as_json, has_token, new: 0, existed: 0, repeated: 0, ids: Spool::new() }
+        Self { as_json, has_token, new: 0, existed: 0, repeated: 0, ids: Spool::new(), last: None }
     }
 
     pub(super) fn failed(error: io::Error) -> Failed {
@@ -33,6 +34,7 @@ impl Report {
         outcomes: impl IntoIterator<Item = EnqueueOutcome>,
     ) -> Result<(), Failed> {
         for outcome in outcomes {
+            self.last = Some(outcome.id());
             match outcome {
                 EnqueueOutcome::New(_) => self.new += 1,
                 EnqueueOutcome::Exists(_) => self.existed += 1,
@@ -74,6 +76,9 @@ impl Report {
             if existed > 0 {
                 text += &format!(" {} already existed (same unique key).", thousands(existed));
             }
+            text.extend(
+                self.last.filter(|_| new + existed == 1).map(|job| format!(" Its id is {job}.")),
+            );
             write_line(&text)
         };
         match printed {

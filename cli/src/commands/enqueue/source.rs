@@ -1,10 +1,10 @@
 //! Turns the input into chunks of jobs, and errors into messages that point into the input.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal as _, Read, stdin};
+use std::io::{Cursor, IsTerminal as _, Read, stdin};
 use std::path::Path;
 
-use awa::engine::{JobKey, Shard};
+use awa::engine::{Field, JobKey, Shard, json};
 use awa::{Job, Kind, QueueName, UserError};
 
 use super::replay::{self, Origin};
@@ -20,8 +20,9 @@ use crate::progress::Unit;
 /// The input's name, for errors, and the defaults of its jobs.
 pub(crate) struct Source {
     pub(super) name: String,
-    queue: QueueName,
+    pub(super) queue: QueueName,
     args: Option<ArgsOnly>,
+    is_quiet: bool,
 }
 
 /// Some jobs, with the place of each.
@@ -54,10 +55,17 @@ impl Source {
         let is_named_csv = ["csv", "tsv"].iter().any(|csv| ending.eq_ignore_ascii_case(csv));
         let kind = input.kind.as_deref().map(Kind::new).transpose()?;
         let source = Self {
+            is_quiet: !place.progress.is_told(),
             name: if is_stdin { "standard input".into() } else { input.file.display().to_string() },
             queue: QueueName::new(&input.queue)?,
             args: kind.map(|kind| ArgsOnly { kind, options: input.format.clone(), is_named_csv }),
         };
+        if let Some(args) = &input.args {
+            json::check_field(Field::Args, args)?;
+            // In an array, args that are an array themselves stay one job.
+            let text = Cursor::new(format!("[{args}]"));
+            return Ok((Self { name: "--args".into(), ..source }, Origin::Stream(Box::new(text))));
+        }
         if is_stdin && stdin().is_terminal() && place.progress.is_told() {
             eprintln!("awa: reading jobs from the terminal; end with Ctrl-D");
         }
@@ -83,7 +91,9 @@ impl Source {
     /// Like [`Source::reader`], and prints what it had to guess.
     pub(super) fn first_reader<'a>(&self, bytes: impl Read + 'a) -> Result<JobReader<'a>, Failed> {
         let reader = self.reader(bytes)?;
-        if let Some(note) = &reader.note {
+        if let Some(note) =
+            reader.note.clone().or_else(|| reader.header().filter(|_| !self.is_quiet))
+        {
             eprintln!("awa: {}", shown_lines(&format!("{}: {note}", self.name)));
         }
         Ok(reader)
@@ -114,7 +124,7 @@ impl Source {
         Ok(true)
     }
 
-    fn invalid(&self, error: &InputError) -> Failed {
+    pub(super) fn invalid(&self, error: &InputError) -> Failed {
         let failed = Failed::input(format!("{}: {error}", self.name));
         match error.flaw {
             Flaw::Unreadable(_) => Failed::other(&self.name, error),
@@ -155,10 +165,10 @@ impl Source {
             Some(_) | None => None,
         };
         match found {
-            Some(LinePlace { line, queue: None, .. }) => {
-                self.at(*line, &format!("no \"queue\" is given, and {error}"))
+            Some(LinePlace { line, queue: None, .. }) if self.args.is_none() => {
+                self.at(*line, &format!("no \"queue\" is given, and {error}")).caused_by(&error)
             }
-            Some(LinePlace { line, .. }) => self.at(*line, &error.to_string()),
+            Some(LinePlace { line, .. }) => self.at(*line, &error.to_string()).caused_by(&error),
             None => error.into(),
         }
     }
@@ -206,8 +216,12 @@ mod tests {
 
     #[test]
     fn chunks_are_bounded_in_jobs_and_in_bytes() {
-        let source =
-            Source { name: String::new(), queue: QueueName::new("q").unwrap(), args: None };
+        let source = Source {
+            name: String::new(),
+            queue: QueueName::new("q").unwrap(),
+            args: None,
+            is_quiet: true,
+        };
         let sizes = |text: &str| {
             let mut reader = source.reader(text.as_bytes()).unwrap();
             let chunks: Vec<_> =

@@ -1,14 +1,19 @@
 //! What a retry does with a job's stored steps.
 
+use std::process::ExitCode;
+
 use awa::{
-    Client, JobId, Promise, PromiseKind, PromiseOutcome, RetryFailedOutcome, Rewound, StoredFailure,
+    Client, Effect, JobId, Promise, PromiseKind, PromiseOutcome, RetryFailedOutcome, Rewind,
+    Rewound,
 };
-use serde_json::Value;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 use super::LISTED_MAX;
+use crate::commands::{Done, Place, actions};
 use crate::options::Retry;
 use crate::output::Failed;
+use crate::wording::counted;
 
 /// Retries a job with all its steps.
 pub(super) async fn keep(
@@ -29,12 +34,12 @@ pub(super) async fn keep(
 }
 
 /// Retries a job without what the options make it forget.
-pub(super) async fn rewind(
-    client: &Client,
+pub(super) fn rewind<'a>(
+    client: &'a Client,
     job: JobId,
-    options: &Retry,
+    options: &'a Retry,
     args: Option<&RawValue>,
-) -> Result<Rewound, awa::Error> {
+) -> Rewind<'a> {
     let mut rewind = match &options.from_step {
         Some(step) => client.retry_from_step(job, step),
         None if options.fresh => client.retry_fresh(job),
@@ -44,35 +49,50 @@ pub(super) async fn rewind(
     if let Some(args) = args {
         rewind = rewind.args(args);
     }
-    if options.downstream { rewind.downstream().await } else { rewind.await }
+    if options.downstream { rewind.downstream() } else { rewind }
 }
 
 /// Adds what a rewind has forgotten and abandoned to the report of its retry.
 pub(super) fn report(
     Rewound { forgotten, abandoned, .. }: &Rewound,
+    [forgot, abandons]: [&str; 2],
     text: &mut String,
     json: &mut Value,
 ) {
     if !forgotten.is_empty() {
-        *text += &format!(" Forgot {}.", listed(forgotten.iter()));
+        *text += &format!(" {forgot} {}.", listed(forgotten.iter()));
     }
     let abandoned: Vec<_> = abandoned.iter().map(|job| job.0).collect();
     if !abandoned.is_empty() {
-        *text += &format!(" Abandoned, but not cancelled: {}.", listed(abandoned.iter()));
+        *text += &format!(" {abandons}: {}.", listed(abandoned.iter()));
     }
     json["forgotten"] = forgotten.clone().into();
     json["abandoned"] = abandoned.into();
 }
 
-/// A warning for each job that will replay a failure.
-pub(super) fn replays(failures: &[StoredFailure]) -> impl Iterator<Item = String> {
-    failures.chunk_by(|a, b| a.job == b.job).map(|of_job| {
-        let (job, failed) = (of_job[0].job, listed(of_job.iter().map(|failure| &failure.step)));
-        format!(
-            "job {job} will replay the stored failure of {failed}. If it fails again and has not compensated, run \
-             `awa retry {job} --forget-failures`."
-        )
-    })
+/// Prints what a rewind would repeat.
+pub(super) async fn plan(
+    place: &Place,
+    client: &Client,
+    job: JobId,
+    options: &Retry,
+    args: Option<&RawValue>,
+) -> Done {
+    let plan = rewind(client, job, options, args).plan().await?;
+    let jobs = Vec::from_iter(plan.retry.retried.iter().map(|job| job.0));
+    let mut text = format!("Would retry {}.", counted(jobs.len() as i64, "job"));
+    let mut value = json!({ "matched": plan.retry.matched, "jobs": jobs, "dry_run": true });
+    report(
+        &plan,
+        ["Would forget, and so repeat,", "Would abandon, but not cancel"],
+        &mut text,
+        &mut value,
+    );
+    text += &actions::lines(&client.preview_retry(&plan.retry).await?, |effect| {
+        effect != Effect::Changed
+    });
+    place.say(&text, &value)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Warns if the job will replay values that were computed from its old args.

@@ -32,6 +32,7 @@ pub(super) fn lines(entry: &TimelineEntry, style: Style) -> Vec<String> {
 
 fn text(event: &TimelineEvent, style: Style) -> String {
     match event {
+        TimelineEvent::Retried => "retried manually".to_owned(),
         TimelineEvent::Enqueued => "enqueued".to_owned(),
         TimelineEvent::Attempt(AttemptRecord { number, end, duration, error, .. }) => {
             let verb = if matches!(end, AttemptEnd::Running) {
@@ -89,6 +90,7 @@ enum EventView<'a> {
         state: &'static str,
         result: Option<&'a RawValue>,
     },
+    Retried,
     Other,
 }
 
@@ -111,6 +113,7 @@ impl<'a> EntryView<'a> {
             TimelineEvent::Finished { state, result } => {
                 EventView::Finished { state: state.as_str(), result: raw(result.as_deref())? }
             }
+            TimelineEvent::Retried => EventView::Retried,
             _ => EventView::Other,
         };
         Ok(Self { at: entry.at.map(instant), event })

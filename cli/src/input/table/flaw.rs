@@ -25,6 +25,7 @@ pub(crate) enum TableFlaw {
     NoHeader(String),
     RepeatedName(String),
     RepeatedHeader,
+    NoNames,
     /// The columns are the fields of jobs, and not their args.
     WholeJobs,
     UnknownColumn {
@@ -35,7 +36,7 @@ pub(crate) enum TableFlaw {
     Width {
         cells: usize,
         columns: usize,
-        header_line: usize,
+        header_line: Option<usize>,
     },
     /// A value in a column without a name.
     Unnamed {
@@ -66,7 +67,7 @@ fn brief(value: &str) -> String {
 impl fmt::Display for TableFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotUtf8 => f.write_str("this row is not UTF-8; save the file as CSV UTF-8"),
+            Self::NotUtf8 => f.write_str("this row is not UTF-8; save the file as CSV UTF-8, or pass --encoding windows-1252"),
             Self::TooLong => {
                 write!(f, "this row is longer than {JOB_BYTES_MAX} bytes; is a closing quote missing?")
             }
@@ -85,7 +86,7 @@ impl fmt::Display for TableFlaw {
             Self::NoHeader(cell) => write!(
                 f,
                 "{} looks like a value, but CSV needs a header with the names of the args; add one, or pass \
-                 --header-line with its line",
+                 --header-line with its line, or name the columns with --columns",
                 brief(cell)
             ),
             Self::RepeatedName(name) => write!(f, "the header has the column {} twice", brief(name)),
@@ -98,7 +99,11 @@ impl fmt::Display for TableFlaw {
                 write!(f, "--type names the column {name:?}, but the header has {names:?}")
             }
             Self::TwoTypes(name) => write!(f, "--type names the column {name:?} twice"),
-            Self::Width { cells, columns, header_line } => {
+            Self::NoNames => f.write_str("--columns names no column"),
+            Self::Width { cells, columns, header_line: None } => {
+                write!(f, "this row has {}, but --columns names {columns}", counted(*cells as i64, "cell"))
+            }
+            Self::Width { cells, columns, header_line: Some(header_line) } => {
                 let advice = if cells > columns {
                     "put quotes around values that contain the delimiter"
                 } else {
@@ -112,7 +117,8 @@ impl fmt::Display for TableFlaw {
                 )
             }
             Self::Unnamed { column, header_line } => {
-                write!(f, "column {column} has a value, but no name in line {header_line}; name or remove the column")
+                write!(f, "column {column} has a value, but no name in line {header_line}; name or remove the column, \
+                           or pass --header-line {header_line} with --columns, in which an empty name skips a column")
             }
             Self::Nul => f.write_str("a cell holds a NUL character, which PostgreSQL cannot store"),
             Self::NotA { value, wanted } => write!(f, "{} is not {wanted}", brief(value)),

@@ -40,7 +40,7 @@ pub(in crate::input) fn is_table(head: &[u8]) -> bool {
 impl Layout {
     pub(in crate::input) fn find(head: &[u8], options: &FormatOptions) -> Result<Self, InputError> {
         let (given, first, readings) = readings(head, options);
-        let is_guessed = options.header_line.is_none();
+        let is_guessed = options.header_line.is_none() && options.has_header();
         let (delimiter, line, has_title) = match readings.as_slice() {
             [] => {
                 let delimiter = given.unwrap_or(b',');
@@ -58,6 +58,9 @@ impl Layout {
             }
             [best, ..] => (best.delimiter, best.header().line, best.titles > 0),
         };
+        if is_guessed {
+            check_header(&sample(head, delimiter, line).0)?;
+        }
         let offset = offset_of(head, line).ok_or_else(|| TableFlaw::NoSuchLine.at(line))?;
         Ok(Self { delimiter, line, offset, has_title })
     }
@@ -70,13 +73,17 @@ fn readings(head: &[u8], options: &FormatOptions) -> (Option<u8>, usize, Vec<Rea
         Some([byte, b'\r' | b'\n', ..]) => (Some(*byte), 2),
         Some(_) | None => (None, 1),
     };
-    let (first, titles_max) =
-        options.header_line.map_or((first, TITLES_MAX), |line| (line.into(), 0));
-    let given = options.delimiter.or(stated);
+    let (first, titles_max) = options
+        .header_line
+        .map_or((first, if options.has_header() { TITLES_MAX } else { 0 }), |line| {
+            (line.into(), 0)
+        });
+    let given = options.delimiter.or(stated).or((options.columns.len() == 1).then_some(b','));
     let read = |&delimiter: &u8| {
         let (rows, is_flawed) = sample(head, delimiter, first);
         let is_header = |at: &usize| match options.header_line {
             Some(_) => rows[*at].width() > 1,
+            None if !options.has_header() => rows[*at].cells.len() > 1,
             None => !is_title(&rows[*at], rows.get(at + 1)),
         };
         let titles = (0..rows.len().min(titles_max + 1)).find(is_header)?;
@@ -119,12 +126,34 @@ fn is_title(row: &Row, next: Option<&Row>) -> bool {
     row.width() == 1 || row.is_padded() && next.is_some_and(is_wider)
 }
 
+/// A cell such as `ORD-1001` is an id, and no name, if the cells below it differ only in their digits.
+fn check_header(rows: &[Row]) -> Result<(), InputError> {
+    let [header, below @ ..] = rows else { return Ok(()) };
+    let letters = |cell: &str| cell.replace(|c: char| c.is_ascii_digit(), "");
+    let is_id = |&(at, cell): &(usize, &str)| {
+        let is_alike = |row: &Row| {
+            row.cells
+                .get(at)
+                .is_some_and(|other| has_digit(other) && letters(other) == letters(cell))
+        };
+        has_digit(cell) && !below.is_empty() && below.iter().take(10).all(is_alike)
+    };
+    header.cells.iter().enumerate().find(is_id).map_or(Ok(()), |(_, cell)| {
+        Err(TableFlaw::NoHeader(cell.trim().to_owned()).at(header.line))
+    })
+}
+
+fn has_digit(cell: &str) -> bool {
+    cell.contains(|c: char| c.is_ascii_digit())
+}
+
 /// With one column, a title has the shape of a header. A phrase above a word, or a line that stands apart, may be either.
 fn check_one_column(rows: &[Row]) -> Result<(), InputError> {
     let [first, second, third, ..] = rows else { return Ok(()) };
     let stands_apart = second.line - first.line > third.line - second.line;
     let is_phrase = first.cells[0].trim().contains(' ');
-    if (stands_apart || is_phrase) && !super::is_value(second.cells[0].trim()) {
+    let has_ids = has_digit(&second.cells[0]) && has_digit(&third.cells[0]);
+    if (stands_apart || is_phrase && !has_ids) && !super::is_value(second.cells[0].trim()) {
         return Err(TableFlaw::TitleOrHeader.at(first.line));
     }
     Ok(())

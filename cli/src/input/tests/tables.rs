@@ -112,7 +112,7 @@ fn a_row_is_not_lost_to_a_guess_about_the_title() {
 fn valid_json_stays_json_and_a_guess_is_reported() {
     for (text, flags, first, note) in [
         ("\"to\"\n\"ada\"\n", "", "\"to\"", None),
-        ("\"to\"\n\"ada\"\n", "--named", "\"to\"", Some("--format csv")),
+        ("1\n2\n", "--named", "1", Some("--format csv")),
         ("\"a\"\t\"b\"\n", "", "\"a\"", Some("--format csv")),
         ("\"a,b\"\n\u{feff}1\t2\n{\"c\":[1,2]}", "", "\"a,b\"", None),
         ("{\"a\":1,\"b\":2}\n", "--named", "{\"a\":1,\"b\":2}", None),
@@ -131,7 +131,7 @@ fn json_stays_json_wherever_the_sample_ends() {
     let line = "-1.5e+3\ttrue\t\"\\u00e9é\"\n\u{feff}";
     for shift in 0..=line.len() {
         let text = format!("1\t2\n{}{line}3", " ".repeat((64 << 10) - 4 - shift));
-        assert_eq!(read(text, "--named").unwrap().len(), 6, "{shift}");
+        assert_eq!(read(text, "").unwrap().len(), 6, "{shift}");
     }
 }
 
@@ -192,7 +192,7 @@ fn an_unclear_table_is_rejected_with_its_line_and_cause() {
         (b"17,Ada\n18,Bob", "", 1, "needs a header"),
         (b"ada@example.org\nbob@example.org", "--named", 1, "needs a header"),
         (b"a,b,a\n1,2,3", "", 1, "\"a\" twice"),
-        (b",a\n0,1", "", 2, "column 1 has a value, but no name"),
+        (b",a\n7,1", "", 2, "column 1 has a value, but no name"),
         (b"a,b\n1,2\n\xef\xbb\xbfa,b\n3,4", "", 3, "repeats the header"),
         (b"a;b,c\n1;2,3", "", 1, "--delimiter"),
         (b"Orders, March\na,b\n1,2", "", 1, "--header-line"),
@@ -250,4 +250,40 @@ fn any_input_gives_objects_or_an_error() {
     };
     let texts = "[a1 ,;\"\r\n\u{feff}]{0,24}";
     try_run(200, None, &texts, check).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[test]
+fn ordinary_exports_are_read() {
+    let cases: [(&[u8], &str, &str); 9] = [
+        (b"\"to\"\r\n\"ada\"\r\n", "--named", r#"{"to":"ada"}"#),
+        (b"\"id\"\t\"to\"\n1\t\"ada\"\n", "--named", r#"{"id":"1","to":"ada"}"#),
+        (b"Customer ID\nC-1\nC-2\n", "--named", r#"{"Customer ID":"C-1"}{"Customer ID":"C-2"}"#),
+        (b",to\n0,ada\n1,bob\n", "", r#"{"to":"ada"}{"to":"bob"}"#),
+        (b",To\n7,ada\n", "--header-line 1 --columns ,to", r#"{"to":"ada"}"#),
+        (b"to;fee\nZo\xeb;\x80 5\n", "--encoding windows-1252", r#"{"to":"Zoë","fee":"€ 5"}"#),
+        (b"ORD-1;paid\nORD-2;\n", "--columns id,", r#"{"id":"ORD-1"}{"id":"ORD-2"}"#),
+        (b"1\n2\n", "--columns id --type id=integer", r#"{"id":1}{"id":2}"#),
+        (b"line1,q1\na 1,5\n", "", r#"{"line1":"a 1","q1":"5"}"#),
+    ];
+    for (input, flags, expected) in cases {
+        assert_eq!(read(input, flags).map(|args| args.concat()), Ok(expected.to_owned()));
+    }
+}
+
+#[test]
+fn a_file_that_would_lose_data_names_the_option_that_reads_it() {
+    let cases: [(&[u8], &str); 5] = [
+        (b"ORD-1001,paid\nORD-1002,paid\n", "--columns"),
+        (
+            b"f47ac10b-58cc-4372-a567-0e02b2c3d479\n9c858901-8a57-4791-81fe-4c455b099bc9\n",
+            "--columns",
+        ),
+        (b"1\t2\n3\t4\n", "--columns"),
+        (b",to\n0,ada\n7,bob\n", "--columns"),
+        (b"to\nZo\xeb\n", "--encoding windows-1252"),
+    ];
+    for (input, option) in cases {
+        let error = read(input, "--named").unwrap_err();
+        assert!(error.contains(option), "{error}");
+    }
 }

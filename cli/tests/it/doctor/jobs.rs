@@ -272,3 +272,13 @@ pub async fn a_mistyped_argument(c: Clinic) -> Checked {
     assert!(c.look("").is_none());
     checked
 }
+
+pub async fn a_stranded_dependant(c: Clinic) -> Checked {
+    let parent = c.client.track(job()).await.unwrap();
+    c.client.track(job().after([&parent])).await.unwrap();
+    let fails = async |_: Attempt| Err::<(), _>(Failure::permanent("no"));
+    testing::drain(Worker::new(c.client.clone()).queue("q", 1).fallback(fails)).await.unwrap();
+    assert!(c.look("").is_none(), "the parent is still failed");
+    c.client.retry(parent.id()).await.unwrap();
+    c.fixes("note", "1 cancelled dependant").await
+}

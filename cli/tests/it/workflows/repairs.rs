@@ -30,7 +30,10 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
     assert!(warned.contains("cancelled again") && warned.contains(&advice), "{warned}");
     drain(&bench, EVAL, &[]);
     let warned = bench.run(&["retry", "--all"]).done().err;
-    assert!(warned.contains("1 cancelled dependant") && warned.contains(&advice), "{warned}");
+    assert!(
+        warned.contains(&format!("1 job ({})", id(&second))) && warned.contains(&advice),
+        "{warned}"
+    );
     drain(&bench, "true", &[]);
 
     let done = bench.run(&["retry", id(&first), "--downstream", "--json"]).done();
