@@ -5,6 +5,7 @@ pub(crate) mod groups;
 pub(crate) mod limits;
 pub(crate) mod pauses;
 mod repair;
+pub(crate) mod retry;
 mod schedules;
 pub(crate) mod signal;
 pub(crate) mod trees;
@@ -28,7 +29,7 @@ pub(crate) const GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
-        .route("/jobs/{job}/retry", post(retry))
+        .route("/jobs/{job}/retry", get(retry::page).post(retry))
         .route("/jobs/{job}/retry-downstream", post(repair::downstream))
         .route("/jobs/{job}/retry-from-step", post(repair::from_step))
         .route("/jobs/{job}/retry-fresh", post(repair::fresh))

@@ -109,7 +109,12 @@ pub(crate) async fn pin_relative_times(
         let when = matches!(name, "from" | "to").then(|| FROM.parse(value).ok())??;
         when.absolute().is_none().then_some(when)
     };
-    let has_relative = fields.iter().any(|(name, value)| relative(name, value).is_some());
+    let with_ages = |name: &str, value: &str| {
+        value.parse().ok().filter(|jobs: &awa::Selection| name == "q" && jobs.has_ages())
+    };
+    let has_relative = fields
+        .iter()
+        .any(|(name, value)| relative(name, value).is_some() || with_ages(name, value).is_some());
     if request.method() != Method::GET || !has_relative {
         return next.run(request).await;
     }
@@ -123,6 +128,8 @@ pub(crate) async fn pin_relative_times(
     for (name, value) in &mut fields {
         if let Some(when) = relative(name, value) {
             *value = when.resolve(now).utc();
+        } else if let Some(jobs) = with_ages(name, value) {
+            *value = jobs.at(now).to_string();
         }
     }
     let fields: Vec<_> = fields.iter().map(|(name, value)| (&**name, &**value)).collect();

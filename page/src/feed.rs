@@ -157,6 +157,13 @@ pub(crate) struct OneJob {
 /// A page of a list, with the beginning of each job's args.
 pub(crate) type Found = Vec<Result<awa::FoundJob, UnreadableJob>>;
 
+/// The order of a list, and the last job of its previous page.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Order {
+    Newest(Option<JobId>),
+    Due(Option<(awa::Instant, JobId)>),
+}
+
 /// The time of the database, and all schedules.
 pub(crate) type Schedules = (awa::Instant, Vec<awa::ScheduleStatus>);
 
@@ -189,7 +196,7 @@ pub(crate) struct Feed {
     jobs: Shared<JobId, OneJob>,
     activity: Shared<(Option<String>, ActivityRange), Vec<ActivitySample>>,
     errors: Shared<(Option<String>, JobState), Errors>,
-    found: Shared<ListFilter, Found>,
+    found: Shared<(awa::Selection, Order), Found>,
     schedules: Shared<(), Schedules>,
 }
 
@@ -365,9 +372,21 @@ impl Feed {
         self.schema.get((), async move { all.client(&name).await.map(drop) }).await
     }
 
-    pub(crate) async fn found(&self, client: &Client, filter: ListFilter) -> Reading<Found> {
-        let (client, wanted) = (client.clone(), filter.clone());
-        self.found.get(filter, async move { client.list_with_args(wanted).await }).await
+    pub(crate) async fn found(
+        &self,
+        client: &Client,
+        jobs: awa::Selection,
+        order: Order,
+    ) -> Reading<Found> {
+        let (client, key) = (client.clone(), (jobs.clone(), order));
+        let read = async move {
+            let page = client.jobs(jobs).list(crate::searches::FOUND_MAX);
+            match order {
+                Order::Newest(after) => page.after(after).await,
+                Order::Due(after) => page.by_due_time(after).await,
+            }
+        };
+        self.found.get(key, read).await
     }
 
     pub(crate) async fn schedules(&self, client: &Client) -> Reading<Schedules> {

@@ -27,6 +27,7 @@ mod audit;
 mod bulk;
 mod chart;
 mod conditions;
+mod effects;
 mod feed;
 mod flow;
 mod group;

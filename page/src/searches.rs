@@ -5,10 +5,7 @@ use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use awa::{
-    Client, ContentFilter, ContentSearch, Error, FoundJob, JobId, JobQuery, JobSearch, ListFilter,
-    UnreadableJob,
-};
+use awa::{Client, ContentSearch, Error, FoundJob, JobId, JobSearch, Selection, UnreadableJob};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -19,11 +16,11 @@ const TURNS_MAX: usize = 2;
 /// Time after which a search that nobody asks for is forgotten. A browser asks for its next stream sooner.
 const KEEP_FOR: Duration = Duration::from_secs(5);
 
-/// Jobs per search when all matches are wanted.
-const PAGE: u16 = 1_000;
+/// Jobs per page.
+pub(crate) const FOUND_MAX: u16 = 50;
 
-/// Jobs per page of a search of all states.
-const FOUND_MAX: u16 = 50;
+/// The jobs to search for, below an id.
+type Sought = (Selection, Option<JobId>);
 
 /// Searches that aren't over, each with the end of its last turn.
 struct Unfinished<K, S>(Mutex<HashMap<K, (Instant, S)>>);
@@ -52,8 +49,8 @@ impl<K: Eq + Hash, S: Clone> Unfinished<K, S> {
 /// The searches of all viewers.
 #[derive(Clone)]
 pub(crate) struct Searches {
-    of_one_state: Arc<Unfinished<(ListFilter, ContentFilter), ContentSearch>>,
-    of_all_states: Arc<Unfinished<(JobQuery, Option<JobId>), JobSearch>>,
+    of_one_state: Arc<Unfinished<Sought, ContentSearch>>,
+    of_all_states: Arc<Unfinished<Sought, JobSearch>>,
     turns: Arc<Semaphore>,
 }
 
@@ -69,27 +66,32 @@ impl Searches {
     pub(crate) async fn advance(
         &self,
         client: &Client,
-        filters: (ListFilter, ContentFilter),
+        sought: Sought,
     ) -> Result<ContentSearch, Error> {
-        let search = self.turn(client, filters.clone(), self.of_one_state.get(&filters)).await?;
+        let (client, known, (jobs, before)) =
+            (client.clone(), self.of_one_state.get(&sought), sought.clone());
+        let advanced = self.in_turn(async move {
+            let mut search = match known {
+                Some(search) => search,
+                None => client.jobs(jobs).list(FOUND_MAX).after(before).in_steps(TURN).await?,
+            };
+            search.advance().await.map(|()| search)
+        });
+        let search = advanced.await?;
         if search.reached().is_some() {
-            self.of_one_state.keep(filters, &search);
+            self.of_one_state.keep(sought, &search);
         }
         Ok(search)
     }
 
     /// The same for a search of all states, below an id.
-    pub(crate) async fn find(
-        &self,
-        client: &Client,
-        sought: (JobQuery, Option<JobId>),
-    ) -> Result<JobSearch, Error> {
+    pub(crate) async fn find(&self, client: &Client, sought: Sought) -> Result<JobSearch, Error> {
         let (client, known, (query, before)) =
             (client.clone(), self.of_all_states.get(&sought), sought.clone());
         let advanced = self.in_turn(async move {
             let mut search = match known {
                 Some(search) => search,
-                None => client.start_find(query, before, FOUND_MAX).await?,
+                None => client.jobs(query).start_find(before, FOUND_MAX).await?,
             };
             search.advance().await.map(|()| search)
         });
@@ -98,46 +100,6 @@ impl Searches {
             self.of_all_states.keep(sought, &search);
         }
         Ok(search)
-    }
-
-    /// Returns the ids of all matching jobs in ascending order, taking turns with other searches.
-    pub(crate) async fn all_ids(
-        &self,
-        client: &Client,
-        filter: &ListFilter,
-        content: &ContentFilter,
-    ) -> Result<Vec<JobId>, Error> {
-        let (mut ids, mut unfinished) = (Vec::new(), None);
-        loop {
-            let after = ids.last().copied();
-            let page = ListFilter { oldest_first: true, after, limit: PAGE, ..filter.clone() };
-            let search = self.turn(client, (page, content.clone()), unfinished.take()).await?;
-            if search.reached().is_some() {
-                unfinished = Some(search);
-                continue;
-            }
-            ids.extend(search.found().iter().map(id_of));
-            if search.found().len() < usize::from(PAGE) {
-                return Ok(ids);
-            }
-        }
-    }
-
-    async fn turn(
-        &self,
-        client: &Client,
-        (filter, content): (ListFilter, ContentFilter),
-        known: Option<ContentSearch>,
-    ) -> Result<ContentSearch, Error> {
-        let client = client.clone();
-        let advanced = self.in_turn(async move {
-            let mut search = match known {
-                Some(search) => search,
-                None => client.search_content(filter, content, TURN).await?,
-            };
-            search.advance().await.map(|()| search)
-        });
-        advanced.await
     }
 
     async fn in_turn<T: Send + 'static>(

@@ -45,6 +45,7 @@ fn editor(viewer: &Viewer, job: JobId, args: &str, error: Option<(StatusCode, &s
             @if let Some((_, why)) = error { p.now role="alert" { "Not retried. " (shown(why)) } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Args (JSON)" textarea name="args" rows="14" spellcheck="false" autocapitalize="off" required { "\n" (json_escaped(args)) } }
+            label.check { input type="checkbox" name="downstream" checked; "Also retry downstream" }
             div.do { button.go { "Retry with these args" } a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
         }
     };
@@ -90,7 +91,18 @@ pub(super) async fn retry(
     let retry = async move |client: Client| {
         let row = client.load(job).await.map_err(message)?.ok_or("It is no longer stored.")?;
         editable(&shared, &row)?;
-        check_retried(&client.retry_with(job, &args).await.map_err(message)?)
+        let done = if fields.contains_key("downstream") {
+            // Forgets nothing, but retries the job and its children in one transaction.
+            client
+                .retry_forgetting(job, [""; 0])
+                .args(&args)
+                .downstream()
+                .await
+                .map(|done| done.retry)
+        } else {
+            client.retry_with(job, &args).await
+        };
+        check_retried(&done.map_err(message)?)
     };
     match logged(&app, record, retry).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),

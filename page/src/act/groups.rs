@@ -20,11 +20,11 @@ use crate::conditions::{Fields, text};
 use crate::group::Group;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::limited::limits_of;
-use crate::views::{group_pause, queue_path};
+use crate::views::{group_pause, query, queue_path};
 use crate::words::shown;
 
 fn resume_button(viewer: &Viewer, group: &Group) -> Markup {
-    html! { form method="post" action={ (viewer.root) (group.path("groups/resume")) } { button.small { "Resume" } } }
+    html! { form method="post" action={ (viewer.root) (group.path("groups/resume")) } { button.small.go { "Resume" } } }
 }
 
 /// The actions in a group's row.
@@ -208,8 +208,29 @@ pub(super) async fn resume(
     let resume = async move |client: Client| {
         let was_paused = client.resume_group(&group.queue, &group.name).await.map_err(message)?;
         let why = "It is not paused. Its pause may have ended already.";
-        was_paused.then(|| queue_path(&group.queue)).ok_or_else(|| why.to_owned())
+        if was_paused { Ok(after_resume(&client, &group).await) } else { Err(why.to_owned()) }
     };
     let changed = logged(&app, record, resume).await;
     respond(&app, &viewer, (Section::Queues, &subject), changed)
+}
+
+/// The plan that runs the group's delayed jobs, since they may block it for as long as the pause would have, or else its queue.
+async fn after_resume(client: &Client, group: &Group) -> String {
+    match client.jobs(awa::Selection::all().queue(&group.queue).group(&group.name)).delayed().await
+    {
+        Ok(Some((head, all))) if all.named().is_some() => format!("jobs/{}", head.job),
+        Ok(Some((_, all))) => format!(
+            "jobs/change{}",
+            query(&[
+                ("state", "retryable"),
+                ("q", &all.in_any_state().to_string()),
+                ("resumed", "on")
+            ])
+        ),
+        Ok(None) => queue_path(&group.queue),
+        Err(error) => {
+            tracing::warn!(%error, "could not check a resumed group for delayed jobs");
+            queue_path(&group.queue)
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use awa::{ContentFilter, Instant, JobFilter, QueueName};
+use awa::{Instant, Selection};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -10,9 +10,8 @@ use axum::response::Response;
 use maud::html;
 
 use super::progress::{self, Change, Request};
-use super::run::{Action, follow};
+use super::run::{Action, Goal};
 use super::{answer, cancel_warning, counted_earlier, show, unchanged};
-use crate::App;
 use crate::act::groups::unavailable;
 use crate::act::{GRACE, message};
 use crate::conditions::{Fields, text};
@@ -22,12 +21,11 @@ use crate::limited::limits_of;
 use crate::live::{self, Updates};
 use crate::views::{query, queue_path};
 use crate::words::counted;
+use crate::{App, effects};
 
 /// The group's jobs that were enqueued by `until`.
-fn filters(group: &Group, until: Instant) -> Result<(JobFilter, ContentFilter), String> {
-    let queue = QueueName::existing(&group.queue).map_err(|why| why.to_string())?;
-    let jobs = JobFilter { until: Some(until), ..JobFilter::of_queue(queue) };
-    Ok((jobs, ContentFilter::default().in_group(&group.name)))
+fn jobs_of(group: &Group, until: Instant) -> Selection {
+    Selection::all().queue(&group.queue).group(&group.name).until(until)
 }
 
 /// The argument that the queue is grouped by. With another one, the group's name means other jobs.
@@ -40,15 +38,15 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
     let group = Group::read(app, address)?;
     let grouped_by = grouping(app, &group).await?;
     let now = app.client.database_time().await.map_err(message)?;
-    let (jobs, content) = filters(&group, now)?;
-    let count = app.client.cancel_all(None, jobs, GRACE).matching(content).count();
-    let count = count.await.map_err(message)?;
+    let plan = app.client.jobs(jobs_of(&group, now)).cancel(GRACE).plan().await.map_err(message)?;
+    let count = plan.matched();
     let jobs = counted(count, "job");
     let main = html! {
         p.lede {
             "This applies to the jobs in " (group.described()) " that were enqueued by " (now.utc()) " UTC, and changes no more than " (jobs) ". "
             "Pause the group first if no more of them may start."
         }
+        (effects::list(viewer, &plan, |_| true))
         @if count > 0 {
             div.do { details.ask {
                 summary { "Cancel " (jobs) "…" }
@@ -91,14 +89,14 @@ async fn begin(
                 .to_owned(),
         );
     }
-    let (filter, content) = filters(&group, until)?;
+    let (selection, goal) = (jobs_of(&group, until), Goal::default());
     let described = format!("unfinished jobs in {}", group.described());
     let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
-    let request = Request { action: Action::Cancel, described, jobs, list };
-    Ok(progress::start(app, viewer, request, move |app, processed| async move {
-        let cancel = app.client.cancel_all(None, filter, GRACE).matching(content);
-        follow(cancel, (jobs, &processed)).await
-    }))
+    Ok(progress::start(
+        app,
+        viewer,
+        Request { action: Action::Cancel, goal, selection, described, jobs, list },
+    ))
 }
 
 pub(super) async fn start(

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
+use awa::{ActionReport, Effect, Selection};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -12,13 +13,13 @@ use maud::{Markup, html};
 use tokio::sync::watch;
 
 use super::answer;
-use super::run::{Action, Tally};
-use crate::App;
+use super::run::{Action, Goal};
 use crate::act::message;
 use crate::audit::Record;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{self, Updates};
 use crate::words::{counted, shown, thousands};
+use crate::{App, effects};
 
 /// Finished changes whose results can still be viewed.
 const KEPT_MAX: usize = 100;
@@ -26,6 +27,8 @@ const KEPT_MAX: usize = 100;
 /// A change that a viewer has confirmed.
 pub(super) struct Request {
     pub(super) action: Action,
+    pub(super) goal: Goal,
+    pub(super) selection: Selection,
     pub(super) described: String,
     /// The number of jobs that was confirmed.
     pub(super) jobs: u64,
@@ -40,7 +43,7 @@ pub(super) struct Change {
     jobs: u64,
     list: String,
     processed: Arc<AtomicU64>,
-    outcome: watch::Sender<Option<Result<Tally, String>>>,
+    outcome: watch::Sender<Option<Result<ActionReport, String>>>,
 }
 
 /// The changes of this process, by id.
@@ -65,29 +68,26 @@ impl Changes {
     }
 }
 
-/// Runs `work`, which keeps the number of processed jobs in its second argument.
-pub(super) fn start<F>(
-    app: &Arc<App>,
-    viewer: &Viewer,
-    request: Request,
-    work: impl FnOnce(Arc<App>, Arc<AtomicU64>) -> F,
-) -> Arc<Change>
-where
-    F: Future<Output = Result<Tally, awa::Error>> + Send + 'static,
-{
-    let Request { action, described, jobs, list } = request;
-    let record = Record::new(app, viewer, action.name(), described.clone());
+/// Starts the change of no more jobs than were confirmed.
+pub(super) fn start(app: &Arc<App>, viewer: &Viewer, request: Request) -> Arc<Change> {
+    let Request { action, goal, selection, described, jobs, list } = request;
+    let record = Record::new(app, viewer, action.name(), described.clone() + &goal.described());
     let (processed, outcome) = (record.counter(), watch::Sender::new(None));
     let change =
         app.changes.add(|id| Change { id, action, described, jobs, list, processed, outcome });
-    let task = tokio::spawn(work(Arc::clone(app), record.counter()));
+    let (client, counter) = (app.client.clone(), record.counter());
+    let task = tokio::spawn(async move {
+        let count =
+            |done, total: Option<u64>| counter.store(total.map_or(0, |_| done), Ordering::Relaxed);
+        action.on(&client.jobs(selection), &goal).limit(jobs).on_progress(count).await
+    });
     let (app, running) = (Arc::clone(app), Arc::clone(&change));
     tokio::spawn(async move {
         let outcome = match task.await {
             Ok(changed) => changed.map_err(message),
             Err(_) => Err("The action was interrupted".to_owned()),
         };
-        record.finish(outcome.as_ref().map(|tally| tally.changed));
+        record.finish(outcome.as_ref().map(|done| done.changed() + done.count(Effect::Revived)));
         app.feed.forget_jobs().await;
         running.outcome.send_replace(Some(outcome));
     });
@@ -112,7 +112,9 @@ impl Change {
     fn words(&self, changed: u64) -> [String; 3] {
         let (all, changed) = (counted(self.jobs, "job"), counted(changed, "job"));
         let (doing, did, label) = match self.action {
-            Action::Retry => ("Retrying", "Retried", "retried"),
+            Action::Reschedule => ("Rescheduling", "Rescheduled", "rescheduled"),
+            Action::Move => ("Moving", "Moved", "moved"),
+            Action::RetryDownstream | Action::Retry => ("Retrying", "Retried", "retried"),
             Action::Discard => ("Discarding", "Discarded", "discarded"),
             Action::Cancel => ("Cancelling", "Cancelled", "cancelled"),
             Action::RunNow => {
@@ -143,9 +145,11 @@ impl Change {
                 };
                 Page { status: StatusCode::ACCEPTED, ..answer(title, main) }
             }
-            Some(Ok(tally)) => {
-                let [_, title, label] = self.words(tally.changed);
-                answer(title, html! { (applies) (sum(self.jobs, &label, &tally)) (back) })
+            Some(Ok(report)) => {
+                let [_, title, label] =
+                    self.words(report.changed() + report.count(Effect::Revived));
+                let effects = effects::list(viewer, &report, |effect| effect != Effect::Changed);
+                answer(title, html! { (applies) (sum(self, &label, &report)) (effects) (back) })
             }
             Some(Err(why)) => {
                 let main = html! {
@@ -161,21 +165,18 @@ impl Change {
 }
 
 /// A sum whose parts account for all jobs that matched when they were counted.
-fn sum(matched: u64, label: &str, tally: &Tally) -> Markup {
-    let skipped: i128 = tally.skipped.values().copied().map(i128::from).sum();
-    let gone = i128::from(matched) - i128::from(tally.changed) - skipped;
+fn sum(change: &Change, label: &str, report: &ActionReport) -> Markup {
+    let skips = || change.action.skips().iter().map(|(why, effect)| (why, report.count(*effect)));
+    // Downstream jobs that were skipped count as matched.
+    let matched = change.jobs.max(report.matched());
+    let gone = i128::from(matched)
+        - i128::from(report.changed() + skips().map(|(_, jobs)| jobs).sum::<u64>());
     html! {
         dl.sum {
             div data-op="" { dt { "matched" } dd { (thousands(matched)) } }
-            div data-op="=" { dt { (label) } dd { (thousands(tally.changed)) } }
-            @for (why, jobs) in &tally.skipped { div data-op="+" { dt { (why) } dd { (thousands(*jobs)) } } }
+            div data-op="=" { dt { (label) } dd { (thousands(report.changed())) } }
+            @for (why, jobs) in skips() { div data-op="+" { dt { (why) } dd { (thousands(jobs)) } } }
             div data-op="+" { dt { "no longer matching" } dd { (thousands(gone)) } }
-        }
-        @if let Some(first) = tally.replayed.first() {
-            p {
-                "These jobs will replay " (counted(tally.replayed.len() as i64, "stored failure")) ", such as “" (shown(&first.step))
-                "” of job " (first.job.0) ". If a job fails again, its page can retry it without the failure."
-            }
         }
     }
 }

@@ -1,234 +1,141 @@
-//! Applies an action to many jobs.
+//! The actions that the dashboard offers on many jobs.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use awa::parse::TimeParser;
+use awa::{Effect, Instant, JobState, Jobs};
 
-use awa::{
-    Bulk, CancelOutcome, Client, ContentFilter, DiscardOutcome, Error, JobFilter, JobId, JobState,
-    ListFilter, RescheduleOutcome, RetryFailedOutcome, RunNowOutcome, StoredFailure,
-    TerminalFilter,
-};
-
-use crate::App;
 use crate::act::GRACE;
-
-/// Jobs that are changed by id between two updates of the progress.
-const PIECE: usize = 100;
-const RACED: &str = "changed by another session";
+use crate::conditions::{Fields, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
+    RetryDownstream,
     Retry,
     Discard,
     RunNow,
     Cancel,
+    Reschedule,
+    Move,
+}
+
+/// Where a move takes the jobs, or when they are rescheduled for.
+#[derive(Clone, Default)]
+pub(super) struct Goal {
+    pub(super) queue: Option<String>,
+    pub(super) priority: Option<i64>,
+    pub(super) run_at: Option<Instant>,
+}
+
+impl Goal {
+    pub(super) fn read(
+        action: Action,
+        asked: &Fields,
+        now: Option<Instant>,
+    ) -> Result<Self, String> {
+        let given = |name| Some(text(asked, name)).filter(|text| !text.is_empty());
+        let mut goal = Self::default();
+        if action == Action::Move {
+            let priority = given("priority")
+                .map(|text| text.parse().map_err(|_| format!("{text:?} is not a priority.")));
+            (goal.queue, goal.priority) =
+                (given("target").map(String::from), priority.transpose()?);
+            if goal.queue.is_none() && goal.priority.is_none() {
+                return Err("Give a queue or a priority to move the jobs to.".to_owned());
+            }
+        } else if action == Action::Reschedule {
+            let when = TimeParser::future()
+                .assume_utc()
+                .parse(text(asked, "at"))
+                .map_err(|error| format!("{error}."))?;
+            goal.run_at = Some(
+                when.absolute()
+                    .or(now.map(|now| when.resolve(now)))
+                    .ok_or("This request needs a timestamp.")?,
+            );
+        }
+        Ok(goal)
+    }
+
+    pub(super) fn fields(&self) -> impl Iterator<Item = (String, String)> {
+        let all = [
+            ("target", self.queue.clone()),
+            ("priority", self.priority.map(|it| it.to_string())),
+            ("at", self.run_at.map(Instant::rfc3339)),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
+    }
+
+    /// Such as ` to mail with priority 1`.
+    pub(super) fn described(&self) -> String {
+        let parts = [
+            self.queue.as_ref().map(|queue| format!(" to {}", crate::words::shown(queue))),
+            self.priority.map(|priority| format!(" with priority {priority}")),
+            self.run_at.map(|at| format!(" for {} UTC", at.utc())),
+        ];
+        parts.into_iter().flatten().collect()
+    }
 }
 
 impl Action {
-    /// The actions that a state allows.
+    /// The actions that a state allows, the usual one first.
     pub(super) const fn of(state: JobState) -> &'static [Self] {
         match state {
-            JobState::Failed | JobState::Cancelled => &[Self::Retry, Self::Discard],
-            JobState::Scheduled | JobState::Retryable => &[Self::RunNow, Self::Cancel],
-            JobState::Available | JobState::Running | JobState::WaitingExternal => &[Self::Cancel],
+            JobState::Failed | JobState::Cancelled => {
+                &[Self::RetryDownstream, Self::Retry, Self::Discard]
+            }
+            JobState::Scheduled | JobState::Retryable => {
+                &[Self::RunNow, Self::Cancel, Self::Reschedule, Self::Move]
+            }
+            JobState::Available | JobState::WaitingExternal => &[Self::Cancel, Self::Move],
+            JobState::Running => &[Self::Cancel],
             JobState::Completed => &[],
         }
+    }
+
+    pub(super) fn named(name: &str, state: JobState) -> Result<Self, String> {
+        let action = Self::of(state).iter().find(|action| action.name() == name);
+        action.copied().ok_or_else(|| format!("{name:?} is not an action on {state} jobs."))
     }
 
     /// The name in forms and in the log.
     pub(super) const fn name(self) -> &'static str {
         match self {
+            Self::RetryDownstream => "retry-downstream",
             Self::Retry => "retry",
             Self::Discard => "discard",
             Self::RunNow => "run-now",
             Self::Cancel => "cancel",
-        }
-    }
-}
-
-/// The number of jobs that were changed, and of those that were skipped for each reason.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Tally {
-    pub(super) changed: u64,
-    pub(super) skipped: BTreeMap<&'static str, i64>,
-    /// The stored failures that retried jobs will replay.
-    pub(super) replayed: Vec<StoredFailure>,
-}
-
-impl Tally {
-    fn of<const N: usize>(changed: usize, skipped: [(&'static str, i64); N]) -> Self {
-        Self { changed: changed as u64, skipped: skipped.into(), replayed: Vec::new() }
-    }
-
-    fn add(&mut self, other: Self) {
-        self.changed += other.changed;
-        self.replayed.extend(other.replayed);
-        for (why, jobs) in other.skipped {
-            *self.skipped.entry(why).or_default() += jobs;
-        }
-    }
-}
-
-impl From<RetryFailedOutcome> for Tally {
-    fn from(done: RetryFailedOutcome) -> Self {
-        let conflicts = ("skipped: unique key in use", done.conflicts.len() as i64);
-        let lost = ("skipped: args missing", done.lost);
-        let tally = Self::of(done.retried.len(), [conflicts, lost, (RACED, done.raced())]);
-        Self { replayed: done.replayed, ..tally }
-    }
-}
-
-impl From<DiscardOutcome> for Tally {
-    fn from(done: DiscardOutcome) -> Self {
-        Self::of(done.discarded.len(), [(RACED, done.matched - done.discarded.len() as i64)])
-    }
-}
-
-impl From<RunNowOutcome> for Tally {
-    fn from(done: RunNowOutcome) -> Self {
-        Self::of(done.promoted as usize, [(RACED, (done.matched - done.promoted) as i64)])
-    }
-}
-
-impl From<BTreeMap<JobId, CancelOutcome>> for Tally {
-    fn from(outcomes: BTreeMap<JobId, CancelOutcome>) -> Self {
-        let (mut cancelled, mut finished, mut live) = (0, 0, 0);
-        for outcome in outcomes.into_values() {
-            match outcome {
-                CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced => {
-                    cancelled += 1;
-                }
-                CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound => finished += 1,
-                CancelOutcome::Running | CancelOutcome::KeptMoving => live += 1,
-            }
-        }
-        Self::of(cancelled, [("already finished", finished), ("skipped: claimed or locked", live)])
-    }
-}
-
-/// The jobs to change.
-pub(super) enum Target {
-    Named(Vec<JobId>),
-    Matching(ListFilter, ContentFilter),
-}
-
-/// Whether the library's bulk operations can express the filter. Otherwise its jobs are searched for, then changed by id.
-fn is_plain(filter: &ListFilter, content: &ContentFilter) -> bool {
-    filter.key.is_none() && *content == ContentFilter::default()
-}
-
-fn terminal(state: JobState, jobs: JobFilter) -> TerminalFilter {
-    if state == JobState::Cancelled {
-        TerminalFilter::Cancelled(jobs)
-    } else {
-        TerminalFilter::Failed(jobs)
-    }
-}
-
-fn deferred(client: &Client, state: JobState, jobs: JobFilter) -> Bulk<'_, RunNowOutcome> {
-    if state == JobState::Scheduled {
-        client.run_scheduled_now(jobs)
-    } else {
-        client.run_retryable_now(jobs)
-    }
-}
-
-impl Target {
-    pub(super) async fn count(&self, app: &App, action: Action) -> Result<u64, Error> {
-        let (client, filter) = match self {
-            Self::Named(jobs) => return Ok(jobs.len() as u64),
-            Self::Matching(filter, content) if is_plain(filter, content) => (&app.client, filter),
-            Self::Matching(filter, content) => {
-                let jobs = app.searches.all_ids(&app.client, filter, content).await?;
-                return Ok(jobs.len() as u64);
-            }
-        };
-        let (state, jobs) = (filter.state, filter.jobs.clone());
-        match action {
-            Action::Retry | Action::Discard => {
-                client.retry_failed(terminal(state, jobs)).count().await
-            }
-            Action::RunNow => deferred(client, state, jobs).count().await,
-            Action::Cancel => client.cancel_all(Some(state), jobs, GRACE).count().await,
+            Self::Reschedule => "reschedule",
+            Self::Move => "move",
         }
     }
 
-    /// Changes up to `limit` jobs, lowest ids first, and keeps the number processed in `progress`.
-    pub(super) async fn change(
-        self,
-        app: &App,
-        action: Action,
-        limit: u64,
-        progress: &AtomicU64,
-    ) -> Result<Tally, Error> {
-        let client = &app.client;
-        // A filter for waiting jobs no longer matches those that a worker claims meanwhile.
-        let spares_running = matches!(&self, Self::Matching(ListFilter { state, .. }, _)
-            if matches!(state, JobState::Available | JobState::Scheduled | JobState::Retryable));
-        let mut ids = match self {
-            Self::Named(jobs) => jobs,
-            Self::Matching(filter, content) if !is_plain(&filter, &content) => {
-                app.searches.all_ids(client, &filter, &content).await?
-            }
-            Self::Matching(ListFilter { state, jobs, .. }, _) => {
-                let extent = (limit, progress);
-                return match action {
-                    Action::Retry => {
-                        follow(client.retry_failed(terminal(state, jobs)), extent).await
-                    }
-                    Action::Discard => {
-                        follow(client.discard_failed(terminal(state, jobs)), extent).await
-                    }
-                    Action::RunNow => follow(deferred(client, state, jobs), extent).await,
-                    Action::Cancel => {
-                        follow(client.cancel_all(Some(state), jobs, GRACE), extent).await
-                    }
-                };
-            }
-        };
-        ids.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
-        let mut tally = Tally::default();
-        // Each job that is run now has its own transaction.
-        for piece in ids.chunks(if action == Action::RunNow { 1 } else { PIECE }) {
-            tally.add(change_named(client, action, piece, spares_running).await?);
-            progress.fetch_add(piece.len() as u64, Ordering::Relaxed);
+    pub(super) fn on<'a>(self, jobs: &Jobs<'a>, goal: &Goal) -> awa::Action<'a> {
+        match self {
+            Self::RetryDownstream => jobs.retry_downstream(),
+            Self::Retry => jobs.retry(),
+            Self::Discard => jobs.discard(),
+            Self::RunNow => jobs.reschedule(None),
+            Self::Cancel => jobs.cancel(GRACE),
+            Self::Reschedule => jobs.reschedule(goal.run_at.map(awa::system_time)),
+            Self::Move => jobs.move_to(goal.queue.as_deref(), goal.priority),
         }
-        Ok(tally)
     }
-}
 
-pub(super) async fn follow<'a, Out: Into<Tally> + 'a>(
-    bulk: Bulk<'a, Out>,
-    (limit, progress): (u64, &'a AtomicU64),
-) -> Result<Tally, Error> {
-    let bulk = bulk.limit(limit).on_progress(|jobs| progress.store(jobs, Ordering::Relaxed));
-    Ok(bulk.await?.into())
-}
-
-async fn change_named(
-    client: &Client,
-    action: Action,
-    jobs: &[JobId],
-    spares_running: bool,
-) -> Result<Tally, Error> {
-    Ok(match action {
-        Action::Retry => client.retry_failed(TerminalFilter::Jobs(jobs.to_vec())).await?.into(),
-        Action::Discard => client.discard_failed(TerminalFilter::Jobs(jobs.to_vec())).await?.into(),
-        Action::Cancel if spares_running => {
-            let mut outcomes = BTreeMap::new();
-            for job in jobs {
-                outcomes.insert(*job, client.cancel_waiting(*job).await?);
-            }
-            outcomes.into()
+    /// The skips that the sum of its result names. Any other job no longer matches.
+    pub(super) const fn skips(self) -> &'static [(&'static str, Effect)] {
+        const RACED: (&str, Effect) = ("changed by another session", Effect::Raced);
+        match self {
+            Self::RetryDownstream | Self::Retry => &[
+                RACED,
+                ("skipped: args missing", Effect::ArgsMissing),
+                ("skipped: unique key in use", Effect::KeyHeld),
+            ],
+            Self::Discard | Self::RunNow | Self::Reschedule => &[RACED],
+            Self::Cancel => &[
+                ("already finished", Effect::WrongState),
+                ("skipped: claimed or locked", Effect::MayRun),
+            ],
+            Self::Move => &[RACED, ("already there or started", Effect::WrongState)],
         }
-        Action::Cancel => client.cancel(jobs, GRACE).await?.into(),
-        Action::RunNow => {
-            let mut moved = 0;
-            for job in jobs {
-                let outcome = client.reschedule(*job, None).await?;
-                moved += usize::from(matches!(outcome, RescheduleOutcome::Rescheduled(_)));
-            }
-            Tally::of(moved, [(RACED, (jobs.len() - moved) as i64)])
-        }
-    })
+    }
 }

@@ -1,6 +1,6 @@
 //! The search of all states, and its box.
 
-use awa::{JobId, JobMatch, JobQuery, JobRef, JobSearch, JobState};
+use awa::{JobId, JobMatch, JobRef, JobSearch, JobState, Selection};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
@@ -44,9 +44,13 @@ pub(super) fn redirect(app: &App, viewer: &Viewer, asked: &Fields) -> Option<Res
     }
 }
 
-fn read(app: &App, asked: &Fields) -> Result<(JobQuery, Option<JobId>), String> {
-    let mut query: JobQuery = text(asked, "q").parse().map_err(|error| format!("{error}"))?;
-    query.hidden_kinds.clone_from(&app.settings.hidden_kinds);
+fn read(app: &App, asked: &Fields) -> Result<(Selection, Option<JobId>), String> {
+    let query: Selection = text(asked, "q").parse().map_err(|error| format!("{error}"))?;
+    let ([_, kind, error], mut content) =
+        (query.texts().map(Option::unwrap_or_default), query.content().clone());
+    app.check_search(kind, error)?;
+    content.hidden_kinds.clone_from(&app.settings.hidden_kinds);
+    let query = query.with_content(content);
     let before = match text(asked, "before") {
         "" => None,
         id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
@@ -60,7 +64,8 @@ fn form(typed: &str) -> Markup {
         p.soft {
             "Type a job id, a handle, a unique key, a tag or the exact value of any argument. To be specific, combine "
             code { "order=123" } ", " code { "customer.id=7" } ", " code { "tag:vip" } ", " code { "key:order-123" } ", "
-            code { "kind:ship" } ", " code { "queue:mail" } " or " code { "id:17" } "."
+            code { "kind:ship" } ", " code { "queue:mail" } ", " code { "state:failed" } ", " code { "error:timeout" } ", "
+            code { "reason:handler" } ", " code { "since:2h" } " or " code { "id:17" } "."
         }
     }
 }
@@ -75,15 +80,17 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Ok(sought) => sought,
         Err(why) => return invalid(&why),
     };
-    let skips_kinds = sought.0.reads_content() && !sought.0.hidden_kinds.is_empty();
-    let (search, now) =
-        match (app.searches.find(&app.client, sought).await, app.client.database_time().await) {
-            (Ok(search), Ok(now)) => (search, now),
-            (Err(error), _) if error.as_user_error().is_some() => {
-                return invalid(&format!("{error:#}"));
-            }
-            (Err(error), _) | (_, Err(error)) => return layout::unread(section, &error.into()),
-        };
+    let skips_kinds = !sought.0.content().is_empty() && !app.settings.hidden_kinds.is_empty();
+    let (search, now) = match (
+        app.searches.find(&app.client, sought.clone()).await,
+        app.client.database_time().await,
+    ) {
+        (Ok(search), Ok(now)) => (search, now),
+        (Err(error), _) if error.as_user_error().is_some() => {
+            return invalid(&format!("{error:#}"));
+        }
+        (Err(error), _) | (_, Err(error)) => return layout::unread(section, &error.into()),
+    };
     let title = title(&search);
     let older = search.reached().map(|job| query(&[("q", typed), ("before", &job.0.to_string())]));
     let main = html! {
@@ -101,6 +108,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
             "History reaches back to " (search.history_since().utc()) " UTC: jobs enqueued earlier may have been pruned."
             @if skips_kinds { " Kinds with hidden args are found only by id." }
         }
+        (reading(viewer, &sought.0, &search))
         (form(typed))
         @if let Some((id, kind, outcome)) = search.tracked() {
             p { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
@@ -109,6 +117,30 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let status = if search.is_finished() { StatusCode::OK } else { StatusCode::ACCEPTED };
     Page { status, section, title, main, now: Some(now) }
+}
+
+/// How the terms were read. It leads to other readings if nothing was found, or else to the lists with their actions.
+fn reading(viewer: &Viewer, jobs: &Selection, search: &JobSearch) -> Markup {
+    let is_miss = search.is_complete() && search.found().is_empty() && search.tracked().is_none();
+    let others = if is_miss { jobs.other_readings() } else { Vec::new() };
+    let is_exact = jobs.named().is_none() && jobs.content().word.is_none();
+    let states = JobState::ALL
+        .into_iter()
+        .filter(|state| is_exact && search.found().iter().any(|job| job.row.state == *state));
+    let terms = jobs.clone().in_any_state().to_string();
+    html! {
+        p.lede #reading {
+            "Read as: " (shown(&jobs.describe())) "."
+            @for (at, other) in others.iter().map(Selection::to_string).enumerate() {
+                @if at == 0 { " Did you mean " } @else { " or " }
+                a href=(query(&[("q", &other)])) { code { (shown(&other)) } }
+            }
+            @if !others.is_empty() { "?" }
+            @for state in states {
+                " " a href={ (viewer.root) "jobs" (query(&[("state", state.as_str()), ("q", &terms)])) } { "List the " (state.as_str()) " jobs" } "."
+            }
+        }
+    }
 }
 
 fn title(search: &JobSearch) -> String {
@@ -126,7 +158,7 @@ fn table(app: &App, viewer: &Viewer, found: &[JobMatch], now: awa::Instant) -> M
     html! {
         table.list {
             thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Time" } th { "Error and args" } } }
-            tbody { @for JobMatch { row, args_start, .. } in found { tr {
+            tbody { @for JobMatch { row, args_start, reason, .. } in found { tr {
                 td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
                 td { (shown(&row.kind)) }
                 td { (shown(&row.queue)) }
@@ -136,6 +168,7 @@ fn table(app: &App, viewer: &Viewer, found: &[JobMatch], now: awa::Instant) -> M
                     @if let Some(error) = row.last_error.as_ref().filter(|_| row.state != JobState::Completed) {
                         code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
                     }
+                    (jobs::cannot_run(app, row, reason.as_deref()))
                     @if app.is_hidden(&row.kind) { span.soft { "args hidden" } } @else { code.cut.soft { (args_shown(args_start)) } }
                 }
             } } }

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::{limits, query, timeline, workers, workflow};
+use crate::act::retry;
 use crate::feed::OneJob;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{JSON_LEN_MAX, counted, indented, shown, span, stamped, start_of, time};
@@ -43,7 +44,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             (workflow::leftovers(flow))
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
-        @if app.settings.may_write { (actions(app, viewer, job, flow)) }
+        @if let Some(reason) = Payload::reason_of(job) { p.lede.soon { "A worker could not run it: " (shown(app.error_of(&job.kind, &reason))) } }
+        @if app.settings.may_write { (actions(viewer, job, flow)) }
         (facts(viewer, job, &read))
         (timeline::section(app, job, flow, now))
         (workflow::sections(viewer, flow, app.is_hidden(&job.kind)))
@@ -145,7 +147,7 @@ fn folded(app: &App, heading: &str, job: JobId, json: Option<&str>) -> Markup {
 }
 
 /// Changes that the job's state allows.
-fn actions(app: &App, viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
+fn actions(viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
     let runs = matches!(job.state, JobState::Scheduled | JobState::Retryable);
     let (retries, cancels) = match job.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => (false, true),
@@ -157,8 +159,7 @@ fn actions(app: &App, viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup 
     html! {
         div.do {
             @if retries {
-                form method="post" action=(act("retry")) { button.go { "Retry this job" } }
-                @if !app.is_hidden(&job.kind) { a.button href=(act("edit")) { "Edit args…" } }
+                (retry::button(viewer, job.job))
                 details.ask {
                     summary { "Discard this job…" }
                     form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }

@@ -2,26 +2,23 @@
 
 use std::sync::Arc;
 
-use awa::{ContentFilter, FoundJob, JobId, JobRow, JobState, ListFilter, UnreadableJob};
+use awa::{FoundJob, Instant, JobId, JobRow, JobState, UnreadableJob};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::{find, query};
 use crate::act::pauses;
 use crate::conditions::{Conditions, Fields, text};
-use crate::feed::{Found, Queues};
+use crate::feed::{Found, Order, Queues};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::searches::id_of;
+use crate::searches::{FOUND_MAX, id_of};
 use crate::selection::Selection;
 use crate::words::{args_shown, counted, shown, span, stamped, thousands, time};
 use crate::{App, Retention, bulk};
 
-/// Jobs of one page.
-const LIMIT: u16 = 50;
-
 /// Whether the address has conditions that neither counts nor indexes know, so that jobs must be read one by one.
 pub(super) fn is_search(asked: &Fields) -> bool {
-    ["kind", "error", "key", "arg", "args", "tag", "from", "to"]
+    ["kind", "error", "key", "arg", "args", "tag", "from", "to", "q"]
         .iter()
         .any(|by| !text(asked, by).is_empty())
 }
@@ -32,6 +29,7 @@ struct Asked<'a> {
     /// The number of jobs in the group of failures from which the viewer comes.
     group: &'a str,
     before: Option<JobId>,
+    order: Order,
     is_search: bool,
 }
 
@@ -46,12 +44,20 @@ impl<'a> Asked<'a> {
             id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
         };
         let (of, group) = (Selection::read(from)?, text(from, "group"));
-        Ok(Self { of, group, before, is_search: is_search(from) })
-    }
-
-    fn filters(&self, app: &App) -> Result<(ListFilter, ContentFilter), String> {
-        let (filter, content) = self.of.filters(app, LIMIT)?;
-        Ok((ListFilter { after: self.before, ..filter }, content))
+        // A search reads ranges of ids, so its results are in their order.
+        let is_search = is_search(from);
+        let order = match (before, text(from, "due")) {
+            _ if is_search || of.state != JobState::Scheduled => Order::Newest(before),
+            (None, _) => Order::Due(None),
+            (Some(_), "") => Order::Newest(before),
+            (Some(job), due) => Order::Due(Some((
+                Instant::from_unix_us(
+                    due.parse().map_err(|_| format!("{due:?} is not a due time."))?,
+                ),
+                job,
+            ))),
+        };
+        Ok(Self { of, group, before, order, is_search })
     }
 
     /// Whether all jobs that match can be changed at once. A group whose errors have no text to search for would match others, too.
@@ -71,13 +77,13 @@ impl<'a> Asked<'a> {
 /// The jobs of the list so far, and the id that its search has reached unless that is over.
 async fn find(
     app: &App,
-    filters: (ListFilter, ContentFilter),
-    is_search: bool,
+    jobs: awa::Selection,
+    asked: &Asked<'_>,
 ) -> Result<(Arc<Found>, Option<JobId>), Arc<awa::Error>> {
-    if !is_search {
-        return Ok((app.feed.found(&app.client, filters.0).await?, None));
+    if !asked.is_search {
+        return Ok((app.feed.found(&app.client, jobs, asked.order).await?, None));
     }
-    let search = app.searches.advance(&app.client, filters).await?;
+    let search = app.searches.advance(&app.client, (jobs, asked.before)).await?;
     Ok((Arc::new(search.found().to_vec()), search.reached()))
 }
 
@@ -100,16 +106,18 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Ok(asked) => asked,
         Err(why) => return invalid(&why),
     };
-    let filter = match asked.filters(app) {
+    let filter = match asked.of.jobs(app) {
         Ok(filter) => filter,
         Err(why) => return invalid_form(app, &asked, &why).await,
     };
-    let period = filter.0.jobs.since.zip(filter.0.jobs.until);
-    let read = tokio::try_join!(
-        app.feed.queues(&app.client),
-        find(app, filter, asked.is_search),
-        app.retention()
+    let is_reversed = matches!(filter.period(), [Some(since), Some(until)] if until < since);
+    let everywhere = format!(
+        "{}jobs/find{}",
+        viewer.root,
+        query(&[("q", &filter.clone().in_any_state().to_string())])
     );
+    let read =
+        tokio::try_join!(app.feed.queues(&app.client), find(app, filter, &asked), app.retention());
     let (queues, (rows, reached), retention) = match read {
         Ok(read) => read,
         Err(error) if error.as_user_error().is_some() => {
@@ -137,21 +145,35 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         } @else if rows.is_empty() {
             p.lede {
                 "No matching jobs."
-                @if asked.is_search { " This list covers one state: the search box covers all." }
-                @if period.is_some_and(|(since, until)| until < since) { " The period ends before it begins." }
+                @if asked.is_search { " This list covers one state. " a href=(everywhere) { "Search all states" } "." }
+                @if is_reversed { " The period ends before it begins." }
                 @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }
         }
         @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, retention, queues.clock()))) }
-        p.below {
-            @if asked.before.is_some() { a href=(asked.link(asked.of.state, None)) { "Newest" } }
-            @if let Some(last) = rows.last().filter(|_| rows.len() == usize::from(LIMIT)) {
-                a href=(asked.link(asked.of.state, Some(id_of(last)))) { "Older" }
-            }
-        }
+        (pages(&asked, &rows))
     };
     let status = if reached.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
     Page { status, section, title, main, now: Some(queues.now) }
+}
+
+fn pages(asked: &Asked<'_>, rows: &Found) -> Markup {
+    let (state, is_by_due) = (asked.of.state, matches!(asked.order, Order::Due(_)));
+    html! {
+        p.below {
+            @if asked.before.is_some() { a href=(asked.link(state, None)) { @if is_by_due { "Next due" } @else { "Newest" } } }
+            @match rows.last().filter(|_| rows.len() == usize::from(FOUND_MAX)) {
+                Some(Ok(last)) if is_by_due => a href={ (asked.link(state, Some(last.row.job))) "&due=" (last.row.run_at.unix_us()) } { "Later" },
+                Some(last) => a href=(asked.link(state, Some(id_of(last)))) { "Older" },
+                None => {}
+            }
+        }
+    }
+}
+
+/// Why a worker could not run a job.
+pub(super) fn cannot_run(app: &App, row: &JobRow, reason: Option<&str>) -> Markup {
+    html! { @if let Some(reason) = reason { code.cut.soon { "Cannot run: " (shown(awa::error_summary(app.error_of(&row.kind, reason)))) } } }
 }
 
 /// Puts the table in a form for its checkboxes, if its jobs can be changed.
@@ -188,7 +210,7 @@ fn count(asked: &Asked<'_>, queues: &Queues, state: JobState) -> Option<i64> {
 
 fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> String {
     let (state, is_first) = (asked.of.state, asked.before.is_none());
-    let has_all = is_first && is_over && found < usize::from(LIMIT);
+    let has_all = is_first && is_over && found < usize::from(FOUND_MAX);
     let jobs = match count(asked, queues, state).or(has_all.then_some(found as i64)) {
         Some(n) => counted(n, &format!("{state} job")),
         None if is_first && found > 0 => format!("{found} or more {state} jobs"),
@@ -196,13 +218,14 @@ fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> S
     };
     // The form below has the texts, which may be long.
     let conditions = Conditions { error: "", ..asked.of.jobs }.told();
-    let Selection { key, arg, args, tag, .. } = asked.of;
+    let Selection { key, arg, args, tag, terms, .. } = asked.of;
     let texts = [
         ("this error", asked.of.jobs.error),
         ("this key", key),
         ("these arguments", arg),
         ("this text in their args", args),
         ("this tag", tag),
+        ("these terms", terms),
     ];
     let given: Vec<_> =
         texts.iter().filter(|(_, text)| !text.is_empty()).map(|(name, _)| *name).collect();
@@ -217,7 +240,7 @@ fn states(asked: &Asked<'_>, queues: &Queues) -> Markup {
     let shown = |state: JobState| match count(asked, queues, state) {
         _ if state == asked.of.state => true,
         Some(n) => n != 0 || state != JobState::WaitingExternal,
-        None => state != JobState::WaitingExternal,
+        None => true,
     };
     html! {
         nav.states aria-label="States" {
@@ -252,6 +275,7 @@ fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
             label { "Unique key" input type="text" name="key" value=(asked.of.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
             label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.of.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
             label { "to" input.when type="text" name="to" value=(asked.of.jobs.to) placeholder="any time" spellcheck="false"; }
+            label { "Other terms" input type="text" name="q" value=(asked.of.terms) placeholder="reason:handler" spellcheck="false" autocapitalize="off"; }
             button { "Filter" }
         }
     }
@@ -281,7 +305,7 @@ fn table(
             tbody { @for row in rows {
                 @match row {
                     // The id keeps a ticked checkbox with its job when the list is updated.
-                    Ok(FoundJob { row, args_start, .. }) => tr id={ "job-" (row.job.0) } {
+                    Ok(FoundJob { row, args_start, reason, .. }) => tr id={ "job-" (row.job.0) } {
                         td.id {
                             @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Job " (row.job.0) }; }
                             a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) }
@@ -295,6 +319,7 @@ fn table(
                             @if let Some(error) = row.last_error.as_ref().filter(|_| has_errors) {
                                 code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
                             }
+                            (cannot_run(app, row, reason.as_deref()))
                             @match args_start {
                                 _ if app.is_hidden(&row.kind) => span.soft { "args hidden" },
                                 Some(args) => code.cut.soft { (args_shown(args)) },
@@ -306,7 +331,7 @@ fn table(
                 }
             } }
         }
-        @if rows.len() > 1 { p.soft { (counted(rows.len() as i64, "job")) ", newest first." } }
+        @if rows.len() > 1 { p.soft { (counted(rows.len() as i64, "job")) @if let Order::Due(_) = asked.order { ", next due first." } @else { ", newest first." } } }
     }
 }
 

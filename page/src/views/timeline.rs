@@ -54,6 +54,7 @@ impl Rows<'_> {
         html! {
             @match event {
                 TimelineEvent::Enqueued => { td { "Enqueued" } td {} }
+                TimelineEvent::Retried => { td { "Retried manually" } td {} }
                 TimelineEvent::Attempt(AttemptRecord { number, end, duration, error, log, .. }) => {
                     td {
                         "Attempt " (number) " " span.well[*end == AttemptEnd::Succeeded].now[*end == AttemptEnd::Failed] { (end.as_str()) }

@@ -1,8 +1,6 @@
 //! What a job waits for, its result, its batch, its dependencies and its children. Handles
 //! and tokens are never rendered.
 
-use std::collections::BTreeSet;
-
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
 };
@@ -11,9 +9,8 @@ use maud::{Markup, html};
 
 use super::relatives;
 use crate::App;
-use crate::act::{signal, trees};
+use crate::act::{retry, signal, trees};
 use crate::layout::{Page, Section, Viewer};
-use crate::secrets::secrets;
 use crate::words::{counted, indented, shown, thousands, time};
 
 /// The signal, job, batch or sleep that the job is waiting for now.
@@ -157,69 +154,8 @@ pub(super) fn leftovers(flow: &Workflow) -> Markup {
 pub(super) fn actions(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
     html! {
         (signal::controls(viewer, flow))
-        (retries(viewer, flow, has_ended))
+        @if let Some(own) = flow.own.as_ref().filter(|_| !has_ended && has_stopped(flow)) { (retry::button(viewer, own.job)) }
         (trees::controls(viewer, flow, has_ended))
-    }
-}
-
-/// Each retry asks for confirmation.
-fn retries(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
-    let Some(own) = &flow.own else { return html! {} };
-    let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
-    // An option's value cannot be masked.
-    let names = flow.steps.iter().map(|step| step.name.as_str());
-    let names: BTreeSet<_> = names.filter(|name| secrets(name).next().is_none()).collect();
-    let effects = html! {
-        "Forgotten steps repeat their effects. Their children are detached, not cancelled. "
-        label.check { input type="checkbox" name="downstream"; "Also retry downstream" }
-    };
-    html! {
-        @if has_ended || has_stopped(flow) {
-            details.ask id="retry-downstream" {
-                summary { "Retry downstream…" }
-                form method="post" action=(act("retry-downstream")) {
-                    "This retries what has failed or was stopped by a failure: the " (own.kind.as_str()) " itself, its dependants, the jobs that waited for it, and their children. "
-                    button.go { "Retry downstream" }
-                }
-            }
-        }
-        @if has_ended && !flow.stored_failures.is_empty() {
-            details.ask id="retry-forgetting" {
-                summary { "Retry without a stored failure…" }
-                form method="post" action=(act("retry-forgetting")) {
-                    label { "Failure " select name="step" {
-                        @for name in flow.stored_failures.iter().filter_map(|failure| names.get(&*failure.step)) {
-                            option value=(name) { (shown(name)) }
-                        }
-                        option value="" { "All stored failures" }
-                    } }
-                    p { "The step or child runs again, even if the job has compensated for it. Other steps are kept, and the job is retried downstream." }
-                    button.go { "Forget and retry" }
-                }
-            }
-        }
-        @if has_ended && !names.is_empty() {
-            details.ask id="retry-from-step" {
-                summary { "Retry from a step…" }
-                form method="post" action=(act("retry-from-step")) {
-                    label { "Step " select name="step" required {
-                        option value="" { "Choose a step" }
-                        @for name in &names { option value=(name) { (shown(name)) } }
-                    } }
-                    p { "The job forgets this step and everything that it stored or received later. " (effects) }
-                    button.go { "Retry from this step" }
-                }
-            }
-        }
-        @if has_ended && !flow.steps.is_empty() {
-            details.ask id="retry-fresh" {
-                summary { "Retry fresh…" }
-                form method="post" action=(act("retry-fresh")) {
-                    "The job forgets all its steps, waits and signals. " (effects)
-                    button.go { "Retry fresh" }
-                }
-            }
-        }
     }
 }
 

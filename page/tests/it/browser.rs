@@ -4,6 +4,7 @@
 mod incident;
 mod operations;
 mod operator;
+mod repairs;
 mod shop;
 mod support;
 mod webdriver;
@@ -158,7 +159,9 @@ async fn jobs_are_changed_by_keyboard() {
     browser.until("document.querySelector('.ask').open").await;
     assert_eq!(bench.client.load(failed).await.unwrap().unwrap().state, JobState::Failed);
     browser.run("document.activeElement.blur()").await;
-    reached("Retry this job").await;
+    reached("Retry…").await;
+    browser.until("document.querySelector('.effects') !== null").await;
+    reached("Retry 1 job").await;
     browser.until("document.querySelector('h1')?.textContent === 'k is available'").await;
     assert_eq!(bench.client.load(failed).await.unwrap().unwrap().state, JobState::Available);
     drop(browser);

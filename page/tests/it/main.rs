@@ -14,6 +14,7 @@ mod installations;
 mod limits;
 mod many_queues;
 mod retention;
+mod selections;
 mod suggestions;
 mod times;
 mod views;

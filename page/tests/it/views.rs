@@ -261,7 +261,7 @@ async fn jobs_are_changed_only_where_that_is_allowed() {
     assert_eq!(state().await, Some(JobState::Failed));
 
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
-    site.get(&format!("/jobs/{failed}")).await.has(&["Retry this job", "Discard this job…"]);
+    site.get(&format!("/jobs/{failed}")).await.has(&["Retry…", "Discard this job…"]);
     let retried = site.post(&paths[0], "").await;
     assert!(
         retried.status == 303 && retried.head.contains(&format!("location: ../../jobs/{failed}")),

@@ -115,14 +115,23 @@ async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
     let secret = client.workflow(child).await.unwrap().own.unwrap().handle.unwrap().to_string();
     let (path, buttons) =
         (format!("/jobs/{parent}"), ["retry-downstream", "retry-from-step", "retry-fresh"]);
-    site.get(&path)
+    let choices = format!("{path}/retry");
+    site.get(&choices)
         .await
         .has(&buttons)
+        .has(&["Retry 3 jobs", "stranded"])
+        .lacks(&["<script>alert"]);
+    site.get(&path)
+        .await
+        .has(&["Retry…"])
         .has(&[&format!("jobs/{child}\"")])
         .lacks(&["<script>alert", &secret]);
     site.get(&format!("/jobs/{child}")).await.has(&["Spawned by", &format!("jobs/{parent}\"")]);
-    site.get(&format!("/jobs/{last}")).await.has(&["cancelled again"]).lacks(&buttons[1..]);
-    bench.page(Settings::default()).await.get(&path).await.lacks(&buttons);
+    site.get(&format!("/jobs/{last}/retry"))
+        .await
+        .has(&["cancelled again", &choices[1..]])
+        .lacks(&buttons[1..]);
+    bench.page(Settings::default()).await.get(&path).await.lacks(&["Retry…"]);
 
     assert_eq!(post("retry-downstream", "").await.location(), path);
     for job in [child, parent, last] {
@@ -137,7 +146,8 @@ async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
     post("retry-from-step", &unknown).await.has(&["no step"]).lacks(&["<script>alert"]);
     assert_eq!(post("retry-from-step", "step=child").await.location(), path);
     assert_eq!((steps().await, bench.state(last).await), (1, Some(JobState::Cancelled)));
-    site.get(&path).await.has(&["detached", buttons[0]]).lacks(&buttons[1..]);
+    site.get(&path).await.has(&["detached", "Retry…"]);
+    site.get(&choices).await.has(&buttons[..1]).lacks(&buttons[1..]);
 
     fail().await;
     assert_eq!(post("retry-fresh", "downstream=on").await.location(), path);
@@ -162,8 +172,9 @@ async fn a_failed_job_shows_its_stored_failure_and_its_running_descendants() {
     let (path, route) = (format!("/jobs/{id}"), format!("/jobs/{id}/retry-forgetting"));
     site.get(&path)
         .await
-        .has(&["replay the stored failure", "will still run", "retry-forgetting"])
+        .has(&["replay the stored failure", "will still run"])
         .lacks(&["<script>alert"]);
+    site.get(&format!("{path}/retry")).await.has(&["retry-forgetting"]).lacks(&["<script>alert"]);
     assert_eq!(site.post(&route, "step=child").await.status, 409);
     assert_eq!(site.post(&route, &format!("step={}", encoded(HOSTILE))).await.location(), path);
     assert_eq!(client.stored_failures(&[id]).await.unwrap(), []);
@@ -178,9 +189,10 @@ async fn a_failed_batch_is_retried_from_its_page() {
     let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
     awa::testing::drain(worker).await.unwrap();
     let site = bench.page(writable()).await;
-    site.get(&path).await.has(&["failed</h1>", "retry-downstream"]);
+    site.get(&path).await.has(&["failed</h1>", "Retry…"]);
+    site.get(&format!("{path}/retry")).await.has(&["Retry batch", "retry-downstream"]);
     assert_eq!(site.post(&format!("{path}/retry-downstream"), "").await.location(), path);
-    site.get(&path).await.has(&["is in progress", "1 pending"]).lacks(&["retry-downstream"]);
+    site.get(&path).await.has(&["is in progress", "1 pending"]).lacks(&["Retry…"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

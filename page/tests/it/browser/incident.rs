@@ -73,6 +73,7 @@ async fn tidy_up(operator: &Operator<'_>) {
     browser.press("order=20881\u{e007}").await;
     operator.sees("found", "Found 1 job").await;
     browser.click("//td[@class='id']/a").await;
+    operator.click("", "Retry…").await;
     operator.click("", "Edit args").await;
     browser.click("//textarea").await;
     browser.press("}").await;

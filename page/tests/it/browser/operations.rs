@@ -115,9 +115,9 @@ async fn repair_workflow(bench: &Bench, trouble: &Trouble, operator: &Operator<'
     let browser = operator.browser;
     operator.click("//nav", "Workflows").await;
     operator.click("//tbody/tr[1][contains(., 'charge_card')]", "job").await;
-    operator.click("", "Retry downstream…").await;
     operator.sees("failed", "approve_order\ncancelled").await;
-    operator.click("//form", "Retry downstream").await;
+    operator.click("", "Retry…").await;
+    operator.click("//form", "Retry 3 jobs").await;
     operator.sees("retried", "charge_card completed").await;
     let is_suspended = async || {
         let awaited = bench.client.workflow(trouble.approval.id()).await.unwrap().awaited;

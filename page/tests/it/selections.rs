@@ -1,0 +1,39 @@
+//! Terms in lists and actions, lists by due time, and moves.
+
+use awa::Job;
+use awa_page::Settings;
+use serde_json::json;
+
+use crate::common::Bench;
+use crate::common::forms::{HOUR, unescaped, writable};
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
+    let bench = Bench::new().await;
+    let job = |n: u32| Job::new("k", &json!({ "n": n })).queue("mail").run_in(n * HOUR);
+    let ids = bench.client.enqueue_many((1..=51).map(job)).await.unwrap();
+    let site = bench.page(writable()).await;
+    let [first, last] = [ids[0], ids[50]].map(|job| format!("id=\"job-{job}\""));
+    let page = site.get("/jobs?state=scheduled").await.has(&[&first]).lacks(&[&last]);
+    let later = page.body.split("\">Later").next().unwrap().rsplit('"').next().unwrap();
+    site.get(&format!("/jobs{}", unescaped(later))).await.has(&[&last]).lacks(&[&first]);
+
+    site.finished("/jobs?args=1").await.has(&["state=waiting_external"]);
+    site.finished("/jobs/find?q=n:1").await.has(&["No job found", "href=\"?q=n%3D1\""]);
+    site.finished("/jobs/find?q=n%3D1").await.has(&["jobs?state=scheduled&amp;q=n%3D1"]);
+    site.get("/jobs/change?state=scheduled&q=n:1").await.has(&["unknown term"]);
+    site.change("state=scheduled&q=n%3D1&do=move&target=images", "Move 1 job to images")
+        .await
+        .has(&["Moved 1 job"]);
+    site.change("state=scheduled&q=n%3D1&do=reschedule&at=2100-01-01+00:00", "Reschedule 1 job")
+        .await;
+    let row = bench.client.load(ids[0]).await.unwrap().unwrap();
+    assert_eq!((&*row.queue, &*row.run_at.utc()), ("images", "2100-01-01 00:00:00"));
+
+    let hiding = bench.page(Settings { hidden_kinds: vec!["k".into()], ..writable() }).await;
+    for path in ["/jobs?q=n%3D2", "/jobs/change?q=kind:k+reason:", "/jobs/find?q=error:x"] {
+        hiding.get(path).await.has(&["are hidden"]);
+    }
+    hiding.finished("/jobs/find?q=contains:2+state:scheduled").await.has(&["No job found"]);
+}
