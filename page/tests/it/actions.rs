@@ -100,7 +100,7 @@ async fn only_scheduled_and_retryable_jobs_are_run_now() {
     for job in [retryable, dependent] {
         assert_eq!(site.post(&format!("/jobs/{job}/run"), "").await.status, 409);
     }
-    site.change(&format!("state=scheduled&job-{dependent}=on"), "Run 1 job now")
+    site.change(&format!("state=scheduled&job-{dependent}=on"), "Run 0 jobs now")
         .await
         .has(&["Made 0 jobs"]);
     assert_eq!(bench.state(dependent).await, Some(JobState::WaitingExternal));

@@ -63,7 +63,7 @@ async fn only_ticked_rows_are_changed() {
     site.get(&format!("/jobs/change?{form}")).await.has(&["0 jobs selected"]).lacks(&["<form"]);
     let ticked = format!("{form}&job-{}=on&job-{}=on", ids[0], ids[2]);
     site.change(&ticked, "Retry 2 jobs").await.has(&["Retried 2 jobs"]);
-    site.change(&ticked, "Discard 2 jobs").await.has(&["Discarded 0 jobs"]);
+    site.change(&ticked, "Discard 0 jobs").await.has(&["Discarded 0 jobs"]);
     assert_eq!(bench.state(ids[1]).await, Some(JobState::Failed));
     assert_eq!(bench.client.counts("mail").await.unwrap().available, 2);
 }

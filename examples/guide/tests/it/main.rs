@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod blocking;
-mod bulk;
 mod manual;
 mod orders;
 mod pages;

@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 18] = [
+const PROGRAMS: [(&str, &str); 19] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
@@ -32,6 +32,7 @@ const PROGRAMS: [(&str, &str); 18] = [
     ("deploy", env!("CARGO_BIN_EXE_deploy")),
     ("watch", env!("CARGO_BIN_EXE_watch")),
     ("find", env!("CARGO_BIN_EXE_find")),
+    ("select", env!("CARGO_BIN_EXE_select")),
     ("repair", env!("CARGO_BIN_EXE_repair")),
 ];
 
