@@ -5,4 +5,5 @@ pub use crate::admin::query::{terms, unquoted};
 pub use crate::operation::part::RolledBack;
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
+pub use crate::workflow::downstream::{FindGivenUp, has_given_up};
 pub use crate::workflow::tries::{RetractTry, TryPart};

@@ -9,18 +9,21 @@ use awa_driver::core::ask::{
     LocateReady, LockLane, MoveReady, MoveSleeps, PromoteJob, WaitBriefly,
 };
 use awa_driver::core::flow::Limits;
-use awa_driver::core::internal::Effect;
+use awa_driver::core::internal::{Effect, Note};
 use awa_driver::core::ops::{MoveJob, MoveOutcome, RescheduleOutcome};
 use awa_driver::core::{JobId, JobRow, JobState, Lane, LaneId, QueueName, Span, UserError};
 
 use super::Selection;
 use super::id_set::IdSet;
 use super::run::{Mode, ROWS, Run};
+use super::scope::Scope;
 use crate::client::moves::{Route, destination};
 use crate::client::{Client, JOBS_AT_ONCE};
 use crate::job::time::instant;
 
 const ALREADY_THERE: &str = "already there";
+/// The paused groups of a queue that a report looks at. Each costs a scan of its deferred jobs.
+const PAUSED_GROUPS_MAX: i64 = 20;
 
 /// Where the jobs of one queue go.
 struct Source {
@@ -74,7 +77,16 @@ impl Source {
 impl Run<'_> {
     pub(super) async fn reschedule(&mut self, run_at: Option<SystemTime>) -> Result<(), Error> {
         run_at.map(instant).transpose()?;
-        for page in self.select().await?.chunks(ROWS) {
+        let selected = self.select().await?;
+        if self.mode != Mode::Collect
+            && run_at.is_none()
+            && !selected.is_empty()
+            && let Err(error) = self.note_paused_groups(&selected).await
+        {
+            // The action does not depend on this warning, for which a role may lack the grants.
+            self.client.log_failed("checking for paused groups", &error);
+        }
+        for page in selected.chunks(ROWS) {
             // Ascending ids, the order in which cancellations lock deferred jobs.
             for rows in self.current(page).await?.chunks(JOBS_AT_ONCE) {
                 let (jobs, mut changed) =
@@ -92,6 +104,40 @@ impl Run<'_> {
                     }
                 }
                 self.settle(&jobs, changed).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn note_paused_groups(&mut self, selected: &[JobId]) -> Result<(), Error> {
+        for of in self.client.limited_queues().await? {
+            let is_selected = self.scope.jobs.queue.as_ref().is_none_or(|queue| *queue == of.queue);
+            if !is_selected || of.limits.is_none_or(|limits| limits.group_arg().is_none()) {
+                continue;
+            }
+            let groups = self.client.list_groups(of.queue.as_str(), PAUSED_GROUPS_MAX).await?;
+            for group in groups.into_iter().filter(|group| group.paused_until.is_some()) {
+                let scope = Scope::of(
+                    self.client,
+                    &Selection::all().queue(of.queue.as_str()).group(&group.name),
+                )
+                .await?;
+                let detail = format!("group {:?} of queue {:?}", group.name, of.queue.as_str());
+                for &state in self.action.verb.states().0 {
+                    let mut cursor = scope.cursor(state);
+                    while let Some(page) = cursor.next(self.client).await? {
+                        for job in
+                            page.into_iter().filter(|job| selected.binary_search(job).is_ok())
+                        {
+                            self.note(Note::new(
+                                Effect::GroupPaused,
+                                job,
+                                None,
+                                Some(detail.clone()),
+                            ));
+                        }
+                    }
+                }
             }
         }
         Ok(())

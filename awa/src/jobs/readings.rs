@@ -157,6 +157,8 @@ fn loosened(term: &Term<'_>, is_alone: bool) -> Vec<String> {
             let (name, value) = (arg.path().join("."), arg.value().text());
             let whole = format!("{name}={value}");
             vec![
+                name.contains('.')
+                    .then(|| format!("{}={}", quoted(&name), plain_or_quoted(value, ""))),
                 value.trim().contains(' ').then(|| whole.clone()),
                 (!bare(value).is_empty()).then(|| plain_or_quoted(bare(value), "=:")),
                 is_alone.then(|| quoted(&whole)),

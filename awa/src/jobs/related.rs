@@ -5,13 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa_driver::Error;
 use awa_driver::core::ask::ReadNeeds;
 use awa_driver::core::graph::{Need, Node};
-use awa_driver::core::internal::{Effect, Note, after_cancel, after_discard, after_retry};
+use awa_driver::core::internal::{
+    Effect, FindGivenUp, Note, after_cancel, after_discard, after_retry, has_given_up,
+};
 use awa_driver::core::promise::{PromiseKind, PromiseOutcome};
 use awa_driver::core::{JobId, JobState};
 
 use super::id_set::IdSet;
 use super::run::{Mode, Run};
 use super::scope::PAGE;
+
+/// The jobs and batches that a cancellation reaches, each with the effect and its cause, and after that cause.
+type Spread = Vec<(Effect, Node, JobId)>;
 
 impl Run<'_> {
     /// The needs that others have for these jobs if `on_them`, or else their own.
@@ -29,72 +34,135 @@ impl Run<'_> {
         Ok(ends.map(|node| (node.id, node)).collect())
     }
 
-    /// Notes the jobs that a retry leaves stranded, and the retried jobs that cannot succeed yet.
-    pub(super) async fn note_undone(&mut self, retried: &IdSet) -> Result<(), Error> {
+    /// Notes the effect for those of the jobs that their workflows have continued without, and returns the others.
+    pub(super) async fn note_given_up(
+        &mut self,
+        effect: Effect,
+        mut jobs: Vec<JobId>,
+    ) -> Result<Vec<JobId>, Error> {
+        let given_up = self.client.run_settled(FindGivenUp::new(jobs.clone())).await?;
+        jobs.retain(|job| !given_up.contains_key(job));
+        for (job, workflow) in given_up {
+            self.note(Note::new(
+                effect,
+                job,
+                Some(workflow),
+                Some(format!("part of job {workflow}")),
+            ));
+        }
+        Ok(jobs)
+    }
+
+    /// Notes the jobs that a retry leaves stranded, and the retried jobs that cannot succeed yet. A rewound job no longer waits
+    /// for the jobs that it has `abandoned`.
+    pub(super) async fn note_undone(
+        &mut self,
+        retried: &IdSet,
+        abandoned: &[JobId],
+    ) -> Result<(), Error> {
         let (jobs, mut batches, mut noted) = (retried.to_vec(), BTreeSet::new(), IdSet::default());
+        let (is_retried, mut stopped) = (|job| retried.contains(job), Vec::new());
         for page in jobs.chunks(PAGE) {
+            self.note_given_up(Effect::RunsUnawaited, page.to_vec()).await?;
             let needs = self.needs(page, true).await?;
             let reopens =
                 |owner: &Node| owner.is_strict && owner.outcome != Some(PromiseOutcome::Cancelled);
             batches
                 .extend(needs.iter().map(|need| need.owner).filter(reopens).map(|batch| batch.id));
-            self.note_needs(needs, &mut noted, |need| {
-                after_retry(need, |job| retried.contains(job))
-            })
-            .await?;
+            stopped.extend(
+                self.note_needs(needs, &mut noted, |need| after_retry(need, is_retried)).await?,
+            );
         }
         let decide =
-            |need: &Need| after_retry(need, |job| retried.contains(job) || batches.contains(&job));
-        let needs = self.needs(&Vec::from_iter(batches.iter().copied()), true).await?;
-        self.note_needs(needs, &mut noted, decide).await?;
+            |need: &Need| after_retry(need, |job| is_retried(job) || batches.contains(&job));
+        for &batch in &batches {
+            let may_succeed = |Need { target, .. }: &Need| {
+                is_retried(target.id)
+                    || matches!(target.outcome, None | Some(PromiseOutcome::Completed))
+            };
+            let mut needs = self.needs(&[batch], true).await?;
+            if self.needs(&[batch], false).await?.iter().all(may_succeed) {
+                // Its success revives its dependants, but not theirs.
+                stopped.extend(needs.iter().filter(|need| need.gates).map(|need| need.owner.id));
+                needs.retain(|need| !need.gates);
+            }
+            stopped.extend(self.note_needs(needs, &mut noted, decide).await?);
+        }
+        self.note_stranded(stopped, is_retried, &mut noted).await?;
         for page in jobs.chunks(PAGE) {
-            let needs = self.needs(page, false).await?;
+            let mut needs = self.needs(page, false).await?;
+            needs.retain(|need| need.gates || !abandoned.contains(&need.target.id));
             self.note_needs(needs, &mut noted, decide).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn note_discarded(
+    /// Notes all that the failures of these jobs have stopped, directly or not, except for the jobs that the action takes.
+    pub(super) async fn note_stranded(
         &mut self,
-        page: &[JobId],
-        selected: &[JobId],
+        mut jobs: Vec<JobId>,
+        is_taken: impl Fn(JobId) -> bool,
         noted: &mut IdSet,
     ) -> Result<(), Error> {
-        let needs = self.needs(page, true).await?;
-        self.note_needs(needs, noted, |need| {
-            after_discard(need, |job| selected.binary_search(&job).is_ok())
-        })
-        .await
+        while !jobs.is_empty() {
+            let mut needs =
+                self.needs(&jobs.split_off(jobs.len().saturating_sub(PAGE)), true).await?;
+            // A downstream retry would end at these too.
+            let given_up = BTreeSet::from_iter(
+                needs.iter().filter(|need| has_given_up(need)).map(|need| need.target.id),
+            );
+            needs.retain(|need| is_taken(need.target.id) || !given_up.contains(&need.target.id));
+            let decide =
+                |need: &Need| after_discard(need, |job| job == need.target.id || is_taken(job));
+            jobs.extend(self.note_needs(needs, noted, decide).await?);
+        }
+        Ok(())
     }
 
-    /// Takes one note for each job. Only a workflow's state shows whether the failure that it saw has ended it.
+    /// Takes one note for each job, and returns the stranded jobs. Only the stored rows show whether the failure that a workflow
+    /// saw has ended it, and whether a failed job can still be retried.
     async fn note_needs(
         &mut self,
         needs: Vec<Need>,
         noted: &mut IdSet,
         decide: impl Fn(&Need) -> Option<Note>,
-    ) -> Result<(), Error> {
-        let mut unsure = Vec::new();
-        for need in &needs {
-            match decide(need).filter(|note| noted.insert(note.job)) {
-                Some(note) if note.effect == Effect::Stranded && !need.owner.is_stopped => {
-                    unsure.push(note)
-                }
-                Some(note) => self.note(note),
-                None => {}
-            }
-        }
+    ) -> Result<Vec<JobId>, Error> {
+        let notes = Vec::from_iter(needs.iter().filter_map(|need| {
+            let (note, Need { owner, target, .. }) =
+                (decide(need).filter(|note| noted.insert(note.job))?, need);
+            let needs_row =
+                target.kind == PromiseKind::Job && !target.is_stopped && !target.is_kept;
+            let to_read = match note.effect {
+                Effect::Stranded if !owner.is_stopped => Some(owner.id),
+                Effect::CancelledAgain | Effect::FailsAgain if needs_row => Some(target.id),
+                _ => None,
+            };
+            Some((note, to_read))
+        }));
         let stored =
-            self.client.describe(Vec::from_iter(unsure.iter().map(|note| note.job))).await?;
-        unsure
-            .retain(|note| stored.get(&note.job).is_some_and(|job| job.state == JobState::Failed));
-        unsure.into_iter().for_each(|note| self.note(note));
-        Ok(())
+            self.client.describe(Vec::from_iter(notes.iter().filter_map(|(_, job)| *job))).await?;
+        let mut stranded = Vec::new();
+        for (mut note, read) in notes {
+            match (note.effect, read.map(|job| (job, stored.get(&job).map(|row| row.state)))) {
+                (Effect::Stranded, None | Some((_, Some(JobState::Failed)))) => {
+                    stranded.push(note.job)
+                }
+                (Effect::Stranded, Some(_)) => continue,
+                (_, Some((lost, None))) => {
+                    (note.effect, note.detail) =
+                        (Effect::NeedsLostJob, Some(format!("needs job {lost}")))
+                }
+                (_, None | Some((_, Some(_)))) => {}
+            }
+            self.note(note);
+        }
+        Ok(stranded)
     }
 
-    /// The jobs and batches to which the cancellation of these ascending jobs would spread, each after its cause.
-    pub(super) async fn spread(&mut self, jobs: &[JobId]) -> Result<Vec<(Node, JobId)>, Error> {
-        let (mut reached, mut spread) = (IdSet::default(), Vec::new());
+    /// Where the cancellation of these ascending jobs would spread.
+    pub(super) async fn spread(&mut self, jobs: &[JobId]) -> Result<Spread, Error> {
+        let (mut reached, mut failing) = (IdSet::default(), IdSet::default());
+        let (mut spread, mut waiters) = (Vec::new(), Vec::new());
         for page in jobs.chunks(PAGE) {
             let mut level = page.to_vec();
             while !level.is_empty() {
@@ -104,13 +172,27 @@ impl Run<'_> {
                 {
                     let is_cancelled =
                         |job| reached.contains(job) || jobs.binary_search(&job).is_ok();
-                    let Some((node, cause)) = after_cancel(&need, is_cancelled) else { continue };
-                    reached.insert(node.id);
-                    level.push(node.id);
-                    spread.push((node, cause));
+                    // To those that need it, a failed batch is like a cancelled one.
+                    let or_fails =
+                        |job| is_cancelled(job) || job == need.target.id && failing.contains(job);
+                    let Some(next @ (effect, node, _)) =
+                        after_cancel(&need, is_cancelled).or_else(|| after_cancel(&need, or_fails))
+                    else {
+                        continue;
+                    };
+                    let ended =
+                        if effect == Effect::AlsoCancelled { &mut reached } else { &mut failing };
+                    if effect == Effect::SeesCancellation && node.kind == PromiseKind::Job {
+                        waiters.push(next);
+                    } else if ended.insert(node.id) {
+                        level.push(node.id);
+                        spread.push(next);
+                    }
                 }
             }
         }
+        // Last, because a waiter may be cancelled itself.
+        spread.extend(waiters);
         Ok(spread)
     }
 
@@ -118,18 +200,18 @@ impl Run<'_> {
     pub(super) async fn note_spread(
         &mut self,
         jobs: &[JobId],
-        spread: Vec<(Node, JobId)>,
+        spread: Spread,
         mut missed: IdSet,
     ) -> Result<(), Error> {
         if self.mode == Mode::Collect {
             return Ok(());
         }
         let mut reached = IdSet::default();
-        for (node, cause) in spread {
+        for (effect, node, cause) in spread {
             if missed.contains(cause) {
                 missed.insert(node.id);
             } else if reached.insert(node.id) && node.kind == PromiseKind::Job {
-                self.note(Note::new(Effect::AlsoCancelled, node.id, Some(cause), None));
+                self.note(Note::new(effect, node.id, Some(cause), None));
             }
         }
         let named = self.scope.named.clone();

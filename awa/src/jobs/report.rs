@@ -44,7 +44,7 @@ impl ActionReport {
         self.matched
     }
 
-    /// The number of selected jobs that are changed.
+    /// The number of selected jobs that are changed. Related jobs count as [`Effect::Revived`] or [`Effect::AlsoCancelled`].
     #[must_use]
     pub fn changed(&self) -> u64 {
         self.count(Effect::Changed)
@@ -100,6 +100,17 @@ impl ActionReport {
             Effect::Raced => "skipped, because another session was first",
             Effect::MayRun => "skipped as claimed or locked, and may still run",
             Effect::LeftBehind => "left behind to keep an ordering key together",
+            Effect::GivenUp => {
+                "skipped, because the workflow has continued and may have compensated"
+            }
+            Effect::RunsUnawaited => {
+                "retried although the workflow has continued and may have compensated"
+            }
+            Effect::NeedsLostJob => "retried in vain, because a needed job was discarded or pruned",
+            Effect::SeesCancellation => {
+                "woken by the cancellation, and may fail and stop dependants"
+            }
+            Effect::GroupPaused => "held back by a group's pause",
             Effect::Revived => "retried downstream, as dependants, children or waiting workflows",
             Effect::Stranded => "left stranded, as cancelled dependants or failed workflows",
             Effect::CancelledAgain => {

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use awa_driver::Error;
 use awa_driver::core::ask::{MatchEnded, ReadPrunedFailed, ReadRetryKeys};
 use awa_driver::core::internal::{Effect, Note};
-use awa_driver::core::ops::{DiscardFailed, KeyConflict, RetryFailed, RetryFailedOutcome};
+use awa_driver::core::ops::{
+    DiscardFailed, FindDownstream, KeyConflict, RetryFailed, RetryFailedOutcome,
+};
 use awa_driver::core::{JobId, KeyHolder, RetakenKey, TerminalRef};
 use awa_driver::tokio_postgres::error::SqlState;
 
@@ -15,6 +17,7 @@ use super::run::{Mode, Run};
 use super::scope::{PAGE, has_code};
 use super::{ActionReport, Selection};
 use crate::client::Client;
+use crate::{PromiseKind, Rewound};
 
 /// The first eight bytes of the unique keys that a plan has given back to jobs.
 type Keys = BTreeSet<u64>;
@@ -25,6 +28,20 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn review_retry(&self, done: &RetryFailedOutcome) -> Result<ActionReport, Error> {
+        self.review(done, &[]).await
+    }
+
+    /// The same for the [plan of a rewind](crate::workflow::Rewind::plan).
+    #[doc(hidden)]
+    pub async fn preview_rewind(&self, plan: &Rewound) -> Result<ActionReport, Error> {
+        Ok(ActionReport { is_plan: true, ..self.review(&plan.retry, &plan.abandoned).await? })
+    }
+
+    async fn review(
+        &self,
+        done: &RetryFailedOutcome,
+        abandoned: &[JobId],
+    ) -> Result<ActionReport, Error> {
         let mut run =
             Run::start(self.jobs(Selection::ids(done.retried.clone())).retry(), Mode::Report)
                 .await?;
@@ -32,14 +49,8 @@ impl Client {
         run.note_retried(done, &jobs);
         retried.extend(jobs);
         run.note_pauses().await?;
-        run.note_undone(&retried).await?;
+        run.note_undone(&retried, abandoned).await?;
         Ok(run.report)
-    }
-
-    /// The same for the [plan of a rewind](crate::workflow::Rewind::plan).
-    #[doc(hidden)]
-    pub async fn preview_retry(&self, plan: &RetryFailedOutcome) -> Result<ActionReport, Error> {
-        Ok(ActionReport { is_plan: true, ..self.review_retry(plan).await? })
     }
 }
 
@@ -49,10 +60,12 @@ impl Run<'_> {
         let (selected, is_downstream) =
             (self.select().await?, self.action.verb == Verb::RetryDownstream);
         let (mut keys, mut roots, mut related) = (Keys::new(), Vec::new(), IdSet::default());
+        let mut batches = BTreeSet::new();
         for page in selected.chunks(PAGE) {
             let linked = self.linked(page).await?;
             let (later, now): (Vec<JobId>, Vec<_>) =
                 page.iter().partition(|job| is_downstream && linked.contains_key(job));
+            batches.extend(later.iter().filter(|id| linked[id].kind == PromiseKind::Batch));
             roots.extend(later);
             let done = match self.mode {
                 _ if now.is_empty() => continue,
@@ -68,12 +81,14 @@ impl Run<'_> {
             };
             related.extend(done.retried.iter().copied().filter(|job| linked.contains_key(job)));
             self.note_retried(&done, &selected);
-            self.skip_unretried(now, &done).await?;
+            self.skip_unretried(unhandled(now, &done), &done).await?;
         }
         if !roots.is_empty() {
-            related.extend(self.retry_from(roots, &selected, &mut keys).await?);
+            // A batch only stands for its members.
+            self.report.matched -= batches.len() as u64;
+            related.extend(self.retry_from(roots, &batches, &selected, &mut keys).await?);
         }
-        let read = self.note_undone(&related).await.and(self.note_pruned().await);
+        let read = self.note_undone(&related, &[]).await.and(self.note_pruned().await);
         self.unless_committed(read)
     }
 
@@ -92,19 +107,25 @@ impl Run<'_> {
     /// Returns the jobs that are retried.
     async fn retry_from(
         &mut self,
-        roots: Vec<JobId>,
+        mut roots: Vec<JobId>,
+        batches: &BTreeSet<JobId>,
         selected: &[JobId],
         keys: &mut Keys,
     ) -> Result<Vec<JobId>, Error> {
-        let from = if self.scope.is_by_id() { roots.clone() } else { self.ended(&roots).await? };
+        let (search, named) = if self.scope.is_by_id() {
+            (FindDownstream::new(roots.clone()), &roots[..])
+        } else {
+            (FindDownstream::matched(self.ended(&roots).await?), &[][..])
+        };
         let done = if self.mode == Mode::Plan {
-            let found = self.client.downstream(&from).await?;
+            let found = self.client.run_settled(search).await?;
             self.forecast(&found, keys).await?
         } else {
-            self.client.retry_downstream(&from).await?
+            self.client.retry_found(search, named).await?
         };
         self.note_retried(&done, selected);
-        self.skip_unretried(roots, &done).await.map(|()| done.retried)
+        roots.retain(|root| !batches.contains(root));
+        self.skip_unretried(unhandled(roots, &done), &done).await.map(|()| done.retried)
     }
 
     fn note_retried(&mut self, done: &RetryFailedOutcome, selected: &[JobId]) {
@@ -132,9 +153,6 @@ impl Run<'_> {
         mut jobs: Vec<JobId>,
         done: &RetryFailedOutcome,
     ) -> Result<(), Error> {
-        let mut handled = IdSet::default();
-        handled.extend(done.retried.iter().copied().chain(done.conflicts.iter().map(|of| of.job)));
-        jobs.retain(|job| !handled.contains(*job));
         if let lost @ 1.. = done.lost {
             let stored = self.ended(&jobs).await?;
             jobs.retain(|job| stored.binary_search(job).is_err());
@@ -209,7 +227,12 @@ impl Run<'_> {
         let selected = self.select().await?;
         let mut stranded = IdSet::default();
         for page in selected.chunks(PAGE) {
-            self.note_discarded(page, &selected, &mut stranded).await?;
+            self.note_stranded(
+                page.to_vec(),
+                |job| selected.binary_search(&job).is_ok(),
+                &mut stranded,
+            )
+            .await?;
             let discarded = if self.mode == Mode::Plan {
                 self.ended(page).await?
             } else {
@@ -231,4 +254,12 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+/// Those of the jobs that a retry has neither retried nor reported as conflicts.
+fn unhandled(mut jobs: Vec<JobId>, done: &RetryFailedOutcome) -> Vec<JobId> {
+    let mut handled = IdSet::default();
+    handled.extend(done.retried.iter().copied().chain(done.conflicts.iter().map(|of| of.job)));
+    jobs.retain(|job| !handled.contains(*job));
+    jobs
 }

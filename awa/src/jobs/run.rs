@@ -92,6 +92,9 @@ impl<'a> Run<'a> {
             {
                 ids.extend(if self.action.verb == Verb::DeadLetter {
                     self.in_ring(page).await?
+                } else if self.action.verb == Verb::RetryDownstream {
+                    // These stay failed, so they would use up the limit of every later retry.
+                    self.note_given_up(Effect::GivenUp, page).await?
                 } else {
                     page
                 });
@@ -101,7 +104,7 @@ impl<'a> Run<'a> {
         ids.sort_unstable();
         ids.dedup();
         ids.truncate(self.limit());
-        self.report.matched = ids.len() as u64;
+        self.report.matched = ids.len() as u64 + self.report.count(Effect::GivenUp);
         Ok(ids)
     }
 

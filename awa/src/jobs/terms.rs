@@ -84,7 +84,12 @@ impl Selection {
             }
             Term::Arg(arg) => format!("argument {} is {}", path(arg), sought(arg.value(), "")),
             Term::Word(word) => {
-                format!("a tag, the unique key or any argument is {}", quoted(word.text()))
+                let hint = if word.text().starts_with("group:") {
+                    " (to select a group, add its queue:NAME)"
+                } else {
+                    ""
+                };
+                format!("a tag, the unique key or any argument is {}{hint}", quoted(word.text()))
             }
         });
         match (Vec::from_iter(parts), &self.ids) {

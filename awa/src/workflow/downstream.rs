@@ -21,13 +21,22 @@ impl Client {
     /// # Errors
     /// Fails on a database error. Some jobs may already have been retried; call it again for the rest.
     pub async fn retry_downstream(&self, jobs: &[JobId]) -> Result<RetryFailedOutcome, Error> {
+        self.retry_found(FindDownstream::new(jobs.to_vec()), jobs).await
+    }
+
+    /// Only the `named` jobs are retried even if their parents have continued without them.
+    pub(crate) async fn retry_found(
+        &self,
+        search: FindDownstream,
+        named: &[JobId],
+    ) -> Result<RetryFailedOutcome, Error> {
         let (mut all, mut tried) = (RetryFailedOutcome::default(), BTreeSet::<JobId>::new());
         // A failure may still be spreading, so search until nothing more is found.
         'search: loop {
-            let mut found = self.downstream(jobs).await?;
+            let mut found = self.run_settled(search.clone()).await?;
             found.retain(|job| !tried.contains(job));
             let before = tried.len();
-            for page in RetryTogether::pages(&found, jobs) {
+            for page in RetryTogether::pages(&found, named) {
                 let Some((done, lanes)) = self.run_settled(page).await? else { continue 'search };
                 self.wake(lanes);
                 tried.extend(done.retried.iter().chain(done.conflicts.iter().map(|of| &of.job)));

@@ -2,6 +2,7 @@
 
 mod content;
 mod deprecated;
+mod effects;
 mod filters;
 pub mod find;
 mod job_types;

@@ -149,6 +149,10 @@ pub(super) fn warn(report: &ActionReport) {
                 "If job {first} fails again and has not compensated, run `awa retry {first} --forget-failures`."
             ),
             Effect::LeftRunning => format!("To cancel them, run `awa cancel {all} --tree`."),
+            Effect::GivenUp => "To retry such a child anyway, name its id.".to_owned(),
+            Effect::RunsUnawaited => format!("Check the workflow with `awa show {first}`."),
+            Effect::NeedsLostJob => "To spawn a child again, retry its parent with --from-step and the child's name. A dependant must be enqueued again.".to_owned(),
+            Effect::GroupPaused => "To end the pause, run `awa limit resume QUEUE GROUP`.".to_owned(),
             _ => continue,
         };
         eprintln!("awa: {} {}", shown_lines(&report.line(effect)), suggest::in_text(&advice));

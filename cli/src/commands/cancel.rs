@@ -144,8 +144,10 @@ async fn cancel_all(
     if let left @ 1.. = report.count(Effect::LeftRunning) {
         json["left_running"] = left.into();
     }
-    let text =
-        said.sentences() + &actions::lines(&report, |effect| effect == Effect::AlsoCancelled);
+    let text = said.sentences()
+        + &actions::lines(&report, |effect| {
+            matches!(effect, Effect::AlsoCancelled | Effect::SeesCancellation)
+        });
     actions::print(place, &text, json, &report)?;
     Ok(ExitCode::from(if said.may_run > 0 { MAY_RUN } else { 0 }))
 }

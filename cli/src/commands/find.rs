@@ -24,7 +24,7 @@ Terms, all of which must hold:
   queue:api group:acme  a group of that queue
   state:failed,running  any of these states
   error:timeout         a part of the last error
-  reason:handler        a part of the reason why a worker could not run the job
+  reason:registered     a part of the reason why a worker could not run the job
   contains:Ada          a part of the args
   since:2h until:1h     when it finished or was enqueued: an age, or a time (UTC by default)
   id:17, a handle       that job or batch

@@ -96,6 +96,7 @@ async fn selected(
     }
     let [retried, matched] =
         [report.changed(), report.matched()].map(|jobs| jobs + report.count(Effect::Revived));
+    let matched = matched - report.count(Effect::GivenUp);
     let (pruned, lost) =
         (report.pruned_failed_count().map(u64::cast_signed), report.count(Effect::ArgsMissing));
     let said = RetryFailed::new(
@@ -110,6 +111,7 @@ async fn selected(
         ([] | [JobState::Failed], false) if matched == 0 => {
             said.sentences() + retryable_hint(client, selection.clone()).await
         }
+        _ if matched == 0 && report.matched() > 0 => "Nothing was retried.".to_owned(),
         ([], false) => said.sentences(),
         ([state], false) => said.of_state(*state).sentences(),
         _ => said.of_any_state().sentences(),
@@ -124,6 +126,9 @@ async fn selected(
 
 /// Jobs whose attempts fail are retryable, and not failed, until they have none left.
 async fn retryable_hint(client: &Client, selection: Selection) -> &'static str {
+    if selection.content().reason.is_some() {
+        return " A job that no worker could run is not failed: `awa reschedule` runs it now.";
+    }
     match client.jobs(selection.in_any_state().state(JobState::Retryable)).list(1).await {
         Ok(found) if found.is_empty() => "",
         Ok(_) => " Retryable jobs match: --state retryable runs them now.",
@@ -218,8 +223,15 @@ pub(super) async fn discard(place: &Place, options: &Discard) -> Done {
         return discard_by_flag(place, &client, JobId(job)).await;
     }
     if !jobs.is_empty() && !which.dry_run {
-        let done = client.discard_failed(TerminalFilter::Jobs(jobs.clone())).await?;
-        return each(place, &client, &jobs, "discarded", &done.discarded, None).await;
+        let mut discarded = Vec::new();
+        let discard = client.jobs(Selection::ids(jobs.clone())).discard();
+        let report = discard
+            .on_note(|note| discarded.extend((note.effect == Effect::Changed).then_some(note.job)))
+            .await?;
+        if report.count(Effect::Stranded) > 0 {
+            eprintln!("awa: {}", report.line(Effect::Stranded));
+        }
+        return each(place, &client, &jobs, "discarded", &discarded, None).await;
     }
     let report = actions::run(
         place,
@@ -335,6 +347,9 @@ async fn left_alone(client: &Client, job: JobId, done: &str) -> Result<(String, 
                 }
                 JobState::Retryable if done == "retried" => suggest::in_text(&format!(
                     "Job {job} is retryable: only failed and cancelled jobs can be retried. To run it now, use `awa reschedule {job}`."
+                )),
+                JobState::Scheduled if done == "retried" => suggest::in_text(&format!(
+                    "Job {job} is scheduled: only failed and cancelled jobs can be retried. To run it now, use `awa reschedule {job}`. To change its args, cancel it first."
                 )),
                 state @ (JobState::Available
                 | JobState::Scheduled

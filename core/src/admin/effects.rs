@@ -28,6 +28,10 @@ words! {
         MayRun = "may_run",
         /// Skipped by a move: the first job of its ordering key is running or cannot keep its place.
         LeftBehind = "left_behind",
+        /// Skipped by a downstream retry, unless it is selected by id: its workflow has continued without it, and may have compensated.
+        GivenUp = "given_up",
+        /// It is retried although its workflow has continued without it.
+        RunsUnawaited = "runs_unawaited",
         /// It was not selected, but is retried because it is downstream.
         Revived = "revived",
         /// It stays failed or cancelled, although the action concerns the failure that stopped it.
@@ -36,6 +40,8 @@ words! {
         CancelledAgain = "cancelled_again",
         /// It is retried, but will see the same failure of a job that it waits for.
         FailsAgain = "fails_again",
+        /// It is retried, but cannot succeed, because a job that it needs was discarded or pruned.
+        NeedsLostJob = "needs_lost_job",
         /// It is retried, and will replay a step's stored failure. A job counts once for each.
         Replays = "replays",
         /// Its handler is stopped.
@@ -44,10 +50,14 @@ words! {
         Forced = "forced",
         /// It was not selected, but is cancelled as a dependant or a child.
         AlsoCancelled = "also_cancelled",
+        /// It waits for a job that is cancelled, and fails unless its handler deals with that.
+        SeesCancellation = "sees_cancellation",
         /// It is a descendant that a cancellation does not reach.
         LeftRunning = "left_running",
         /// It is moved out of the order of its key.
         LosesOrder = "loses_order",
+        /// It is rescheduled, but cannot start while its group is paused.
+        GroupPaused = "group_paused",
     }
 }
 
@@ -64,6 +74,7 @@ impl Effect {
                 | Self::Raced
                 | Self::MayRun
                 | Self::LeftBehind
+                | Self::GivenUp
         )
     }
 }
@@ -127,15 +138,24 @@ pub fn after_discard(need: &Need, is_taken: impl Fn(JobId) -> bool) -> Option<No
         .then(|| Note::new(Effect::Stranded, job, Some(cause), None))
 }
 
-/// The unfinished job or batch to which a need passes a cancellation, and where that comes from.
-pub fn after_cancel(need: &Need, is_cancelled: impl Fn(JobId) -> bool) -> Option<(Node, JobId)> {
-    let Need { owner, target, gates, child, .. } = *need;
-    let (reached, cause) = match (is_cancelled(owner.id), is_cancelled(target.id)) {
+/// The unfinished job or batch that a cancellation reaches through a need, with the effect and its cause. A strict batch only
+/// sees a member's cancellation: it fails, which stops its dependants but not its other members.
+pub fn after_cancel(
+    need: &Need,
+    is_cancelled: impl Fn(JobId) -> bool,
+) -> Option<(Effect, Node, JobId)> {
+    let Need { owner, target, gates, child, wait } = *need;
+    let (effect, reached, cause) = match (is_cancelled(owner.id), is_cancelled(target.id)) {
         (true, false) if child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch => {
-            (target, owner.id)
+            (Effect::AlsoCancelled, target, owner.id)
         }
-        (false, true) if gates && owner.kind == PromiseKind::Job => (owner, target.id),
+        (false, true) if gates && owner.kind == PromiseKind::Job => {
+            (Effect::AlsoCancelled, owner, target.id)
+        }
+        (false, true) if owner.is_strict || wait == Some(Waited::Begun) => {
+            (Effect::SeesCancellation, owner, target.id)
+        }
         _ => return None,
     };
-    reached.outcome.is_none().then_some((reached, cause))
+    reached.outcome.is_none().then_some((effect, reached, cause))
 }

@@ -70,7 +70,8 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 }
 
 /// Whether the owner spawned the target and has gone on without it.
-fn has_given_up(need: &Need) -> bool {
+#[must_use]
+pub fn has_given_up(need: &Need) -> bool {
     need.child.is_some() && need.wait == Some(Waited::Handled)
 }
 
@@ -91,6 +92,49 @@ async fn lost_owners(tx: &mut impl Transaction, needs: &[Need]) -> Result<BTreeS
         }
     }
     Ok(lost)
+}
+
+/// Finds those of some jobs that a workflow has continued without: as its children, or as the members or attached descendants
+/// of those.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FindGivenUp {
+    jobs: Vec<JobId>,
+}
+
+impl FindGivenUp {
+    /// Checks these jobs.
+    #[must_use]
+    pub const fn new(jobs: Vec<JobId>) -> Self {
+        Self { jobs }
+    }
+}
+
+impl Operation for FindGivenUp {
+    /// Each such job, with that workflow.
+    type Outcome = BTreeMap<JobId, JobId>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let mut given_up = BTreeMap::new();
+        // The ancestors that the search has climbed to, each with the jobs below it. Spawning cannot form a cycle.
+        let mut level: BTreeMap<_, _> =
+            self.jobs.iter().map(|job| (*job, Vec::from([*job]))).collect();
+        while !level.is_empty() {
+            let below = mem::take(&mut level);
+            let read =
+                ReadNeeds { jobs: below.keys().copied().collect(), on_them: true, limit: i64::MAX };
+            for need in tx.ask(read).await? {
+                let jobs = below.get(&need.target.id).into_iter().flatten();
+                if has_given_up(&need) {
+                    given_up.extend(jobs.map(|job| (*job, need.owner.id)));
+                } else if need.child == Some(Bond::Attached)
+                    || need.owner.kind == PromiseKind::Batch
+                {
+                    level.entry(need.owner.id).or_default().extend(jobs);
+                }
+            }
+        }
+        Ok(given_up)
+    }
 }
 
 /// A search of the graph.
@@ -142,13 +186,20 @@ impl Search {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FindDownstream {
     roots: Vec<JobId>,
+    are_named: bool,
 }
 
 impl FindDownstream {
     /// Starts from these jobs or batches.
     #[must_use]
     pub const fn new(roots: Vec<JobId>) -> Self {
-        Self { roots }
+        Self { roots, are_named: true }
+    }
+
+    /// Starts from jobs that a filter has matched, except for the children whose parents have continued without them.
+    #[must_use]
+    pub const fn matched(roots: Vec<JobId>) -> Self {
+        Self { roots, are_named: false }
     }
 }
 
@@ -168,8 +219,10 @@ impl Operation for FindDownstream {
             let (above, below) = (above.unwrap_or_default(), below.unwrap_or_default());
             // However it was reached, a child stays as it is if the job that spawned it has gone on without it.
             let given_up = above.iter().filter(|need| has_given_up(need));
-            let given_up: BTreeSet<_> =
-                given_up.map(|need| need.target.id).filter(|id| !roots.contains(id)).collect();
+            let given_up: BTreeSet<_> = given_up
+                .map(|need| need.target.id)
+                .filter(|id| !(self.are_named && roots.contains(id)))
+                .collect();
             given_up.iter().for_each(|job| _ = search.retried.remove(job));
             search.given_up.extend(&given_up);
             for need in above.iter().filter(|need| !given_up.contains(&need.target.id)) {

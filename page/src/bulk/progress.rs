@@ -166,7 +166,16 @@ impl Change {
 
 /// A sum whose parts account for all jobs that matched when they were counted.
 fn sum(change: &Change, label: &str, report: &ActionReport) -> Markup {
-    let skips = || change.action.skips().iter().map(|(why, effect)| (why, report.count(*effect)));
+    let given_up = (report.count(Effect::GivenUp) > 0)
+        .then_some(("skipped: workflow has continued", Effect::GivenUp));
+    let skips = || {
+        change
+            .action
+            .skips()
+            .iter()
+            .chain(&given_up)
+            .map(|(why, effect)| (why, report.count(*effect)))
+    };
     // Downstream jobs that were skipped count as matched.
     let matched = change.jobs.max(report.matched());
     let gone = i128::from(matched)

@@ -65,7 +65,7 @@ fn form(typed: &str) -> Markup {
             "Type a job id, a handle, a unique key, a tag or the exact value of any argument. To be specific, combine "
             code { "order=123" } ", " code { "customer.id=7" } ", " code { "tag:vip" } ", " code { "key:order-123" } ", "
             code { "kind:ship" } ", " code { "queue:mail" } ", " code { "state:failed" } ", " code { "error:timeout" } ", "
-            code { "reason:handler" } ", " code { "since:2h" } " or " code { "id:17" } "."
+            code { "reason:\"no handler\"" } ", " code { "since:2h" } " or " code { "id:17" } "."
         }
     }
 }

@@ -275,7 +275,7 @@ fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
             label { "Unique key" input type="text" name="key" value=(asked.of.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
             label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.of.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
             label { "to" input.when type="text" name="to" value=(asked.of.jobs.to) placeholder="any time" spellcheck="false"; }
-            label { "Other terms" input type="text" name="q" value=(asked.of.terms) placeholder="reason:handler" spellcheck="false" autocapitalize="off"; }
+            label { "Other terms" input type="text" name="q" value=(asked.of.terms) placeholder="reason:\"no handler\"" spellcheck="false" autocapitalize="off"; }
             button { "Filter" }
         }
     }

@@ -15,7 +15,7 @@ use super::find::{drain, job, on_both, prune};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-fn select<'a>(client: &'a Client, terms: &str) -> Jobs<'a> {
+pub fn select<'a>(client: &'a Client, terms: &str) -> Jobs<'a> {
     client.jobs(terms.parse().unwrap())
 }
 
@@ -24,7 +24,9 @@ async fn found(jobs: &Jobs<'_>) -> Vec<JobId> {
 }
 
 /// Plans and runs an action, checks that both have the same effects on the same jobs, and returns those.
-async fn agreed<'a>(action: impl Fn() -> Action<'a>) -> (ActionReport, BTreeSet<(Effect, JobId)>) {
+pub async fn agreed<'a>(
+    action: impl Fn() -> Action<'a>,
+) -> (ActionReport, BTreeSet<(Effect, JobId)>) {
     let ((to_plan, planned), (to_run, done)) =
         (std::sync::mpsc::channel(), std::sync::mpsc::channel());
     let plan = action()
@@ -186,9 +188,9 @@ async fn find_list_count_plans_and_actions_agree_on_random_histories() {
 #[tokio::test]
 async fn a_misread_search_offers_a_reading_that_finds_the_job() {
     let client = &testing::client(&["q"]).await.unwrap();
-    let args = json!({ "order": 123, "to": { "name": "Ada L" }, "url": "https://a.example/o?id=5", "token": "YQ==" });
+    let args = json!({ "order": 123, "to": { "name": "Ada L" }, "url": "https://a.example/o?id=5", "token": "YQ==", "a.b": 7 });
     let id = client.enqueue(job("ship", args).tag("error:x")).await.unwrap();
-    let typed = r#"order|123;order:123;order:|123;order = 123;order==123;order='123';args.order=123;{"order": 123};{"to":|{"name":|"Ada L"}};kind=ship;Kind:ship;status:available;order:123|kind=ship;order=123 kind:ship;to.name=Ada|L;name=Ada L;https://a.example/o?id=5;YQ==;error:x;ship;“123”;Ada"#;
+    let typed = r#"a.b=7;order|123;order:123;order:|123;order = 123;order==123;order='123';args.order=123;{"order": 123};{"to":|{"name":|"Ada L"}};kind=ship;Kind:ship;status:available;order:123|kind=ship;order=123 kind:ship;to.name=Ada|L;name=Ada L;https://a.example/o?id=5;YQ==;error:x;ship;“123”;Ada"#;
     for typed in typed.split(';') {
         let selection = Selection::from_terms(typed.split('|')).unwrap();
         assert_eq!(found(&client.jobs(selection.clone())).await, [], "{typed}");

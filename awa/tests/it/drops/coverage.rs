@@ -34,7 +34,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Children::results", INTERRUPTED),
     ("Children::try_results", INTERRUPTED),
     ("Action::plan", READS),
-    ("Client::preview_retry", READS),
+    ("Client::preview_rewind", READS),
     ("Client::review_retry", READS),
     ("Jobs::count", READS),
     ("Jobs::delayed", READS),

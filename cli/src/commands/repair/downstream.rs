@@ -28,12 +28,13 @@ pub(super) async fn named(place: &Place, client: &Client, roots: &[JobId]) -> Do
 }
 
 pub(super) fn would(place: &Place, plan: &ActionReport) -> Done {
-    let (roots, revived) = (plan.matched(), plan.count(Effect::Revived));
-    let text = format!(
-        "Would retry {}, starting from {}.",
-        counted(plan.changed() + revived, "job"),
-        counted(roots, &actions::noun(plan, "failed"))
-    );
+    let (roots, revived) =
+        (plan.matched() - plan.count(Effect::GivenUp), plan.count(Effect::Revived));
+    let mut text = format!("Would retry {}", counted(plan.changed() + revived, "job"));
+    text += &match (roots, revived) {
+        (0, 1..) => ".".to_owned(),
+        _ => format!(", starting from {}.", counted(roots, &actions::noun(plan, "failed"))),
+    };
     actions::print_plan(
         place,
         (text, "starting points that match later"),

@@ -88,9 +88,8 @@ pub(super) async fn plan(
         &mut text,
         &mut value,
     );
-    text += &actions::lines(&client.preview_retry(&plan.retry).await?, |effect| {
-        effect != Effect::Changed
-    });
+    text +=
+        &actions::lines(&client.preview_rewind(&plan).await?, |effect| effect != Effect::Changed);
     place.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
 }

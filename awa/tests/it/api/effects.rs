@@ -1,0 +1,193 @@
+//! What an action reports of the workflows, batches and groups of its jobs, and that it comes true.
+
+use std::time::Duration;
+
+use awa::{
+    Attempt, Client, Effect, Failure, Job, JobId, JobState, Limits, Selection, Tried, Worker,
+    testing,
+};
+use serde_json::json;
+
+use super::find::on_both;
+use super::selections::{agreed, select};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+fn job(kind: &str) -> Job {
+    super::find::job(kind, json!({ "tenant": kind }))
+}
+
+/// A label fails until the printer is fixed. An order fails with its label, unless it refunds.
+async fn drain(client: &Client, is_fixed: bool) {
+    let handle = move |attempt: Attempt| async move {
+        match attempt.kind() {
+            "label" if !is_fixed => return Err(Failure::permanent("no paper")),
+            "order" => attempt.spawn_job::<()>("label", job("label")).await?.result().await?,
+            "preorder" => {
+                attempt.spawn_job::<()>("label", job("label").run_in(HOUR)).await?.result().await?
+            }
+            "refunds" => {
+                let label = attempt.spawn_job::<()>("label", job("label")).await?;
+                assert!(matches!(label.try_result().await?, Tried::Failed(_)));
+                attempt.step("refund", async || Ok::<_, Failure>(())).await?;
+            }
+            "refunds_many" => {
+                attempt.spawn_batch("labels", [job("label")]).await?;
+                let part = attempt.spawn_job::<()>("part", job("order")).await?;
+                assert!(matches!(part.try_result().await?, Tried::Failed(_)));
+            }
+            _ => {}
+        }
+        Ok(())
+    };
+    testing::drain(Worker::new(client.clone()).queue("q", 8).fallback(handle)).await.unwrap();
+}
+
+async fn child(client: &Client, parent: JobId) -> JobId {
+    client.tree(parent).await.unwrap()[0].id
+}
+
+async fn state(client: &Client, job: JobId) -> JobState {
+    client.load(job).await.unwrap().unwrap().state
+}
+
+#[tokio::test]
+async fn a_downstream_retry_by_filter_ships_no_refunded_order() {
+    on_both(async |client| {
+        let orders = client.enqueue_many([job("refunds"), job("order")]).await.unwrap();
+        drain(client, false).await;
+        let (refunded, needed) = (child(client, orders[0]).await, child(client, orders[1]).await);
+        let (_, notes) =
+            agreed(|| select(client, "kind:label").retry_downstream().limit(Some(1))).await;
+        assert_eq!(
+            notes,
+            [(Effect::GivenUp, refunded), (Effect::Changed, needed), (Effect::Revived, orders[1])]
+                .into()
+        );
+        drain(client, true).await;
+        assert_eq!(
+            [state(client, refunded).await, state(client, orders[1]).await],
+            [JobState::Failed, JobState::Completed]
+        );
+        let (_, notes) =
+            agreed(|| client.jobs(Selection::ids([refunded])).retry_downstream()).await;
+        assert_eq!(notes, [(Effect::Changed, refunded), (Effect::RunsUnawaited, refunded)].into());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_discarded_child_strands_its_workflow_until_that_spawns_another() {
+    on_both(async |client| {
+        let tracked = client.track(job("order")).await.unwrap();
+        let (order, mail) =
+            (tracked.id(), client.track(job("mail").after([&tracked])).await.unwrap().id());
+        drain(client, false).await;
+        let label = child(client, order).await;
+        let (_, notes) = agreed(|| select(client, "kind:label").discard()).await;
+        assert_eq!(
+            notes,
+            [(Effect::Changed, label), (Effect::Stranded, order), (Effect::Stranded, mail)].into()
+        );
+        let (_, notes) = agreed(|| select(client, "kind:order").retry_downstream()).await;
+        assert!(notes.contains(&(Effect::NeedsLostJob, order)), "{notes:?}");
+        drain(client, true).await;
+        let rewind = || client.retry_from_step(order, "label").downstream();
+        let plan = client.preview_rewind(&rewind().plan().await.unwrap()).await.unwrap();
+        assert_eq!(Vec::from_iter(plan.effects()), [Effect::Changed]);
+        rewind().await.unwrap();
+        drain(client, true).await;
+        assert_eq!(state(client, mail).await, JobState::Completed);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_follow_up_is_stranded_only_if_a_member_stays_failed() {
+    on_both(async |client| {
+        let batch =
+            client.batch([job("label"), job("label")]).on_success(job("ship")).await.unwrap();
+        let ship = batch.follow_up().unwrap();
+        let mail = client.track(job("mail").after([&ship])).await.unwrap().id();
+        drain(client, false).await;
+        let plan = client
+            .jobs(Selection::ids([batch.handle().id()]))
+            .retry_downstream()
+            .plan()
+            .await
+            .unwrap();
+        assert_eq!(
+            (plan.matched(), plan.count(Effect::NotFound), plan.count(Effect::Revived)),
+            (0, 0, 4)
+        );
+        for stranded in [vec![ship.id(), mail], vec![mail]] {
+            let (report, _) = agreed(|| select(client, "kind:label").retry().limit(Some(1))).await;
+            assert_eq!(
+                Vec::from_iter(report.sample(Effect::Stranded).iter().map(|note| note.job)),
+                stranded
+            );
+            drain(client, true).await;
+            assert_eq!(
+                select(client, "state:cancelled").count().await.unwrap(),
+                stranded.len() as u64
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_cancellation_names_the_follow_ups_and_workflows_that_it_affects() {
+    on_both(async |client| {
+        let batch = client
+            .batch([job("label").run_in(HOUR), job("pack").run_in(HOUR)])
+            .on_success(job("ship"))
+            .await
+            .unwrap();
+        let (ship, order) =
+            (batch.follow_up().unwrap().id(), client.enqueue(job("preorder")).await.unwrap());
+        drain(client, true).await;
+        let (_, mut notes) = agreed(|| select(client, "kind:label").cancel(HOUR)).await;
+        notes.retain(|(effect, _)| *effect != Effect::Changed);
+        assert_eq!(
+            notes,
+            [(Effect::AlsoCancelled, ship), (Effect::SeesCancellation, order)].into()
+        );
+        assert_eq!(select(client, "kind:pack").reschedule(None).await.unwrap().changed(), 1);
+        drain(client, true).await;
+        assert_eq!(
+            [state(client, ship).await, state(client, order).await],
+            [JobState::Cancelled, JobState::Failed]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn running_jobs_now_names_those_of_a_paused_group() {
+    on_both(async |client| {
+        client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
+        let ids =
+            client.enqueue_many(["a", "b"].map(|tenant| job(tenant).run_in(HOUR))).await.unwrap();
+        client.pause_group("q", "a", HOUR).await.unwrap();
+        let (_, notes) = agreed(|| select(client, "state:scheduled").reschedule(None)).await;
+        assert_eq!(
+            notes,
+            [(Effect::Changed, ids[0]), (Effect::Changed, ids[1]), (Effect::GroupPaused, ids[0])]
+                .into()
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_filter_skips_the_members_and_grandchildren_of_a_refunded_order() {
+    on_both(async |client| {
+        client.enqueue(job("refunds_many")).await.unwrap();
+        drain(client, false).await;
+        let (report, _) = agreed(|| select(client, "state:failed").retry_downstream()).await;
+        assert_eq!((report.matched(), report.count(Effect::GivenUp)), (3, 3));
+        assert_eq!(select(client, "state:failed").count().await.unwrap(), 3);
+    })
+    .await;
+}
