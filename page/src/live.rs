@@ -9,6 +9,8 @@ use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
+use maud::html;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::App;
@@ -53,6 +55,8 @@ const STREAM_FOR: Duration = Duration::from_secs(10);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Time after which a browser gets the bar at the top, if the rest of the page isn't ready.
 const BEGIN_AFTER: Duration = Duration::from_millis(100);
+/// The shortest time between two lines of progress.
+const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
 /// Renders a page now, or again and again, as the request wants it.
 pub(crate) async fn answer<R, F>(
@@ -118,17 +122,40 @@ pub(crate) async fn document<F>(
 where
     F: Future<Output = Page> + Send + 'static,
 {
-    let mut page = Box::pin(render(Arc::clone(&app), viewer.clone()));
+    let page = render(Arc::clone(&app), viewer.clone());
+    with_progress(app, viewer, section, updates, page, watch::channel(String::new()).1).await
+}
+
+/// Like [`document`], and shows a browser the latest line of `progress` until the page is ready.
+pub(crate) async fn with_progress(
+    app: Arc<App>,
+    viewer: Viewer,
+    section: Section,
+    updates: Updates,
+    page: impl Future<Output = Page> + Send + 'static,
+    progress: watch::Receiver<String>,
+) -> Response {
+    let mut page = Box::pin(page);
     tokio::select! {
         page = &mut page => return layout::whole(&app, &viewer, &page, updates.follow(&page)),
         () = tokio::time::sleep(BEGIN_AFTER), if viewer.is_browser => {}
     }
     let beginning = layout::beginning(&app, &viewer, section);
-    let rest = async move {
-        let page = page.await;
-        layout::main(&page, updates.follow(&page))
-    };
-    let parts = stream::iter([beginning]).chain(stream::once(rest));
+    let rest = stream::unfold(Some((page, progress)), move |state| async move {
+        let (mut page, mut progress) = state?;
+        let changed = async {
+            tokio::time::sleep(PROGRESS_EVERY).await;
+            progress.changed().await
+        };
+        tokio::select! {
+            page = &mut page => return Some((layout::main(&page, updates.follow(&page)), None)),
+            Ok(()) = changed => {}
+        }
+        // The style sheet hides each line once anything follows it.
+        let line = html! { p.interim role="status" { (*progress.borrow()) } };
+        Some((line, Some((page, progress))))
+    });
+    let parts = stream::iter([beginning]).chain(rest);
     Html(Body::from_stream(parts.map(|part| Ok::<_, Infallible>(part.into_string()))))
         .into_response()
 }

@@ -94,14 +94,14 @@ async fn editor(
                 label { "Resume automatically (optional)"
                     input type="text" name="until" value=(text(&typed, "until")) placeholder="30m, 2h or 2026-12-17 03:12 UTC" spellcheck="false" autocapitalize="off";
                 }
-                div.do { button.go { "Pause group" } }
+                div.do { button.go[stored.paused_until.is_none()] { "Pause group" } }
             } }
         }
         form.stacked #limits method="post" action=(address("groups/limit")) { fieldset {
             legend { "Override its limits" }
             p.soft { "Empty fields inherit the limits of each group: " (stored.inherited.to_string()) "." }
             (limit_inputs("", &typed, "inherited"))
-            div.do { button.go { "Save override" } }
+            div.do { button.go[stored.paused_until.is_none()] { "Save override" } }
         } }
     };
     let status = if error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };

@@ -8,6 +8,7 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
+use tokio::sync::watch;
 
 use super::run::{Action, Goal};
 use super::{answer, cancel_warning, target};
@@ -46,16 +47,37 @@ pub(super) async fn preview(
     viewer: Viewer,
     Query(asked): Query<Fields>,
 ) -> Response {
+    let (progress, lines) = watch::channel(String::new());
     let render = |app: Arc<App>, viewer| async move {
         let uncounted = |(status, why): (_, String)| {
             layout::failed(Section::Jobs, status, "These jobs could not be counted", &why)
         };
-        offer(&app, &viewer, &asked).await.unwrap_or_else(uncounted)
+        offer(&app, &viewer, &asked, &progress).await.unwrap_or_else(uncounted)
     };
-    live::document(app, viewer, Section::Jobs, Updates::None, render).await
+    let page = render(Arc::clone(&app), viewer.clone());
+    live::with_progress(app, viewer, Section::Jobs, Updates::None, page, lines).await
 }
 
-async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Result<Page, Rejection> {
+async fn planned(
+    action: awa::Action<'_>,
+    progress: &watch::Sender<String>,
+) -> Result<ActionReport, Rejection> {
+    let progress = progress.clone();
+    let show = move |jobs, total| {
+        progress.send_replace(match total {
+            None => format!("Selected {}…", counted(jobs, "job")),
+            Some(total) => format!("Planned {} of {}…", thousands(jobs), counted(total, "job")),
+        });
+    };
+    action.on_progress(show).plan().await.map_err(unread)
+}
+
+async fn offer(
+    app: &App,
+    viewer: &Viewer,
+    asked: &Fields,
+    progress: &watch::Sender<String>,
+) -> Result<Page, Rejection> {
     let filter = Selection::read(asked).map_err(invalid)?;
     let state = filter.state;
     let (action, others) = match (text(asked, "do"), Action::of(state)) {
@@ -70,7 +92,7 @@ async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Result<Page, Rejec
         app.client.jobs(selection.clone()),
         Goal::read(action, asked, Some(now)).map_err(invalid)?,
     );
-    let plan = action.on(&jobs, &goal).plan().await.map_err(unread)?;
+    let plan = planned(action.on(&jobs, &goal), progress).await?;
     let (count, until) = (plan.matched(), plan.cutoff().unwrap_or(cutoff));
     let fields = html! {
         input type="hidden" name="state" value=(state.as_str());
@@ -87,11 +109,7 @@ async fn offer(app: &App, viewer: &Viewer, asked: &Fields) -> Result<Page, Rejec
             Action::Retry if plan.count(Effect::Revived) == 0 => continue,
             Action::Move | Action::Reschedule => forms.request(other),
             _ if count > ALL_PLANS_MAX => forms.request(other),
-            _ => forms.confirmation(
-                other,
-                &other.on(&jobs, &goal).plan().await.map_err(unread)?,
-                true,
-            ),
+            _ => forms.confirmation(other, &planned(other.on(&jobs, &goal), progress).await?, true),
         });
     }
     // The number of jobs in the group of failures from which the viewer comes.

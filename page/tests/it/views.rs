@@ -154,6 +154,23 @@ async fn a_slow_page_begins_before_it_is_ready() {
     tokio::time::timeout(WAIT_MAX, read).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_slow_plan_shows_its_progress() {
+    let bench = Bench::new().await;
+    bench.client.enqueue(awa::Job::new("k", &()).queue("mail")).await.unwrap();
+    let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
+    bench.sql.batch_execute(&format!("begin; lock table {}.needs", bench.schema)).await.unwrap();
+    let mut lines =
+        site.open("GET", "/jobs/change?state=available", &["accept: text/html"], "").await.lines();
+    let read = async {
+        while !lines.next_line().await.unwrap().unwrap().contains("Selected 1 job…") {}
+        bench.sql.batch_execute("rollback").await.unwrap();
+        while !lines.next_line().await.unwrap().unwrap().contains("Cancel 1 job") {}
+    };
+    tokio::time::timeout(WAIT_MAX, read).await.unwrap();
+}
+
 /// Lists take times and keys, and the change of a list's failures keeps to its times.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_are_found_by_time_and_key() {
