@@ -132,7 +132,9 @@ pub(super) fn exit_code(report: &ActionReport) -> ExitCode {
 pub(super) fn warn(report: &ActionReport) {
     for effect in report.effects() {
         let notes = report.sample(effect);
-        let ids = BTreeSet::from_iter(notes.iter().map(|note| note.cause.unwrap_or(note.job)));
+        let mut ids = BTreeSet::from_iter(notes.iter().map(|note| note.cause.unwrap_or(note.job)));
+        // A downstream retry needs only the start of each chain.
+        ids.retain(|id| effect != Effect::Stranded || notes.iter().all(|note| note.job != *id));
         let ids = Vec::from_iter(ids.iter().map(ToString::to_string));
         let (first, all) = (ids.first().map_or("ID", String::as_str), ids.join(" "));
         let advice = match effect {

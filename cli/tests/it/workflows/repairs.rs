@@ -31,7 +31,8 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
     drain(&bench, EVAL, &[]);
     let warned = bench.run(&["retry", "--all"]).done().err;
     assert!(
-        warned.contains(&format!("1 job ({})", id(&second))) && warned.contains(&advice),
+        warned.contains(&format!("2 jobs ({}, {})", id(&second), id(&third)))
+            && warned.contains(&advice),
         "{warned}"
     );
     drain(&bench, "true", &[]);
