@@ -18,7 +18,9 @@ pub use crate::attempt::AttemptLog;
 pub use crate::client::{HoldLost, OnJobs, OnQueue, PruningHold, QueueStatus};
 pub use crate::installations::*;
 pub use crate::jobs::{
-    Action, ActionReport, Bulk, ContentSearch, JobMatch, JobSearch, Jobs, Listing, RunNowOutcome,
-    Search, Selection,
+    Action, ActionReport, ContentSearch, JobMatch, JobSearch, Jobs, Listing, Selection,
 };
+// Hidden here, because rustdoc omits the auto traits of a hidden definition, and the compatibility checks need those.
+#[doc(hidden)]
+pub use crate::jobs::{Bulk, RunNowOutcome, Search};
 pub use crate::timeline::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};

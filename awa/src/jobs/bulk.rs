@@ -23,7 +23,7 @@ pub(super) struct Outcomes {
     pub(super) cancels: BTreeMap<JobId, CancelOutcome>,
 }
 
-#[doc(hidden)]
+/// Superseded by [`ActionReport`](crate::admin::ActionReport).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RunNowOutcome {
@@ -35,7 +35,6 @@ pub struct RunNowOutcome {
 }
 
 /// Superseded by [`Action`], whose methods mean the same.
-#[doc(hidden)]
 #[must_use = "nothing is changed until this is awaited"]
 pub struct Bulk<'a, Out> {
     pub(super) action: Action<'a>,
@@ -43,15 +42,18 @@ pub struct Bulk<'a, Out> {
 }
 
 impl<'a, Out> Bulk<'a, Out> {
+    /// Also selects the jobs by their content.
     pub fn matching(mut self, content: ContentFilter) -> Self {
         self.action.jobs.selection.content = content;
         self
     }
 
+    /// Takes at most this many jobs.
     pub fn limit(self, limit: u64) -> Self {
         Self { action: self.action.limit(limit), ..self }
     }
 
+    /// Calls `listener` with the number of jobs processed so far.
     pub fn on_progress(self, mut listener: impl FnMut(u64) + Send + 'a) -> Self {
         let action = self
             .action
@@ -59,6 +61,10 @@ impl<'a, Out> Bulk<'a, Out> {
         Self { action, ..self }
     }
 
+    /// Counts the selected jobs, and changes nothing.
+    ///
+    /// # Errors
+    /// Fails on an invalid filter or a database error.
     pub async fn count(self) -> Result<u64, Error> {
         let (client, limit) = (self.action.jobs.client, self.action.limit.unwrap_or(u64::MAX));
         let count = match named(&self.action)? {

@@ -199,7 +199,6 @@ fn ended(filter: TerminalFilter) -> Selection {
 }
 
 /// Superseded by [`ContentSearch`].
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Search {
     client: Client,
