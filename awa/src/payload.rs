@@ -154,7 +154,7 @@ impl<'a> Payload<'a> {
             .then_some(why)
     }
 
-    /// The times of the most recent manual retries.
+    /// The times of the most recent manual retries after a cancellation.
     pub(crate) fn retries(&self) -> Vec<String> {
         #[derive(Deserialize)]
         struct Retry {

@@ -41,7 +41,8 @@ pub enum TimelineEvent {
         /// The result of a completed job as JSON text, if it set one.
         result: Option<String>,
     },
-    /// The job was retried manually, after it had failed or was cancelled.
+    /// The job was retried manually, after it had failed or was cancelled. The time of a failed job's retry is not stored, so its
+    /// entry takes that of an adjacent attempt, or the job's run time.
     Retried,
 }
 
@@ -174,9 +175,37 @@ fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
             AttemptRecord { number, end, duration: None, error: None, log: Some(log) },
         )
     }));
-    let retried = |at: &String| TimelineEntry { at: instant(at), event: TimelineEvent::Retried };
-    all.extend(payload.retries().iter().map(retried));
     all.extend(last);
+    with_retries(job, all, &Vec::from_iter(payload.retries().iter().map(|at| instant(at))))
+}
+
+/// Adds the manual retries. Those of a cancelled job are `stored`. A failed job's show in its attempts, which begin at 1 again.
+fn with_retries(
+    job: &JobRow,
+    attempts: Vec<TimelineEntry>,
+    stored: &[Option<Instant>],
+) -> Vec<TimelineEntry> {
+    let retried = |at| TimelineEntry { at, event: TimelineEvent::Retried };
+    let (mut all, mut counted, mut since) = (Vec::new(), 0, None);
+    for entry in attempts {
+        if let TimelineEvent::Attempt(AttemptRecord { number, end, .. }) = &entry.event
+            && !matches!(end, AttemptEnd::Deferred | AttemptEnd::Unknown)
+        {
+            if *number <= counted && !stored.iter().any(|at| (since..=entry.at).contains(at)) {
+                all.push(retried(entry.at));
+            }
+            (counted, since) = (*number, entry.at);
+        }
+        all.push(entry);
+    }
+    if i64::from(job.attempt.0) < counted && stored.iter().all(|at| *at < since) {
+        all.push(retried(if job.state == JobState::Available {
+            since.max(Some(job.run_at))
+        } else {
+            since
+        }));
+    }
+    all.extend(stored.iter().copied().map(retried));
     all
 }
 

@@ -207,7 +207,7 @@ pub(crate) fn with_error(
     whole.to_string()
 }
 
-/// The payload after a manual retry.
+/// The payload of a cancelled job after a manual retry.
 pub(crate) fn with_retry(payload: Option<&str>, at: Instant) -> String {
     let mut whole = payload.and_then(Json::parse).unwrap_or(Json::Map(Vec::new()));
     let mut retries = whole.field("retries").map_or(&[][..], Json::items).to_vec();

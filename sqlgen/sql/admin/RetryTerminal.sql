@@ -6,7 +6,8 @@
 -- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $args jsonb: args that replace theirs, or NULL.
 -- $keyed bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
 -- Columns, by job: job_id bigint, lane_id bigint.
--- The payload keeps the times of the last $kept retries, and marks a job whose last error begins with $replaced.
+-- A cancelled job's payload keeps the times of the last $kept retries, and a mark if its last error begins with $replaced.
+-- A failed job needs neither: the numbers of its attempts show the retry.
 -- Parameters: {wanted_rows} args keyed kept replaced
 with {wanted_rows},
 removed as (
@@ -25,7 +26,7 @@ enqueued as (
           created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, d.max_attempts, 0, s.generation, d.lane_id, d.job_id, d.run_lease,
          statement_timestamp(), d.created_at, d.kind, coalesce($args, d.args),
-         case when jsonb_typeof(d.payload) <> 'object' then d.payload
+         case when d.state = 'failed' or jsonb_typeof(d.payload) <> 'object' then d.payload
               else coalesce(d.payload, '{}')
                 || jsonb_build_object('retries',
                      coalesce(jsonb_path_query_array(d.payload, '$.retries[last - $older to last]',

@@ -106,6 +106,7 @@ async fn a_log_follows_its_job_and_only_logging_jobs_leave_the_compact_path() {
     client.prune_oldest(HOUR).await.unwrap();
     assert!(told(client, logs).await.is_empty());
     client.retry(fails).await.unwrap();
+    assert_eq!(told(client, fails).await[2..], ["Retried"]);
     testing::drain(worker(client, handler)).await.unwrap();
     assert_eq!(failure, "1 failed timed Some(\"no\") Some(\"a\u{fffd}b\\n\")");
     assert_eq!(told(client, fails).await[1..4], [failure.clone(), "Retried".into(), failure]);

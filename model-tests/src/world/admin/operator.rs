@@ -376,7 +376,11 @@ impl World {
                 self.tables.ready.take(&view, by, |r| (r.lane, r.seq) == (d.lane, d.seq));
             }
             let args = args.map_or_else(|| body.args.clone(), printed);
-            let payload = Some(with_retry(body.payload.as_deref(), self.now));
+            let payload = if d.state == JobState::Failed {
+                body.payload.clone()
+            } else {
+                Some(with_retry(body.payload.as_deref(), self.now))
+            };
             let body = Arc::new(Body { run_at: self.now, args, payload, ..(*body).clone() });
             let key = body.key;
             let (lane, job, attempt, run_lease) = (d.lane, d.job, Attempt(0), d.run_lease);
