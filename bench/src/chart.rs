@@ -1,7 +1,6 @@
-//! Draws an SVG chart of each scenario, readable on light and dark backgrounds: bars by case and
-//! contender, or lines if samples have an amount. Values are medians; a thin line spans the runs.
+//! Draws the manual's SVG chart of costs by the number of workers, readable on light and dark backgrounds.
+//! Values are medians; a thin line spans the runs.
 
-mod bars;
 mod canvas;
 mod lines;
 
@@ -13,6 +12,7 @@ use canvas::{Anchor, Canvas};
 use plotters::style::RGBColor;
 
 use crate::report::{Report, Sample, Spread};
+use crate::scenario::workers::SCENARIO;
 
 /// Samples of one case and contender.
 type Group<'a> = Vec<&'a Sample>;
@@ -22,8 +22,8 @@ const MARGIN: i32 = 20;
 const TITLE: i32 = 44;
 /// Pixels between two panels side by side.
 const GUTTER: i32 = 28;
-/// Figures that are amounts: samples that have one are drawn as a line.
-const AMOUNTS: [&str; 3] = ["backlog", "retained rows", "workers"];
+/// The figure on the horizontal axis.
+const AMOUNT: &str = "workers";
 
 const INK: RGBColor = RGBColor(0x73, 0x7b, 0x85);
 const FAINT: RGBColor = RGBColor(0xa4, 0xab, 0xb4);
@@ -33,17 +33,6 @@ const FAINT: RGBColor = RGBColor(0xa4, 0xab, 0xb4);
 enum Measure {
     Rate,
     ServerCpu,
-    Wal,
-    Transactions,
-    P50,
-    P99,
-    Figure(&'static str),
-}
-
-/// Panels side by side, and the name of one unit of a sample's work.
-struct Panels {
-    unit: &'static str,
-    shown: Vec<Measure>,
 }
 
 /// Left and right edge of a panel, in pixels.
@@ -53,31 +42,25 @@ struct Column {
     right: i32,
 }
 
-/// Writes `<scenario>.svg` for each scenario of a report.
+/// Writes `workers.svg`, if the report has samples for it.
 pub(crate) fn write(report: &Report, directory: &Path) -> Result<()> {
     let groups = report.groups();
-    let mut scenarios: Vec<&str> = groups.iter().map(|group| &*group[0].scenario).collect();
-    scenarios.dedup();
-    for scenario in scenarios {
-        let svg = draw(scenario, &groups)?;
-        let path = directory.join(format!("{scenario}.svg"));
-        fs::write(&path, svg).with_context(|| format!("writing {}", path.display()))?;
+    let is_shown = |group: &&Group<'_>| group[0].scenario == SCENARIO && amount(group).is_some();
+    let shown: Vec<_> = groups.iter().filter(is_shown).collect();
+    if shown.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    let path = directory.join(format!("{SCENARIO}.svg"));
+    fs::write(&path, draw(&shown)?).with_context(|| format!("writing {}", path.display()))
 }
 
-fn draw(scenario: &str, groups: &[Group<'_>]) -> Result<String> {
-    let of_it = || groups.iter().filter(|group| group[0].scenario == scenario);
-    let lined: Vec<_> = of_it().filter(|group| amount(group).is_some()).collect();
-    let barred: Vec<_> = of_it().filter(|group| amount(group).is_none()).collect();
-    let panels = Panels::of(scenario, of_it().any(|group| group[0].latency.is_some()));
-    let height = TITLE + lines::height(&lined) + bars::height(&barred) + MARGIN;
+fn draw(groups: &[&Group<'_>]) -> Result<String> {
+    let height = TITLE + lines::height(groups) + MARGIN;
     let mut svg = String::new();
     {
         let canvas = Canvas::new(&mut svg, WIDTH, height);
-        title(&canvas, scenario, &of_it().map(|group| &*group[0].contender).collect::<Vec<_>>())?;
-        let below = lines::draw(&canvas, TITLE, &panels, &lined)?;
-        bars::draw(&canvas, below, &panels, &barred)?;
+        title(&canvas, SCENARIO, &Vec::from_iter(groups.iter().map(|group| &*group[0].contender)))?;
+        lines::draw(&canvas, TITLE, groups)?;
         canvas.finish()?;
     }
     Ok(svg)
@@ -121,8 +104,7 @@ fn colour(contender: &str) -> RGBColor {
 
 /// The amount of a group's samples with its name, if they have a positive one.
 fn amount(group: &Group<'_>) -> Option<(&'static str, f64)> {
-    let found = |name: &&'static str| Some((*name, *group[0].figures.get(*name)?));
-    AMOUNTS.iter().find_map(found).filter(|(_, amount)| *amount > 0.0)
+    Some((AMOUNT, *group[0].figures.get(AMOUNT)?)).filter(|(_, amount)| *amount > 0.0)
 }
 
 /// Spread of a measure over runs. `None`: no run measured it.
@@ -130,30 +112,11 @@ fn spread(group: &Group<'_>, measure: Measure) -> Option<Spread> {
     Spread::of(group.iter().filter_map(|sample| measure.of(sample)).collect())
 }
 
-impl Panels {
-    fn of(scenario: &str, has_latency: bool) -> Self {
-        use Measure::{Figure, P50, P99, Rate, ServerCpu, Transactions, Wal};
-        let (unit, shown) = match scenario {
-            "prune" => ("row", vec![Figure("total ms"), Figure("exclusive ms"), ServerCpu]),
-            "rollup" => ("delta", vec![Figure("total ms"), Figure("exclusive ms"), ServerCpu]),
-            "carry" => ("job", vec![Figure("carries a failure"), Wal, ServerCpu]),
-            "counts" => ("call", vec![P50, P99, ServerCpu]),
-            "idle" => ("second", vec![Transactions, Wal, ServerCpu]),
-            _ if has_latency => ("job", vec![Rate, P99, ServerCpu]),
-            _ => ("job", vec![Rate, ServerCpu]),
-        };
-        Self { unit, shown }
-    }
-
-    /// The measures and their places, from left to right.
-    fn columns(&self) -> impl Iterator<Item = (Measure, Column)> {
-        let count = self.shown.len() as i32;
-        let width = (WIDTH - 2 * MARGIN - GUTTER * (count - 1)) / count;
-        self.shown.iter().enumerate().map(move |(nth, measure)| {
-            let left = MARGIN + nth as i32 * (width + GUTTER);
-            (*measure, Column { left, right: left + width })
-        })
-    }
+/// The panels' measures and their places, from left to right.
+fn columns() -> [(Measure, Column); 2] {
+    let width = (WIDTH - 2 * MARGIN - GUTTER) / 2;
+    let column = |left| Column { left, right: left + width };
+    [(Measure::Rate, column(MARGIN)), (Measure::ServerCpu, column(MARGIN + width + GUTTER))]
 }
 
 impl Measure {
@@ -163,23 +126,13 @@ impl Measure {
         match self {
             Self::Rate => Some(cost.rate()),
             Self::ServerCpu => cost.each(cost.server_cpu_us),
-            Self::Wal => cost.each(cost.wal_bytes),
-            Self::Transactions => cost.each(cost.transactions),
-            Self::P50 => Some(sample.latency?.p50),
-            Self::P99 => Some(sample.latency?.p99),
-            Self::Figure(name) => sample.figures.get(name).copied(),
         }
     }
 
-    fn name(self, unit: &str) -> String {
+    const fn name(self) -> &'static str {
         match self {
-            Self::Rate => format!("{unit}s a second"),
-            Self::ServerCpu => format!("server CPU, µs a {unit}"),
-            Self::Wal => format!("WAL, bytes a {unit}"),
-            Self::Transactions => format!("transactions a {unit}"),
-            Self::P50 => "median call, ms".to_owned(),
-            Self::P99 => "99 of 100 calls within, ms".to_owned(),
-            Self::Figure(name) => name.to_owned(),
+            Self::Rate => "jobs a second",
+            Self::ServerCpu => "server CPU, µs a job",
         }
     }
 }
@@ -187,18 +140,18 @@ impl Measure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::calls::Latency;
     use crate::meter::Cost;
 
-    fn sample(scenario: &str, case: &str, contender: &str, seconds: f64) -> Sample {
+    fn sample(workers: u32, contender: &str, seconds: f64) -> Sample {
         let cost =
             Cost { jobs: 1_000, seconds, server_cpu_us: Some(seconds * 1e4), ..Cost::default() };
-        Sample::new(scenario, case, contender, cost)
+        Sample::new(SCENARIO, format!("{workers} worker(s)"), contender, cost)
+            .with(AMOUNT, workers.into())
     }
 
     fn charted(samples: &[Sample]) -> String {
         let groups: Vec<Group<'_>> = samples.iter().map(|sample| vec![sample]).collect();
-        draw(&samples[0].scenario, &groups).unwrap()
+        draw(&Vec::from_iter(&groups)).unwrap()
     }
 
     /// Checks that every element is closed by its own name, and that text holds no bare `>`.
@@ -222,48 +175,20 @@ mod tests {
     }
 
     #[test]
-    fn bars_name_each_case_and_contender() {
-        let svg = charted(&[
-            sample("drain", "claims of 512, a < b & c", "awa", 0.01),
-            sample("drain", "claims of 512, a < b & c", "plain table", 0.02),
-            sample("drain", "claims of 1", "floor", 4.0),
-        ]);
+    fn each_contender_becomes_a_line() {
+        let svg =
+            charted(&[sample(1, "awa", 0.01), sample(8, "awa", 0.02), sample(8, "a < b & c", 4.0)]);
         check_well_formed(&svg);
-        for name in
-            ["claims of 512, a &lt; b &amp; c", "claims of 1", "awa", "plain table", "floor"]
+        for text in
+            ["<polyline", "a &lt; b &amp; c", "awa", "jobs a second", "server CPU, µs a job"]
         {
-            assert!(svg.contains(name), "{name} is missing in {svg}");
-        }
-        for value in ["100,000", "50,000", "jobs a second", "server CPU, µs a job"] {
-            assert!(svg.contains(value), "{value} is missing in {svg}");
-        }
-    }
-
-    #[test]
-    fn what_has_an_amount_becomes_a_line_and_the_rest_bars() {
-        let latency =
-            |p50| Latency { calls: 300, p50, p99: 2.0 * p50, p999: 3.0 * p50, max: 4.0 * p50 };
-        let of = |case: &str, rows: f64| {
-            sample("counts", case, "awa", 1.0)
-                .with("retained rows", rows)
-                .with_latency(Some(latency(rows / 1e4)))
-        };
-        let svg = charted(&[
-            of("10,000 retained", 10_000.0),
-            of("1,000,000 retained", 1_000_000.0),
-            sample("counts", "2 queues", "awa", 1.0).with_latency(Some(latency(7.0))),
-        ]);
-        check_well_formed(&svg);
-        assert!(svg.contains("<polyline"), "{svg}");
-        for name in ["10,000", "1,000,000", "2 queues", "retained rows", "median call, ms"] {
-            assert!(svg.contains(name), "{name} is missing in {svg}");
+            assert!(svg.contains(text), "{text} is missing in {svg}");
         }
     }
 
     #[test]
     fn nothing_lies_outside() {
-        let long = "a case whose name is longer than a panel is wide, by quite a lot of characters";
-        let svg = charted(&[sample("drain", long, "awa", 1e-9), sample("drain", "b", "awa", 1e9)]);
+        let svg = charted(&[sample(1, "awa", 1e-9), sample(8, "awa", 1e9)]);
         let numbers = |name: &str| {
             let name = format!(" {name}=\"");
             let found = svg.split(&name).skip(1).map(|rest| rest.split('"').next().unwrap());

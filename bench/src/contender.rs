@@ -114,16 +114,6 @@ pub(crate) trait Completer<Taken>: Send + 'static {
     fn complete(&mut self, taken: Taken) -> impl Future<Output = Result<()>> + Send;
 }
 
-/// Completes claimed jobs or fails them for good, with an error: each call is a transaction.
-pub(crate) trait Ender<Taken>: Completer<Taken> {
-    /// Ends all jobs of a claim. A job fails if `fails` is true for its index in the claim.
-    fn end(
-        &mut self,
-        taken: Taken,
-        fails: impl Fn(usize) -> bool + Send,
-    ) -> impl Future<Output = Result<()>> + Send;
-}
-
 /// Makes a connection for each producer, for contenders that share nothing else within a process.
 async fn apart<C: Contender>(contender: &C, count: usize) -> Result<Vec<C::Producer>> {
     let mut producers = Vec::new();

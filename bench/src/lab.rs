@@ -26,6 +26,7 @@ const SETTINGS: [(&str, &str); 9] = [
 /// The bench's private server.
 pub(crate) struct Lab {
     server: Server,
+    version: Option<u32>,
     has_walinspect: bool,
     routes: Routes,
 }
@@ -42,6 +43,11 @@ pub(crate) struct Place {
 impl Lab {
     pub(crate) async fn start(version: Option<u32>) -> Result<Self> {
         Self::with(version, &[]).await
+    }
+
+    /// Starts another server of the same version, with enough connections for many workers.
+    pub(crate) async fn another(&self) -> Result<Self> {
+        Self::with(self.version, &[("max_connections", "400")]).await
     }
 
     /// Starts a server without autovacuum that counts statements.
@@ -66,7 +72,7 @@ impl Lab {
         let sql = connect(server.url()).await?;
         let offered = "select count(*) from pg_available_extensions where name = 'pg_walinspect'";
         let has_walinspect = sql.query_one(offered, &[]).await?.get::<_, i64>(0) > 0;
-        Ok(Self { server, has_walinspect, routes: Routes::default() })
+        Ok(Self { server, version, has_walinspect, routes: Routes::default() })
     }
 
     /// The postmaster's process id.

@@ -48,7 +48,7 @@ struct Options {
     /// Jobs of a measurement; expensive cases take a part of it.
     #[arg(long, default_value_t = 100_000)]
     jobs: u64,
-    /// Runs of each case of enqueue, drain, worker, steady and failing. The others' cases take minutes and a
+    /// Runs of each case of enqueue, drain, fleet and steady. The others' cases take minutes and a
     /// third of it, rounded up, as do those of steady that are beside no baseline; the largest of them one. Growth
     /// takes its own number of samples from one fill.
     #[arg(long, default_value_t = 3)]
@@ -57,10 +57,10 @@ struct Options {
     /// May be repeated.
     #[arg(long)]
     only: Vec<String>,
-    /// The program built from bench/peers: adds River and Graphile Worker to `production` and `everyday`, and DBOS to `workflows`.
+    /// The program built from bench/peers: adds River and Graphile Worker to `production`, `fleet` and `everyday`, and DBOS to `workflows`.
     #[arg(long, value_name = "PROGRAM")]
     peers: Option<PathBuf>,
-    /// Where report.json and the charts go.
+    /// Where report.json and the chart go.
     #[arg(long, default_value = "target/bench")]
     out: PathBuf,
     /// PostgreSQL's major version; any that is there unless told.
@@ -99,39 +99,25 @@ enum Scenario {
     Enqueue,
     /// Claim and complete by storage calls.
     Drain,
-    /// The worker runtime.
-    Worker,
     /// Several worker processes.
     Workers,
-    /// One job after the other.
-    Single,
     /// Offered rates: latency.
     Steady,
     /// Unique keys, progress, rows of the handler's own and so on, beside a plain job.
     Abilities,
-    /// Jobs that fail, jobs that take the general path.
-    Failing,
     /// Cost a job as the backlog grows.
     Growth,
     /// Emptying a slot, with failures to carry.
     Prune,
-    /// Failures rewritten while the ring turns.
-    Carry,
-    /// Folding pending counts.
-    Rollup,
-    /// Exact counts, by what is retained.
-    Counts,
-    /// A worker that has nothing to do.
-    Idle,
     /// Jobs of killed workers.
     Killed,
     /// Cancelling a backlog.
     Cancel,
-    /// The operator's page beside a large history.
-    Page,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
-    /// A few single jobs a second, their history, an idle worker and a paused queue, against their targets.
+    /// From 1 to 30 workers with a few single jobs a second or none, against their targets.
+    Fleet,
+    /// Unique keys, a day's history and a paused queue, against their targets.
     Everyday,
     /// Batches, tracked jobs, steps and signals, beside plain jobs.
     Workflows,
@@ -144,25 +130,18 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 21] = [
+    const EACH: [Self; 14] = [
         Self::Enqueue,
         Self::Drain,
-        Self::Worker,
         Self::Workers,
-        Self::Single,
         Self::Steady,
         Self::Abilities,
-        Self::Failing,
         Self::Growth,
         Self::Prune,
-        Self::Carry,
-        Self::Rollup,
-        Self::Counts,
-        Self::Idle,
         Self::Killed,
         Self::Cancel,
-        Self::Page,
         Self::Production,
+        Self::Fleet,
         Self::Everyday,
         Self::Workflows,
         Self::Limited,
@@ -177,22 +156,15 @@ impl Scenario {
         match self {
             Self::Enqueue => scenario::enqueue::run(bench).await,
             Self::Drain => scenario::drain::run(bench).await,
-            Self::Worker => scenario::worker::run(bench).await,
             Self::Workers => scenario::workers::run(bench).await,
-            Self::Single => scenario::single::run(bench).await,
             Self::Steady => scenario::steady::run(bench).await,
             Self::Abilities => scenario::abilities::run(bench).await,
-            Self::Failing => scenario::failing::run(bench).await,
             Self::Growth => scenario::growth::run(bench).await,
             Self::Prune => scenario::prune::run(bench).await,
-            Self::Carry => scenario::carry::run(bench).await,
-            Self::Rollup => scenario::rollup::run(bench).await,
-            Self::Counts => scenario::counts::run(bench).await,
-            Self::Idle => scenario::idle::run(bench).await,
             Self::Killed => scenario::killed::run(bench).await,
             Self::Cancel => scenario::cancel::run(bench).await,
-            Self::Page => scenario::page::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
+            Self::Fleet => scenario::fleet::run(bench).await,
             Self::Everyday => scenario::everyday::run(bench).await,
             Self::Limited => scenario::limited::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
@@ -246,7 +218,7 @@ async fn measure(options: Options) -> Result<()> {
     Ok(())
 }
 
-/// Writes report.json and a chart of each scenario.
+/// Writes report.json and the chart.
 fn write(report: &Report, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory).context("making the directory of --out")?;
     let json = serde_json::to_string_pretty(report)?;

@@ -268,6 +268,14 @@ impl Processes {
         Ok(self.completed.iter().sum())
     }
 
+    /// The number of jobs that they have reported as completed by now.
+    pub(crate) fn completed(&mut self) -> u64 {
+        while let Ok((which, Message::Completed(jobs))) = self.messages.try_recv() {
+            self.completed[which] = jobs;
+        }
+        self.completed.iter().sum()
+    }
+
     /// Waits until they have completed all `jobs` jobs together.
     pub(crate) async fn complete(&mut self, jobs: u64) -> Result<()> {
         let done = self.reach(jobs).await?;

@@ -2,24 +2,17 @@
 
 pub(crate) mod abilities;
 pub(crate) mod cancel;
-pub(crate) mod carry;
-pub(crate) mod counts;
 pub(crate) mod drain;
 pub(crate) mod enqueue;
 pub(crate) mod everyday;
-pub(crate) mod failing;
+pub(crate) mod fleet;
 pub(crate) mod growth;
 pub(crate) mod history;
-pub(crate) mod idle;
 pub(crate) mod killed;
 pub(crate) mod limited;
-pub(crate) mod page;
 pub(crate) mod production;
 pub(crate) mod prune;
-pub(crate) mod rollup;
-pub(crate) mod single;
 pub(crate) mod steady;
-pub(crate) mod worker;
 pub(crate) mod workers;
 pub(crate) mod workflows;
 
@@ -28,12 +21,12 @@ use std::future::Future;
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use indicatif::ProgressBar;
 use tokio::sync::Mutex;
 
 use crate::calls::Calls;
-use crate::contender::{Claimer, Clocked, Completer, Contender, Ender, Peer, Producer, args};
+use crate::contender::{Claimer, Clocked, Completer, Contender, Peer, Producer, args};
 use crate::lab::{Lab, Place};
 use crate::meter::{Cost, Meter, Sessions};
 use crate::report::{Report, Sample, short};
@@ -106,21 +99,14 @@ pub(crate) fn note(scenario: &str) -> &'static str {
     match scenario {
         enqueue::SCENARIO => enqueue::NOTE,
         drain::SCENARIO => drain::NOTE,
-        worker::SCENARIO => worker::NOTE,
         workers::SCENARIO => workers::NOTE,
-        single::SCENARIO => single::NOTE,
         steady::SCENARIO => steady::NOTE,
         abilities::SCENARIO => abilities::NOTE,
-        failing::SCENARIO => failing::NOTE,
+        fleet::SCENARIO => fleet::NOTE,
         growth::SCENARIO => growth::NOTE,
         prune::SCENARIO => prune::NOTE,
-        carry::SCENARIO => carry::NOTE,
-        rollup::SCENARIO => rollup::NOTE,
-        counts::SCENARIO => counts::NOTE,
-        idle::SCENARIO => idle::NOTE,
         killed::SCENARIO => killed::NOTE,
         cancel::SCENARIO => cancel::NOTE,
-        page::SCENARIO => page::NOTE,
         production::SCENARIO => production::NOTE,
         everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
@@ -258,26 +244,4 @@ impl<C: Contender> Crew<C> {
         anyhow::ensure!(done == jobs, "{done} of {jobs} jobs were drained");
         Ok(())
     }
-}
-
-/// Claims and ends the jobs of one queue, one claim after the other; one job in `fails` fails for good.
-async fn end_all<C>(contender: &C, jobs: u64, batch: usize, fails: Option<u64>) -> Result<()>
-where
-    C: Contender,
-    C::Completer: Ender<C::Taken>,
-{
-    let mut claimer = contender.claimers(1).await?.pop().context("a claimer was asked for")?;
-    let mut completer = contender.completer().await?;
-    let mut ended = 0_u64;
-    while ended < jobs {
-        let limit = batch.min((jobs - ended) as usize);
-        let claimed = claimer.claim(limit).await?;
-        let (taken, count) =
-            claimed.with_context(|| format!("{ended} of {jobs} jobs were there"))?;
-        let failed =
-            |nth| fails.is_some_and(|every| (ended + nth as u64 + 1).is_multiple_of(every));
-        completer.end(taken, failed).await?;
-        ended += count as u64;
-    }
-    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use graphile_worker::{
     IntoTaskHandlerResult, JobComplete, JobKeyMode, JobSpec, JobSpecBuilder, LocalQueueConfig,
     TaskHandler, WorkerContext, WorkerOptions, WorkerUtils,
@@ -53,7 +53,8 @@ impl Library for Graphile {
         Ok(())
     }
 
-    async fn enqueue(&self, job: Noop) -> Result<()> {
+    async fn enqueue(&self, queue: usize, job: Noop) -> Result<()> {
+        ensure!(queue == 0, "Graphile Worker is measured with one queue");
         self.utils.add_job(job, JobSpec::default()).await?;
         Ok(())
     }
@@ -76,10 +77,12 @@ impl Library for Graphile {
 
     async fn work(
         pool: PgPool,
+        queues: usize,
         concurrency: usize,
         completed: watch::Sender<u64>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<()> {
+        ensure!(queues == 1, "Graphile Worker is measured with one queue");
         let mut worker = options(pool).concurrency(concurrency);
         // The guide recommends the local queue only for backlogs. At a steady rate, jobs have
         // waited five minutes with it.

@@ -42,12 +42,13 @@ trait Library: Send + Sync + Sized + 'static {
     async fn migrate(pool: PgPool) -> Result<()>;
     async fn producer(pool: PgPool) -> Result<Self>;
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()>;
-    fn enqueue(&self, job: Noop) -> impl Future<Output = Result<()>> + Send;
+    fn enqueue(&self, queue: usize, job: Noop) -> impl Future<Output = Result<()>> + Send;
     /// Enqueues with a unique key, alone or between the caller's BEGIN and COMMIT.
     fn enqueue_keyed(&self, job: Noop, within: bool) -> impl Future<Output = Result<()>> + Send;
     /// Calls [`started`] in each handler and counts completions, until `stop` resolves.
     async fn work(
         pool: PgPool,
+        queues: usize,
         concurrency: usize,
         completed: watch::Sender<u64>,
         stop: impl Future<Output = ()> + Send + 'static,
@@ -94,9 +95,9 @@ async fn run<L: Library>(url: &str, command: &[&str]) -> Result<()> {
             keyed::<L>(pool, tasks.parse()?, jobs.parse()?, within.parse()?).await
         }
         ["produce"] => produce::<L>(pool).await,
-        ["work", concurrency] => work::<L>(pool, concurrency.parse()?, None).await,
-        ["work", concurrency, warm_up_ms] => {
-            work::<L>(pool, concurrency.parse()?, Some(warm_up_ms.parse()?)).await
+        ["work", queues, concurrency, warm_up_ms @ ..] => {
+            let warm_up_ms = warm_up_ms.first().map(|ms| ms.parse()).transpose()?;
+            work::<L>(pool, queues.parse()?, concurrency.parse()?, warm_up_ms).await
         }
         _ => bail!("unknown command {command:?}"),
     }
@@ -134,14 +135,16 @@ async fn keyed<L: Library>(pool: PgPool, tasks: u64, jobs: u64, within: bool) ->
     Ok(())
 }
 
-/// Enqueues a job for each line of args, without waiting for earlier jobs.
+/// Enqueues a job for each line, which has a queue's number and the args, without waiting for earlier jobs.
 async fn produce<L: Library>(pool: PgPool) -> Result<()> {
     let producer = Arc::new(L::producer(pool).await?);
     let mut lines = BufReader::new(stdin()).lines();
     let mut calls = JoinSet::new();
     while let Some(line) = lines.next_line().await? {
-        let (producer, job) = (Arc::clone(&producer), serde_json::from_str(&line)?);
-        calls.spawn(async move { producer.enqueue(job).await });
+        let (queue, args) = line.split_once(' ').context("a line has no queue")?;
+        let (queue, job) = (queue.parse()?, serde_json::from_str(args)?);
+        let producer = Arc::clone(&producer);
+        calls.spawn(async move { producer.enqueue(queue, job).await });
         while let Some(done) = calls.try_join_next() {
             done??;
         }
@@ -151,7 +154,12 @@ async fn produce<L: Library>(pool: PgPool) -> Result<()> {
 
 /// Works like a worker process of `awa-bench`: from the line with the run's start time until
 /// standard input closes, printing the same messages.
-async fn work<L: Library>(pool: PgPool, concurrency: usize, warm_up_ms: Option<u64>) -> Result<()> {
+async fn work<L: Library>(
+    pool: PgPool,
+    queues: usize,
+    concurrency: usize,
+    warm_up_ms: Option<u64>,
+) -> Result<()> {
     let mut lines = BufReader::new(stdin()).lines();
     let begun = lines.next_line().await?.context("the run did not begin")?.parse()?;
     if let Some(warm_up_ms) = warm_up_ms {
@@ -169,7 +177,7 @@ async fn work<L: Library>(pool: PgPool, concurrency: usize, warm_up_ms: Option<u
         }
     });
     let stop = async move { while let Ok(Some(_)) = lines.next_line().await {} };
-    L::work(pool, concurrency, completed, stop).await?;
+    L::work(pool, queues, concurrency, completed, stop).await?;
     let latencies = PICKUPS
         .get()
         .map(|pickups| pickups.latencies.lock().unwrap_or_else(PoisonError::into_inner).clone());

@@ -21,6 +21,10 @@ pub(crate) struct River {
     pool: PgPool,
 }
 
+fn queue_name(queue: usize) -> String {
+    if queue == 0 { "default".to_owned() } else { format!("q{queue}") }
+}
+
 async fn handle(_context: WorkContext, job: Job<Noop>) -> Result<WorkOutcome, BoxError> {
     started(&job.args);
     Ok(WorkOutcome::Complete)
@@ -42,8 +46,8 @@ impl Library for River {
         Ok(())
     }
 
-    async fn enqueue(&self, job: Noop) -> Result<()> {
-        self.client.insert(job).await?;
+    async fn enqueue(&self, queue: usize, job: Noop) -> Result<()> {
+        self.client.insert(job).opts(InsertOpts::default().with_queue(queue_name(queue))).await?;
         Ok(())
     }
 
@@ -62,17 +66,18 @@ impl Library for River {
 
     async fn work(
         pool: PgPool,
+        queues: usize,
         concurrency: usize,
         completed: watch::Sender<u64>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<()> {
         let mut workers = Workers::new();
         workers.add_fn(handle)?;
-        let client = Client::builder(pool)
-            .workers(workers)
-            .fetch_cooldown(FETCH_COOLDOWN)
-            .queue("default", QueueConfig::new(concurrency))
-            .build()?;
+        let mut builder = Client::builder(pool).workers(workers).fetch_cooldown(FETCH_COOLDOWN);
+        for queue in 0..queues {
+            builder = builder.queue(queue_name(queue), QueueConfig::new(concurrency));
+        }
+        let client = builder.build()?;
         let mut events = client.subscribe(&[EventKind::JobCompleted])?;
         tokio::spawn(async move {
             loop {

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::canvas::{Anchor, Canvas};
-use super::{Column, FAINT, Group, INK, MARGIN, Measure, Panels, amount, colour, spread};
+use super::{Column, FAINT, Group, INK, MARGIN, Measure, amount, colour, columns, spread};
 use crate::report::short;
 
 const HEAD: i32 = 26;
@@ -28,13 +28,8 @@ pub(super) fn height(groups: &[&Group<'_>]) -> i32 {
     variants.len() as i32 * (titles + HEAD + PLOT + FOOT)
 }
 
-/// Draws below `top`. Returns where the next part may begin.
-pub(super) fn draw(
-    canvas: &Canvas<'_>,
-    top: i32,
-    panels: &Panels,
-    groups: &[&Group<'_>],
-) -> Result<i32> {
+/// Draws below `top`.
+pub(super) fn draw(canvas: &Canvas<'_>, top: i32, groups: &[&Group<'_>]) -> Result<()> {
     let mut y = top;
     let variants = variants(groups);
     for variant in &variants {
@@ -42,18 +37,18 @@ pub(super) fn draw(
             canvas.text((MARGIN, y + VARIANT / 2), 13, INK, Anchor::Left, &variant.name)?;
             y += VARIANT;
         }
-        for (measure, column) in panels.columns() {
+        for (measure, column) in columns() {
             // Not all cases have each measure.
             if let Some(plot) = Plot::new(column, y + HEAD, measure, &variant.groups) {
-                let head = measure.name(panels.unit);
-                canvas.text((column.left, y + HEAD / 2), 12, INK, Anchor::Left, &head)?;
+                let head = measure.name();
+                canvas.text((column.left, y + HEAD / 2), 12, INK, Anchor::Left, head)?;
                 plot.axes(canvas)?;
                 plot.lines(canvas, &variant.groups)?;
             }
         }
         y += HEAD + PLOT + FOOT;
     }
-    Ok(y)
+    Ok(())
 }
 
 fn variants<'a, 'b>(groups: &[&'a Group<'b>]) -> Vec<Variant<'a, 'b>> {

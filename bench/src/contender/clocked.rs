@@ -5,7 +5,7 @@ use std::future::Future;
 use anyhow::Result;
 
 use crate::calls::{Call, Calls, Times};
-use crate::contender::{Claimer, Completer, Contender, Ender, Producer};
+use crate::contender::{Claimer, Completer, Contender, Producer};
 use crate::lab::Place;
 
 #[derive(Clone)]
@@ -28,11 +28,6 @@ impl<C> Clocked<C> {
     {
         let calls = Calls::default();
         (Self { inner: inner.clone(), calls: calls.clone() }, calls)
-    }
-
-    /// The contender itself.
-    pub(crate) fn inner(&self) -> &C {
-        &self.inner
     }
 
     fn timed<T>(&self, call: Call, inner: T) -> Timed<T> {
@@ -99,11 +94,5 @@ impl<Taken: Send, C: Claimer<Taken>> Claimer<Taken> for Timed<C> {
 impl<Taken: Send + 'static, C: Completer<Taken>> Completer<Taken> for Timed<C> {
     async fn complete(&mut self, taken: Taken) -> Result<()> {
         self.times.time(self.inner.complete(taken)).await
-    }
-}
-
-impl<Taken: Send + 'static, E: Ender<Taken>> Ender<Taken> for Timed<E> {
-    async fn end(&mut self, taken: Taken, fails: impl Fn(usize) -> bool + Send) -> Result<()> {
-        self.times.time(self.inner.end(taken, fails)).await
     }
 }

@@ -7,7 +7,7 @@ use awa::engine::{ClaimedJob, LaneId, Window, limits};
 use awa::{Client, ClientOptions, Job, Prepared, QueueName, tokio_postgres};
 
 use crate::contender::{
-    Claimer, Completer, Contender, ERROR, Ender, KIND, Producer, apart, args, queue_name,
+    Claimer, Completer, Contender, ERROR, KIND, Producer, apart, args, queue_name,
 };
 use crate::lab::Place;
 
@@ -187,17 +187,6 @@ impl Completer<Vec<ClaimedJob>> for OurCompleter {
         let closed = closed.map_err(|refusal| anyhow::anyhow!("refused: {refusal}"))?;
         ensure!(closed.closed.len() == count, "{} of {count} were completed", closed.closed.len());
         Ok(())
-    }
-}
-
-impl Ender<Vec<ClaimedJob>> for OurCompleter {
-    async fn end(
-        &mut self,
-        taken: Vec<ClaimedJob>,
-        fails: impl Fn(usize) -> bool + Send,
-    ) -> Result<()> {
-        let ended = |(nth, job)| if fails(nth) { failure(job) } else { Finished::completed(job) };
-        self.finish(taken.iter().enumerate().map(ended).collect()).await
     }
 }
 

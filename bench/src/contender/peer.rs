@@ -21,7 +21,7 @@ pub(crate) struct Peer {
     pub(crate) name: &'static str,
 }
 
-/// A process that enqueues a job for each line of args that it is sent.
+/// A process that enqueues a job for each line that it is sent: a queue's number and the args.
 pub(crate) struct PeerProducer(Mutex<Child>);
 
 impl Peer {
@@ -78,9 +78,10 @@ impl Peer {
         Ok(PeerProducer(Mutex::new(child)))
     }
 
-    /// The command for a worker process of one queue.
+    /// The command for a worker process.
     pub(crate) fn worker(&self, work: &Work) -> Result<Command> {
-        let mut command = self.command(&work.url, &["work", &work.places.to_string()])?;
+        let mut command =
+            self.command(&work.url, &["work", &work.queues.to_string(), &work.places.to_string()])?;
         command.args(work.timed.map(|warm_up| warm_up.to_string()));
         Ok(command)
     }
@@ -88,10 +89,10 @@ impl Peer {
 
 impl PeerProducer {
     /// Returns without waiting for the commit.
-    pub(crate) async fn enqueue(&self, args: &str) -> Result<()> {
+    pub(crate) async fn enqueue(&self, queue: usize, args: &str) -> Result<()> {
         let mut child = self.0.lock().await;
         let stdin = child.stdin.as_mut().context("the producer has finished")?;
-        Ok(stdin.write_all(format!("{args}\n").as_bytes()).await?)
+        Ok(stdin.write_all(format!("{queue} {args}\n").as_bytes()).await?)
     }
 
     /// Waits until all jobs have committed and the process has ended.

@@ -8,9 +8,7 @@ use anyhow::Result;
 use awa::tokio_postgres::{Client, Row, Statement};
 use futures_util::SinkExt;
 
-use crate::contender::{
-    Claimer, Completer, Contender, ERROR, Ender, KIND, Producer, apart, queue_name,
-};
+use crate::contender::{Claimer, Completer, Contender, KIND, Producer, apart, queue_name};
 use crate::lab::Place;
 
 pub(crate) use worker::{NOTIFYING_ENQUEUE, Notifying, PlainWorker};
@@ -20,7 +18,6 @@ const ENQUEUE: &str = include_str!("../../sql/plain/enqueue.sql");
 const COPY: &str = include_str!("../../sql/plain/copy.sql");
 const CLAIM: &str = include_str!("../../sql/plain/claim.sql");
 const COMPLETE: &str = include_str!("../../sql/plain/complete.sql");
-const FAIL: &str = include_str!("../../sql/plain/fail.sql");
 
 #[derive(Clone)]
 pub(crate) struct Plain {
@@ -41,7 +38,6 @@ pub(crate) struct PlainClaimer {
 pub(crate) struct PlainCompleter {
     sql: Client,
     complete: Statement,
-    fail: Statement,
 }
 
 impl Plain {
@@ -91,8 +87,7 @@ impl Contender for Plain {
     async fn completer(&self) -> Result<PlainCompleter> {
         let sql = crate::lab::connect(&self.url).await?;
         let complete = sql.prepare(COMPLETE).await?;
-        let fail = sql.prepare(FAIL).await?;
-        Ok(PlainCompleter { sql, complete, fail })
+        Ok(PlainCompleter { sql, complete })
     }
 }
 
@@ -140,26 +135,6 @@ impl Completer<Vec<i64>> for PlainCompleter {
     async fn complete(&mut self, taken: Vec<i64>) -> Result<()> {
         let done = self.sql.execute(&self.complete, &[&taken]).await?;
         ended(done, taken.len())
-    }
-}
-
-impl Ender<Vec<i64>> for PlainCompleter {
-    async fn end(&mut self, taken: Vec<i64>, fails: impl Fn(usize) -> bool + Send) -> Result<()> {
-        let count = taken.len();
-        let (mut failed, mut completed) = (Vec::new(), Vec::new());
-        for (nth, id) in taken.into_iter().enumerate() {
-            if fails(nth) { failed.push(id) } else { completed.push(id) }
-        }
-        if failed.is_empty() {
-            return self.complete(completed).await;
-        }
-        let both = self.sql.transaction().await?;
-        let mut done = both.execute(&self.fail, &[&failed, &ERROR]).await?;
-        if !completed.is_empty() {
-            done += both.execute(&self.complete, &[&completed]).await?;
-        }
-        both.commit().await?;
-        ended(done, count)
     }
 }
 

@@ -2,14 +2,19 @@
 //! would take too long, are generated in SQL.
 
 use anyhow::{Context, Result, bail, ensure};
-use awa::engine::ops::{Finished, PruneOutcome, RotateOutcome};
+use awa::engine::ask::FindUnsummarized;
+use awa::engine::ops::{Finished, RotateOutcome, Summarize};
 use awa::engine::{LaneId, Ring, limits};
 use awa::{Client, Job};
-use std::time::Duration;
 
-use crate::contender::{Contender, KIND, Ours, args, failure, queue_name};
+use crate::contender::{Contender, KIND, Ours, args, failure, lane, queue_name};
 use crate::lab::Place;
 use crate::scenario::{FILL_ROWS, SMALL};
+
+/// By default a slot is open for two hours, and the open one is half full on average.
+const SEALED: u64 = 12;
+/// A claim slot is open for ten minutes, so it has half of this share of a day's jobs on average.
+const CLAIM_SLOTS_A_DAY: u64 = 144;
 
 /// Claims and ends jobs of one queue after another, on connections that stay.
 pub(crate) struct Ending {
@@ -42,20 +47,6 @@ impl Ending {
         }
         Ok(())
     }
-
-    /// Fails every available job of a queue once, with its retry due in a day.
-    pub(crate) async fn postpone(&mut self, queue: usize) -> Result<()> {
-        let claimer = self.claimers.get_mut(queue).context("the queue has a claimer")?;
-        let delay = Some(Duration::from_secs(86_400).into());
-        loop {
-            let claimed = claimer.claim_jobs(usize::from(limits::CLAIM_ROWS_MAX)).await?;
-            if claimed.is_empty() {
-                return Ok(());
-            }
-            let batch = claimed.iter().map(|job| Finished::failed(job, b"HTTP 503", delay));
-            self.completer.finish(batch.collect()).await?;
-        }
-    }
 }
 
 /// Appends `jobs` jobs by COPY. They go to the queues in turn, one by one: each queue's positions have gaps
@@ -70,6 +61,48 @@ pub(crate) async fn interleave(client: &Client, queues: usize, jobs: u64) -> Res
         });
         client.copy(batch.collect::<Result<Vec<_>>>()?).await?;
         filled += rows;
+    }
+    Ok(())
+}
+
+/// Writes a day of single jobs of `queues` queues. One more queue is paused, and has waiting jobs in every slot.
+/// Returns the first id and the number of the generated jobs of each slot.
+pub(crate) async fn write_day(
+    place: &Place,
+    ours: &Ours,
+    queues: usize,
+    jobs: u64,
+) -> Result<Vec<(i64, u64)>> {
+    let client = ours.client().await?;
+    let job = |queue| Job::from_json(KIND, args(SMALL, 0)).queue(&queue_name(queue));
+    client.pause(Some(&queue_name(queues)), "bench", "an ordinary day", None).await?;
+    let mut lanes = Vec::new();
+    for queue in 0..queues {
+        lanes.push(lane(&client, queue).await?);
+    }
+    let (half_slot, newest) = (jobs / (2 * SEALED + 1), jobs / CLAIM_SLOTS_A_DAY / 2);
+    let mut ids = Vec::new();
+    for slot in 0..=SEALED {
+        let count = if slot < SEALED { 2 * half_slot } else { half_slot - newest }.max(1);
+        let hours_ago = |slot: u64| 23.0 * (1.0 - slot as f64 / (SEALED + 1) as f64);
+        let hours = (hours_ago(slot), hours_ago(slot + 1));
+        ids.push((write_single_jobs(place, &lanes, count, hours).await?, count));
+        client.enqueue_many(vec![job(queues); 100]).await?;
+        ensure!(slot == SEALED || rotate(&client, Ring::Queue).await?, "the ring is full");
+    }
+    // The newest jobs really run, so that the claim ring has their receipts.
+    let mut ending = Ending::of(ours, queues).await?;
+    for queue in (0..queues).cycle().take(newest as usize) {
+        client.enqueue(job(queue)).await?;
+        ending.end(queue, 1, 0).await?;
+    }
+    Ok(ids)
+}
+
+/// Summarizes the sealed slots, as the leader does after each rotation.
+pub(crate) async fn summarize(client: &Client) -> Result<()> {
+    for slot in client.run(FindUnsummarized).await?.ok().context("refused")? {
+        client.run(Summarize::new(slot)).await?.ok().context("refused")?;
     }
     Ok(())
 }
@@ -93,14 +126,5 @@ pub(crate) async fn rotate(client: &Client, ring: Ring) -> Result<bool> {
         RotateOutcome::Rotated { .. } => Ok(true),
         RotateOutcome::RingFull { .. } => Ok(false),
         RotateOutcome::AlreadyRotated { .. } => bail!("somebody else rotates the {ring} ring"),
-    }
-}
-
-/// Rotates and prunes the claim ring, as maintenance does all the time: claims that are closed are dropped.
-pub(crate) async fn forget_claims(client: &Client) -> Result<()> {
-    ensure!(rotate(client, Ring::Claim).await?, "the claim ring is full");
-    match client.prune(Ring::Claim, None, Duration::ZERO).await? {
-        PruneOutcome::Pruned { .. } => Ok(()),
-        other => bail!("{other}"),
     }
 }

@@ -2,11 +2,12 @@
 //! and a job's time runs from when it was due. This avoids coordinated omission.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use awa::{Client, ClientOptions, Failure, Job, Worker, WorkerStats};
+use awa::tokio_postgres::types::{ToSql, Type};
+use awa::tokio_postgres::{self, Statement};
+use awa::{Client, ClientOptions, Job, Worker, WorkerStats};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -14,13 +15,13 @@ use tokio::time::Instant;
 use crate::calls::Times;
 use crate::chance::Chance;
 use crate::contender::{
-    Contender, ERROR, KIND, Notifying, Ours, PeerProducer, Plain, PlainWorker, SCHEMA, System,
-    queue_name,
+    Contender, KIND, Notifying, Ours, PeerProducer, Plain, PlainWorker, SCHEMA, System, queue_name,
 };
+use crate::lab::connect;
 use crate::meter::Cost;
 use crate::processes::Due;
 use crate::report::Sample;
-use crate::scenario::failing::hold;
+use crate::route::Route;
 use crate::scenario::{Bench, measured};
 use crate::timed::ms;
 
@@ -29,9 +30,9 @@ pub(crate) const NOTE: &str = "a call is a job's way from when it was to be enqu
     \"drained ms\" is from when the last job was due to when all had ended: while it is small, the ends keep the \
     rate (R026-32). The plain table's worker claims up to 512, completes them in one update and waits by LISTEN; its \
     producers NOTIFY in their transaction.";
+const SQL_ENQUEUE: &str = "select awa.enqueue($1::text, $2::text, $3::text::jsonb)";
 const SPAN: Duration = Duration::from_secs(10);
 const CONCURRENCY: u32 = 1_024;
-const HELD: u64 = 100_000;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Case {
@@ -41,10 +42,8 @@ pub(crate) struct Case {
     tick: Duration,
     /// Whether transactions are independent of one another, so that `tick` is only the mean time between two.
     is_random: bool,
-    pinned: bool,
-    held: u64,
-    /// One handler in so many fails for good, or none.
-    fails: Option<u64>,
+    /// Each transaction goes to one of this many queues, at random.
+    queues: usize,
 }
 
 pub(crate) const SLOW: Case = Case {
@@ -52,18 +51,8 @@ pub(crate) const SLOW: Case = Case {
     batch: 1,
     tick: Duration::from_millis(2),
     is_random: false,
-    pinned: false,
-    held: 0,
-    fails: None,
+    queues: 1,
 };
-pub(crate) const TRICKLE: Case = Case {
-    name: "30 single jobs a second",
-    tick: Duration::from_micros(33_333),
-    is_random: true,
-    ..SLOW
-};
-pub(crate) const QUIET: Case =
-    Case { name: "10 single jobs a second", tick: Duration::from_millis(100), ..TRICKLE };
 const FAST: Case = Case {
     name: "10,000/s, 100 a transaction",
     batch: 100,
@@ -71,33 +60,17 @@ const FAST: Case = Case {
     ..SLOW
 };
 
-const CASES: [Case; 7] = [
-    SLOW,
-    Case { name: "500/s, one a transaction, a snapshot pinned", pinned: true, ..SLOW },
-    FAST,
-    Case { name: "10,000/s, 100 a transaction, a snapshot pinned", pinned: true, ..FAST },
-    Case { name: "10,000/s, 100 a transaction, 100,000 failures held", held: HELD, ..FAST },
-    Case { name: "10,000/s, 100 a transaction, 1 % fail", fails: Some(100), ..FAST },
-    Case { name: "10,000/s, 100 a transaction, 10 % fail", fails: Some(10), ..FAST },
-];
-
 impl Case {
-    /// Whether the plain table can run the case: it doesn't carry failures, and its worker knows none.
-    fn has_baseline(&self) -> bool {
-        self.held == 0 && self.fails.is_none()
+    /// Single jobs that arrive independently, with this mean time between them.
+    pub(crate) const fn at_random(tick: Duration, queues: usize) -> Self {
+        Self { name: "single jobs at random", tick, is_random: true, queues, ..SLOW }
     }
 }
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
-    for case in CASES {
-        // A case without a baseline only shows whether the rate is kept: one run tells.
-        let runs = if case.has_baseline() { bench.runs } else { bench.runs_of_long_cases() };
-        for _ in 0..runs {
-            ours(bench, case).await?;
-            if case.has_baseline() {
-                plain(bench, case).await?;
-            }
-        }
+    for _ in 0..bench.runs {
+        ours(bench, FAST).await?;
+        plain(bench, FAST).await?;
     }
     Ok(())
 }
@@ -111,8 +84,6 @@ pub(crate) struct Offer {
     picked_up: Times,
     /// From when a job was due to the COMMIT.
     enqueued: Times,
-    /// Handlers that began.
-    begun: Arc<AtomicU64>,
 }
 
 impl Offer {
@@ -122,7 +93,7 @@ impl Offer {
 
     pub(crate) fn of_ticks(case: Case, ticks: u64) -> Self {
         let (picked_up, enqueued) = (Times::new(), Times::new());
-        Self { case, ticks, picked_up, enqueued, begun: Arc::default() }
+        Self { case, ticks, picked_up, enqueued }
     }
 
     /// How long jobs are offered.
@@ -134,11 +105,9 @@ impl Offer {
         self.ticks * self.case.batch
     }
 
-    /// Records that a handler begins now. Returns whether it is to fail.
-    fn pick_up(&self, begun: Instant, due: Due) -> bool {
+    /// Records that a handler begins now.
+    fn pick_up(&self, begun: Instant, due: Due) {
         self.picked_up.record(begun.elapsed().saturating_sub(Duration::from_micros(due.at)));
-        let nth = self.begun.fetch_add(1, Ordering::Relaxed);
-        self.case.fails.is_some_and(|every| nth.is_multiple_of(every))
     }
 
     /// Starts a transaction each tick, whether or not those before it have ended. Due times count from `begun`.
@@ -153,7 +122,8 @@ impl Offer {
             due += if is_random { chance.exponential(mean) } else { mean };
             tokio::time::sleep_until(due).await;
             let due_at = Due { at: (due - begun).as_micros() as u64 };
-            let sent = sending.clone().send(tick, due_at, self.case.batch);
+            let queue = chance.below(self.case.queues as u64) as usize;
+            let sent = sending.clone().send(tick, queue, due_at, self.case.batch);
             let enqueued = self.enqueued.clone();
             under_way.spawn(async move {
                 sent.await?;
@@ -188,6 +158,8 @@ impl Offer {
 #[derive(Clone)]
 pub(crate) enum Sending {
     Ours(Client),
+    /// Calls Awa's SQL function, by a prepared statement if there is one.
+    Sql(Arc<tokio_postgres::Client>, Option<Statement>),
     /// As many connections as Awa's client has.
     Plain(Arc<[Arc<Notifying>]>),
     Peer(Arc<PeerProducer>),
@@ -205,22 +177,43 @@ impl Sending {
         })
     }
 
+    pub(crate) async fn from_sql(url: &str, route: Route) -> Result<Self> {
+        let sql = connect(url).await?;
+        let prepared = match route {
+            Route::Pooled => None,
+            Route::Direct | Route::Delayed(_) => Some(sql.prepare(SQL_ENQUEUE).await?),
+        };
+        Ok(Self::Sql(Arc::new(sql), prepared))
+    }
+
     /// Enqueues `jobs` jobs in one transaction, the `tick`th.
-    async fn send(self, tick: u64, due: Due, jobs: u64) -> Result<()> {
+    async fn send(self, tick: u64, queue: usize, due: Due, jobs: u64) -> Result<()> {
         match self {
             Self::Ours(client) => {
-                let job = || Ok(Job::new(KIND, &due).queue(&queue_name(0)));
+                let job = || Ok(Job::new(KIND, &due).queue(&queue_name(queue)));
                 let jobs = (0..jobs).map(|_| job()).collect::<Result<Vec<_>>>()?;
                 client.enqueue_many(jobs).await?;
+            }
+            Self::Sql(sql, prepared) => {
+                ensure!(jobs == 1, "a SQL producer enqueues single jobs");
+                let (queue, args) = (queue_name(queue), serde_json::to_string(&due)?);
+                let values: [&(dyn ToSql + Sync); 3] = [&queue, &KIND, &args];
+                match prepared {
+                    Some(enqueue) => sql.query(&enqueue, &values).await?,
+                    None => {
+                        sql.query_typed(SQL_ENQUEUE, &values.map(|value| (value, Type::TEXT)))
+                            .await?
+                    }
+                };
             }
             Self::Plain(producers) => {
                 let args = serde_json::to_string(&due)?;
                 let producer = &producers[tick as usize % producers.len()];
-                producer.enqueue(vec![args; jobs as usize]).await?;
+                producer.enqueue(queue, vec![args; jobs as usize]).await?;
             }
             Self::Peer(producer) => {
                 ensure!(jobs == 1, "a peer's producer enqueues single jobs");
-                producer.enqueue(&serde_json::to_string(&due)?).await?;
+                producer.enqueue(queue, &serde_json::to_string(&due)?).await?;
             }
         }
         Ok(())
@@ -238,10 +231,6 @@ async fn ours(bench: &mut Bench, case: Case) -> Result<()> {
     }
     let place = bench.lab.place().await?;
     let contender = Ours::install(&place, 1).await?;
-    if case.held > 0 {
-        hold(&contender, case.held).await?;
-    }
-    let pin = if case.pinned { Some(place.pin().await?) } else { None };
     let offer = Offer::of(case);
     let jobs = offer.jobs();
     let mut drained = Duration::ZERO;
@@ -252,14 +241,13 @@ async fn ours(bench: &mut Bench, case: Case) -> Result<()> {
         let worker = work(worker, begun, offer.clone()).await?;
         let last = offer.make(begun, &sending).await?;
         let mut watch = worker.watch();
-        let all = |stats: &WorkerStats| stats.completed + stats.failed >= jobs;
+        let all = |stats: &WorkerStats| stats.completed >= jobs;
         watch.wait_for(all).await.context("the worker ended")?;
         drained = last.elapsed();
         worker.shutdown(Duration::from_secs(10)).await?;
         Ok(())
     })
     .await?;
-    drop(pin);
     bench.take(offer.sample(Ours::NAME, cost, drained));
     bench.lab.clear(place).await
 }
@@ -269,8 +257,8 @@ async fn work(client: Client, begun: Instant, offer: Offer) -> Result<awa::Runni
     let worker = Worker::new(client)
         .queue(&queue_name(0), CONCURRENCY)
         .handler_of(KIND, move |_attempt, due: Due| {
-            let fails = offer.pick_up(begun, due);
-            async move { if fails { Err(Failure::permanent(ERROR)) } else { Ok(()) } }
+            offer.pick_up(begun, due);
+            async { Ok(()) }
         })
         .start()
         .await?;
@@ -283,7 +271,6 @@ async fn plain(bench: &mut Bench, case: Case) -> Result<()> {
     }
     let place = bench.lab.place().await?;
     let contender = Plain::install(&place, 1).await?;
-    let pin = if case.pinned { Some(place.pin().await?) } else { None };
     let offer = Offer::of(case);
     let jobs = offer.jobs();
     let mut drained = Duration::ZERO;
@@ -303,7 +290,6 @@ async fn plain(bench: &mut Bench, case: Case) -> Result<()> {
         Ok(())
     })
     .await?;
-    drop(pin);
     bench.take(offer.sample(Plain::NAME, cost, drained));
     bench.lab.clear(place).await
 }

@@ -30,7 +30,7 @@ const WARM_RATE: &str = "jobs/s once warm";
 /// tenth is left out, because connecting and planning would hide a growth.
 pub(super) const COST_GROWTH: &str = "cost growth";
 /// Server time per offered job after the warm-up, in which connections are opened and statements planned.
-pub(super) const WARM_COST: &str = "server µs per job once warm";
+const WARM_COST: &str = "server µs per job once warm";
 pub(super) const PEAK_MEMORY: &str = "peak worker MiB";
 const CONTENDERS: [(&str, System); 2] = [(Ours::NAME, System::Awa), (Plain::NAME, System::Plain)];
 
@@ -249,7 +249,7 @@ impl Pickup<'_> {
 }
 
 /// Creates a system's tables, with one empty queue.
-pub(super) async fn install(system: System<'_>, place: &Place) -> Result<()> {
+async fn install(system: System<'_>, place: &Place) -> Result<()> {
     match system {
         System::Awa => Ours::install(place, 1).await.map(drop),
         System::Plain => Plain::install(place, 1).await.map(drop),

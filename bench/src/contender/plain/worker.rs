@@ -1,12 +1,13 @@
 //! A plain table's worker: claims, completes, and waits to be notified.
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use awa::tokio_postgres::{self, AsyncMessage, Client, NoTls, Statement};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{Plain, PlainClaimer, PlainCompleter};
@@ -26,7 +27,8 @@ pub(crate) struct PlainWorker {
     completer: PlainCompleter,
     /// The connection that listens, for as long as it is kept.
     _listener: Client,
-    arrived: Arc<Notify>,
+    /// The names of the queues that got jobs.
+    arrived: mpsc::UnboundedReceiver<String>,
 }
 
 /// A producer's connection, whose transactions notify the worker.
@@ -49,9 +51,9 @@ impl Plain {
 }
 
 impl Notifying {
-    /// Appends jobs with these args to the first queue and notifies the worker, in one transaction.
-    pub(crate) async fn enqueue(&self, args: Vec<String>) -> Result<()> {
-        let (queues, kinds) = (vec![queue_name(0); args.len()], vec![KIND; args.len()]);
+    /// Appends jobs with these args to a queue and notifies the worker, in one transaction.
+    pub(crate) async fn enqueue(&self, queue: usize, args: Vec<String>) -> Result<()> {
+        let (queues, kinds) = (vec![queue_name(queue); args.len()], vec![KIND; args.len()]);
         self.sql.execute(&self.enqueue, &[&queues, &kinds, &args]).await?;
         Ok(())
     }
@@ -62,12 +64,13 @@ impl PlainWorker {
         let claimers = plain.claimers(queues).await?;
         let completer = plain.completer().await?;
         let (listener, mut connection) = tokio_postgres::connect(&plain.url, NoTls).await?;
-        let arrived = Arc::new(Notify::new());
-        let told = Arc::clone(&arrived);
+        let (told, arrived) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
-                if matches!(message, AsyncMessage::Notification(_)) {
-                    told.notify_one();
+                if let AsyncMessage::Notification(notification) = message
+                    && told.send(notification.payload().to_owned()).is_err()
+                {
+                    break;
                 }
             }
         });
@@ -83,12 +86,22 @@ impl PlainWorker {
         handle: impl Fn(&str) -> Result<()>,
         completed: watch::Sender<u64>,
     ) -> Result<()> {
+        let names: Vec<_> = (0..self.claimers.len()).map(queue_name).collect();
+        // The queues that may have jobs.
+        let mut wanted = BTreeSet::from_iter(names.clone());
         let mut done = 0;
         while done < jobs {
+            while let Ok(queue) = self.arrived.try_recv() {
+                wanted.insert(queue);
+            }
             let before = done;
-            for claimer in &mut self.claimers {
+            for (claimer, name) in self.claimers.iter_mut().zip(&names) {
+                if !wanted.contains(name) {
+                    continue;
+                }
                 let rows = claimer.claim_rows(BATCH).await?;
                 if rows.is_empty() {
+                    wanted.remove(name);
                     continue;
                 }
                 for row in &rows {
@@ -99,8 +112,10 @@ impl PlainWorker {
                 completed.send_replace(done);
             }
             if done == before {
-                // Looks again after a notification or after `POLL`.
-                let _ = timeout(POLL, self.arrived.notified()).await;
+                match timeout(POLL, self.arrived.recv()).await {
+                    Ok(queue) => wanted.extend([queue.context("the listener has ended")?]),
+                    Err(_) => wanted.extend(names.clone()),
+                }
             }
         }
         Ok(())

@@ -3,34 +3,28 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use awa::engine::ask::FindUnsummarized;
-use awa::engine::ops::Summarize;
-use awa::engine::{JobId, Ring};
+use awa::engine::JobId;
 use awa::{Client, Failure, Job, JobState, Maintenance, Worker};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::SCENARIO;
+use super::page::{get, serve};
 use crate::calls::Times;
 use crate::chance::Chance;
-use crate::contender::{Contender, KIND, Ours, Plain, args, lane, queue_name};
-use crate::lab::Place;
+use crate::contender::{Contender, KIND, Ours, Plain, args, queue_name};
 use crate::meter::Cost;
 use crate::report::{Sample, short};
-use crate::scenario::counts::{COUNT, HISTORY};
-use crate::scenario::history::{Ending, rotate, write_single_jobs};
-use crate::scenario::page::{get, serve};
+use crate::scenario::history::{summarize, write_day};
 use crate::scenario::{Bench, SMALL};
 use crate::target::{Metric, Target};
 
+const HISTORY: &str = include_str!("../../../sql/plain/history.sql");
+const COUNT: &str = include_str!("../../../sql/plain/count.sql");
 const NAME: &str = "history";
 const GROWTH: &str = "× a tenth of the history";
 /// Queues that finish jobs. One more is paused.
 pub(super) const QUEUES: usize = 4;
-/// By default a slot is open for two hours, and the open one is half full on average.
-const SEALED: u64 = 12;
-/// A claim slot is open for ten minutes, so it has half of this share of a day's jobs on average.
-const CLAIM_SLOTS_A_DAY: u64 = 144;
 /// Calls of each case. The first ones prepare and plan, and are not counted.
 const CALLS: u64 = 30;
 const WARM_UP: u64 = 8;
@@ -89,7 +83,7 @@ async fn ours(bench: &Bench, jobs: u64) -> Result<Vec<Sample>> {
     let place = bench.lab.place().await?;
     let ours = Ours::install(&place, QUEUES + 1).await?;
     let client = ours.client().await?;
-    let ids = write_day(&place, &ours, jobs).await?;
+    let ids = write_day(&place, &ours, QUEUES, jobs).await?;
     let count = "select count(*) from awa.terminal_jobs where queue = $1";
     let expected: i64 = place.sql.query_one(count, &[&queue_name(0)]).await?.get(0);
 
@@ -100,10 +94,7 @@ async fn ours(bench: &Bench, jobs: u64) -> Result<Vec<Sample>> {
     };
     let direct = (jobs, "exact counts without summaries", Ours::NAME);
     let mut samples = vec![timed(direct, async || elapsed(count()).await).await?];
-    // The leader would have done this once each slot was sealed.
-    for slot in client.run(FindUnsummarized).await?.ok().context("refused")? {
-        client.run(Summarize::new(slot)).await?.ok().context("refused")?;
-    }
+    summarize(&client).await?;
     samples.push(timed((jobs, COUNTS, Ours::NAME), async || elapsed(count()).await).await?);
 
     let mut chance = Chance::new(jobs, 0);
@@ -119,9 +110,8 @@ async fn ours(bench: &Bench, jobs: u64) -> Result<Vec<Sample>> {
         let request = async || {
             // A new router has cached nothing.
             let mut tasks = JoinSet::new();
-            let site = serve(&client, false, &mut tasks).await?;
-            let (_, took) = get(site, path, "text/html").await?;
-            Ok(took)
+            let site = serve(&client, &mut tasks).await?;
+            get(site, path).await
         };
         samples.push(timed((jobs, read, Ours::NAME), request).await?);
     }
@@ -130,34 +120,6 @@ async fn ours(bench: &Bench, jobs: u64) -> Result<Vec<Sample>> {
     drop(client);
     bench.lab.clear(place).await?;
     Ok(samples)
-}
-
-/// Returns the first id and the number of the generated jobs of each slot.
-pub(super) async fn write_day(place: &Place, ours: &Ours, jobs: u64) -> Result<Vec<(i64, u64)>> {
-    let client = ours.client().await?;
-    let job = |queue| Job::from_json(KIND, args(SMALL, 0)).queue(&queue_name(queue));
-    client.pause(Some(&queue_name(QUEUES)), "bench", "an ordinary day", None).await?;
-    let mut lanes = Vec::new();
-    for queue in 0..QUEUES {
-        lanes.push(lane(&client, queue).await?);
-    }
-    let (half_slot, newest) = (jobs / (2 * SEALED + 1), jobs / CLAIM_SLOTS_A_DAY / 2);
-    let mut ids = Vec::new();
-    for slot in 0..=SEALED {
-        let count = if slot < SEALED { 2 * half_slot } else { half_slot - newest }.max(1);
-        let hours_ago = |slot: u64| 23.0 * (1.0 - slot as f64 / (SEALED + 1) as f64);
-        let hours = (hours_ago(slot), hours_ago(slot + 1));
-        ids.push((write_single_jobs(place, &lanes, count, hours).await?, count));
-        client.enqueue_many(vec![job(QUEUES); 100]).await?;
-        ensure!(slot == SEALED || rotate(&client, Ring::Queue).await?, "the ring is full");
-    }
-    // The newest jobs really run, so that the claim ring has their receipts.
-    let mut ending = Ending::of(ours, QUEUES).await?;
-    for queue in (0..QUEUES).cycle().take(newest as usize) {
-        client.enqueue(job(queue)).await?;
-        ending.end(queue, 1, 0).await?;
-    }
-    Ok(ids)
 }
 
 /// The time from connecting until a new worker's handler has a job that was waiting.

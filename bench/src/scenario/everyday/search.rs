@@ -9,12 +9,13 @@ use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 
 use super::SCENARIO;
-use super::day::{QUEUES, write_day};
+use super::day::QUEUES;
 use crate::calls::Times;
 use crate::contender::{Contender, Ours};
 use crate::meter::Cost;
 use crate::report::{Sample, short};
 use crate::scenario::Bench;
+use crate::scenario::history::write_day;
 use crate::target::{Metric, Target};
 
 const NAME: &str = "exact search";
@@ -33,7 +34,7 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
     let ours = Ours::install(&place, QUEUES + 1).await?;
     let client = ours.client().await?;
     // Each job's argument is its id. The second slot survives the prune below.
-    let (sought, _) = write_day(&place, &ours, jobs).await?[1];
+    let (sought, _) = write_day(&place, &ours, QUEUES, jobs).await?[1];
     place.sql.batch_execute("vacuum analyze awa.ready_entries").await?;
     let scan = async |workers: &str| {
         place
