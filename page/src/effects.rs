@@ -32,6 +32,7 @@ pub(crate) fn list(
             @if let Some(pruned @ 1..) = report.pruned_failed_count() {
                 li.soon { "Pruned from this queue, and no longer retryable: " (counted(pruned, "failed job")) }
             }
+            @for gap in report.gaps() { li.soon { (shown(gap)) } }
             @for pause in report.pauses() {
                 li.soon {
                     "Jobs cannot start while "

@@ -84,7 +84,7 @@ impl Run<'_> {
             && let Err(error) = self.note_paused_groups(&selected).await
         {
             // The action does not depend on this warning, for which a role may lack the grants.
-            self.client.log_failed("checking for paused groups", &error);
+            self.note_gap("paused groups", &error);
         }
         for page in selected.chunks(ROWS) {
             // Ascending ids, the order in which cancellations lock deferred jobs.

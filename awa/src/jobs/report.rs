@@ -20,6 +20,7 @@ pub struct ActionReport {
     pub(super) effects: BTreeMap<Effect, (u64, Vec<Note>)>,
     pub(super) pruned_failed: Option<i64>,
     pub(super) pauses: Vec<Pause>,
+    pub(super) gaps: Vec<String>,
 }
 
 impl ActionReport {
@@ -78,6 +79,13 @@ impl ActionReport {
     #[must_use]
     pub fn pauses(&self) -> &[Pause] {
         &self.pauses
+    }
+
+    /// A sentence for each check that failed, for example because the role lacks a privilege. The effects that it would have
+    /// found are missing from the report.
+    #[must_use]
+    pub fn gaps(&self) -> &[String] {
+        &self.gaps
     }
 
     /// A label for the jobs with this effect, such as `Would be retried`.
@@ -173,6 +181,7 @@ impl fmt::Display for ActionReport {
                 counted(pruned, "failed job")
             )?;
         }
+        self.gaps.iter().try_for_each(|gap| write!(f, "\n{gap}"))?;
         self.pauses.iter().try_for_each(|pause| match &pause.queue {
             Some(queue) => write!(f, "\nQueue {:?} is paused.", queue.as_str()),
             None => f.write_str("\nAll queues are paused."),

@@ -216,7 +216,7 @@ impl Run<'_> {
     async fn keys_of(&mut self, rows: Vec<TerminalRef>) -> Result<Vec<RetakenKey>, Error> {
         match self.client.run_settled(ReadRetryKeys { rows }).await {
             Err(error) if has_code(&error, &SqlState::INSUFFICIENT_PRIVILEGE) => {
-                self.client.log_failed("checking the unique keys of a planned retry", &error);
+                self.note_gap("unique keys", &error);
                 Ok(Vec::new())
             }
             read => read,

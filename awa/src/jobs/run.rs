@@ -57,9 +57,17 @@ impl<'a> Run<'a> {
                 && (*state != JobState::Cancelled || selection.states.contains(state))
         });
         let (verb, is_plan) = (action.verb.clone(), mode == Mode::Plan);
-        let (matched, effects, pruned_failed, pauses) = Default::default();
-        let report =
-            ActionReport { verb, is_plan, selection, matched, effects, pruned_failed, pauses };
+        let (matched, effects, pruned_failed, pauses, gaps) = Default::default();
+        let report = ActionReport {
+            verb,
+            is_plan,
+            selection,
+            matched,
+            effects,
+            pruned_failed,
+            pauses,
+            gaps,
+        };
         Ok(Self { client, action, mode, scope, report, outcomes: Outcomes::default() })
     }
 
@@ -199,13 +207,21 @@ impl<'a> Run<'a> {
     }
 
     /// For reads that follow the changes. Those are committed, so an error must not cost the caller their report.
-    pub(super) fn unless_committed(&self, read: Result<(), Error>) -> Result<(), Error> {
+    pub(super) fn unless_committed(&mut self, read: Result<(), Error>) -> Result<(), Error> {
         match read {
             Err(error) if self.mode != Mode::Plan => {
-                self.client.log_failed("reading what an action has left undone", &error);
+                self.note_gap("the related jobs", &error);
                 Ok(())
             }
             read => read,
+        }
+    }
+
+    /// Reports that an advisory read failed. It may fail again on each page.
+    pub(super) fn note_gap(&mut self, what: &str, error: &Error) {
+        let gap = format!("This report is incomplete, because {what} could not be checked");
+        if !self.report.gaps.iter().any(|known| known.starts_with(&gap)) {
+            self.report.gaps.push(format!("{gap}: {error:#}"));
         }
     }
 

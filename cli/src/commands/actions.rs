@@ -82,7 +82,7 @@ pub(super) fn print_plan(
     text.extend(still_paused(plan.pauses(), None).iter().map(|line| format!("\n{line}")));
     (value["until"], value["dry_run"]) = (until.into(), true.into());
     place.say(&text, &with_effects(value, plan))?;
-    warn_of_readings(plan);
+    warn_of_doubts(plan);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -95,7 +95,7 @@ pub(super) fn lines(report: &ActionReport, is_wanted: impl Fn(Effect) -> bool) -
         .collect()
 }
 
-/// Adds `effects` and `paused`, if the action does more than change its jobs.
+/// Adds `effects`, `gaps` and `paused`, if the action does more than change its jobs.
 pub(super) fn with_effects(mut value: Value, report: &ActionReport) -> Value {
     let note = |Note { job, cause, detail, .. }: &Note| json!({ "job": job.0, "cause": cause.map(|job| job.0), "detail": detail });
     let effects = report.effects().filter(|effect| *effect != Effect::Changed).map(|effect| {
@@ -105,6 +105,9 @@ pub(super) fn with_effects(mut value: Value, report: &ActionReport) -> Value {
     let effects = Map::from_iter(effects);
     if !effects.is_empty() {
         value["effects"] = effects.into();
+    }
+    if !report.gaps().is_empty() {
+        value["gaps"] = report.gaps().into();
     }
     if !report.pauses().is_empty() {
         value["paused"] = report.pauses().iter().map(pause_json).collect();
@@ -162,11 +165,12 @@ pub(super) fn warn(report: &ActionReport) {
     if report.changed() > 0 {
         still_paused(report.pauses(), None).iter().for_each(|line| eprintln!("awa: {line}"));
     }
-    warn_of_readings(report);
+    warn_of_doubts(report);
 }
 
-/// A term such as `kind=ship` is a valid condition on an argument.
-fn warn_of_readings(report: &ActionReport) {
+/// Warns of failed checks, and of a selection that may have been misread: a term such as `kind=ship` is a valid condition on an argument.
+fn warn_of_doubts(report: &ActionReport) {
+    report.gaps().iter().for_each(|gap| eprintln!("awa: {}", shown_lines(gap)));
     let selection = report.selection();
     if report.matched() == 0 && !selection.content().exact_args.is_empty() {
         eprintln!("awa: the selection was read as: {}.", shown_lines(&selection.describe()));

@@ -371,3 +371,21 @@ async fn a_move_of_ordering_keys_rejects_a_cutoff_that_would_split_them() {
         [(2, 2), (2, 0)]
     );
 }
+
+#[tokio::test]
+async fn a_plan_says_what_its_role_could_not_check() {
+    use crate::common::{Bench, as_role, make_role};
+    let bench = Bench::new().await;
+    bench.fail(2).await;
+    make_role(&bench.sql, "only_selects").await;
+    let grants = "grant usage on schema S to only_selects; grant select on all tables in schema S to only_selects;
+                  grant select on all sequences in schema S to only_selects; revoke execute on function S.key_holders from public";
+    bench.execute(&grants.replace("schema S", &format!("schema \"{}\"", bench.schema))).await;
+    let reader =
+        Client::connect(&as_role(&bench.url, "only_selects"), &bench.schema).await.unwrap();
+    for (client, gaps) in [(&bench.client, 0), (&reader, 1)] {
+        let plan = select(client, "queue:q").retry().plan().await.unwrap();
+        assert_eq!((plan.changed(), plan.gaps().len()), (2, gaps), "{plan}");
+        assert_eq!(plan.to_string().matches("unique keys could not be checked").count(), gaps);
+    }
+}
