@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod blocking;
+mod defaults;
 mod manual;
 mod orders;
 mod pages;
