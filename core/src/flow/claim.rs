@@ -82,6 +82,8 @@ pub struct LimitedClaim {
     /// Whether no job runs or is about to be due, so that [a poll](crate::ops::LanePoll::of_limited_queues) can replace the
     /// next claim.
     pub is_at_rest: bool,
+    /// Whether releases can wait for the check of all receipts.
+    pub(crate) is_far_below_limit: bool,
 }
 
 impl ClaimLimited {
@@ -211,6 +213,7 @@ impl Operation for ClaimLimited {
             || (due_in == Some(Span::ZERO) && len(&jobs) < self.rows)
             || plan.is_drained();
         let is_at_rest = plan.flow.running == 0 && due_in.is_none() && !has_chores;
+        let is_far_below_limit = plan.is_far_below_limit() && !has_chores;
         let queue = self.queue.clone();
         let (clear, changes) = if plan.is_drained() {
             (Some(ClearFlow { queue, removed_at: Some(settings.version) }), None)
@@ -235,6 +238,7 @@ impl Operation for ClaimLimited {
             due_in,
             is_slack,
             is_at_rest,
+            is_far_below_limit,
         }))
     }
 }

@@ -307,6 +307,16 @@ impl Plan {
             && groups.all(|Entry { read, now }| has_slack(self.rules(read).0, now.running))
     }
 
+    /// Whether no job can be waiting for a release: the queue parks none, and uses at most a quarter of its concurrency limit.
+    pub(crate) fn is_far_below_limit(&self) -> bool {
+        self.limits.as_ref().is_some_and(|limits| !limits.has_keys())
+            && self
+                .queue_limit()
+                .max_running()
+                .is_none_or(|max| 4 * self.flow.running <= max.into())
+            && self.next_due().is_none()
+    }
+
     /// What to store; `None` if only time has passed since `stored`.
     pub(crate) fn into_changes(self, queue: QueueName, stored: &Flow) -> Option<FlowChanges> {
         let Self { mut flow, groups, stored_orders, orders, attempts, released, .. } = self;

@@ -4,11 +4,14 @@
 //! after a notification; and otherwise about once a second, which finds what other workers have left. Claims that take
 //! nothing space the next ones out, so that a throttled queue costs little however many jobs arrive. Far below the limits,
 //! outcomes wait a moment for a claim that takes jobs, and while the queue is at rest a shared poll replaces the timed claims.
+//!
+//! A queue is *calm* while it is far below its limit and a notification announces each job. Then a job costs one claim: no
+//! series of polls follows it, and its release waits for up to a second, to be sent with others.
 
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{Backoff, Pace, Tick};
+use super::{Backoff, Pace, Tick, earlier};
 use crate::attempt::identity::AttemptId;
 use crate::flow::claim::LimitedClaim;
 use crate::ids::ReceiptId;
@@ -19,6 +22,10 @@ const POLLING: [Span; 2] = [Span::from_ms(50), Span::from_secs(1)];
 const RETRIES: [Span; 2] = [Span::from_ms(50), Span::from_secs(5)];
 /// How long a release that is not urgent may wait for another claim.
 const RELEASE_WITHIN: Span = Span::from_ms(50);
+/// The same in a calm queue. Claims take the releases along only shortly before that, or once there are many.
+const CALM_RELEASE_WITHIN: Span = Span::from_secs(1);
+const CALM_RELEASE_EARLY: Span = Span::from_ms(300);
+const CALM_RELEASES_MAX: usize = 32;
 
 /// The claims of one worker on one limited queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -30,6 +37,10 @@ pub struct LimitedClaims {
     /// Those of them that reached no handler.
     unused: Vec<AttemptId>,
     is_slack: bool,
+    is_calm: bool,
+    /// Whether a notification that stands for no further jobs caused the next claim, and the claim in flight.
+    is_announced: bool,
+    was_announced: bool,
     is_at_rest: bool,
     has_chores: bool,
     is_woken: bool,
@@ -55,6 +66,9 @@ impl LimitedClaims {
             release_at: None,
             unused: Vec::new(),
             is_slack: false,
+            is_calm: false,
+            is_announced: false,
+            was_announced: false,
             is_at_rest: false,
             has_chores: false,
             is_woken: false,
@@ -98,7 +112,13 @@ impl LimitedClaims {
     pub fn poll(&mut self, now: Tick, has_room: bool) -> Option<Vec<ReceiptId>> {
         self.next_wake(has_room).filter(|due| *due <= now)?;
         (self.is_claiming, self.is_woken) = (true, now < self.frequent_until);
-        (self.release_at, self.is_at_rest) = (None, false);
+        self.is_at_rest = false;
+        self.was_announced = mem::take(&mut self.is_announced);
+        let can_wait = self.release_at.is_some_and(|at| at > now.after(CALM_RELEASE_EARLY));
+        if self.was_announced && can_wait && self.closed.len() < CALM_RELEASES_MAX {
+            return Some(Vec::new());
+        }
+        self.release_at = None;
         Some(mem::take(&mut self.closed))
     }
 
@@ -109,8 +129,22 @@ impl LimitedClaims {
 
     /// The claim has committed.
     pub fn handle_claim(&mut self, claim: &LimitedClaim, now: Tick) {
-        self.handle_claimed(!claim.jobs.is_empty(), claim.has_chores, claim.due_in, now);
+        let took_jobs = !claim.jobs.is_empty();
+        let polling = self.polling;
+        self.handle_claimed(took_jobs, claim.has_chores, claim.due_in, now);
         (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
+        let was_calm = self.is_calm;
+        self.is_calm = claim.is_far_below_limit && (self.was_announced || (was_calm && !took_jobs));
+        if self.is_calm {
+            self.polling = polling;
+            self.poll_at = now.after(self.polling.widen());
+        } else if was_calm && !self.closed.is_empty() {
+            self.release_by(if self.is_slack { now.after(RELEASE_WITHIN) } else { now });
+        }
+    }
+
+    fn release_by(&mut self, at: Tick) {
+        self.release_at = earlier(self.release_at, Some(at));
     }
 
     /// The claim was refused, because the queue is paused.
@@ -156,7 +190,11 @@ impl LimitedClaims {
         self.unused.extend((!was_used).then_some(attempt));
         if was_used && self.is_slack {
             self.closed.push(attempt.receipt.id());
-            self.release_at.get_or_insert(now.after(RELEASE_WITHIN));
+            self.release_by(now.after(if self.is_calm {
+                CALM_RELEASE_WITHIN
+            } else {
+                RELEASE_WITHIN
+            }));
         } else {
             self.handle_closed(attempt.receipt.id());
         }
@@ -166,6 +204,15 @@ impl LimitedClaims {
     pub fn handle_wake(&mut self) {
         self.is_woken = true;
         self.polling.restart();
+    }
+
+    /// The queue has new jobs or new limits, and the jobs that follow will be announced too.
+    #[doc(hidden)]
+    pub fn handle_announced(&mut self) {
+        (self.is_woken, self.is_announced) = (true, true);
+        if !self.is_calm {
+            self.polling.restart();
+        }
     }
 
     /// No notifications will be received until then.
@@ -208,5 +255,57 @@ mod tests {
             [0, 1, 3, 7, 15, 31, 63, 95]
         );
         assert_eq!(claims(3, false, None, |claims| claims.handle_closed(ReceiptId(1))), [0, 1, 2]);
+    }
+
+    /// Announces a job every 100 ms from 3 s to 4.5 s, each of which ends at once. Returns the times of the claims from then on,
+    /// and how many receipts each releases.
+    fn single_jobs(is_far_below: fn(u64) -> bool) -> Vec<(u64, usize)> {
+        use crate::{BatchId, Instant, JobId, Place, Receipt, RunLease, Slot, Window};
+        let (mut claims, mut sent) = (LimitedClaims::new(1), Vec::new());
+        for ms in 0..5_400 {
+            let (now, has_job) = (Tick(ms * 1_000), (3_000..=4_500).contains(&ms) && ms % 100 == 0);
+            if has_job || ms == 0 {
+                claims.handle_announced();
+            }
+            let Some(released) = claims.poll(now, true) else { continue };
+            sent.extend((ms >= 3_000).then_some((ms, released.len())));
+            let claim = LimitedClaim {
+                jobs: Vec::new(),
+                window: Window::default(),
+                attempted_at: Instant::FIRST,
+                requests: false,
+                has_chores: false,
+                due_in: None,
+                is_slack: is_far_below(ms),
+                is_at_rest: false,
+                is_far_below_limit: is_far_below(ms),
+            };
+            claims.handle_claim(&claim, now);
+            if has_job {
+                let index = Place::new(1).expect("the first place");
+                let receipt = Receipt {
+                    claim_slot: Slot(0),
+                    batch: BatchId(0),
+                    index,
+                    job: JobId(1),
+                    run_lease: RunLease(1),
+                };
+                claims.handle_ended(AttemptId::new(receipt, Instant::FIRST), true, now);
+            }
+        }
+        sent
+    }
+
+    #[test]
+    fn a_calm_queue_claims_once_per_job_and_releases_in_groups() {
+        let mut sent = single_jobs(|_| true);
+        assert_eq!(sent.len(), 16);
+        sent.retain(|(_, released)| *released > 0);
+        assert_eq!(sent, [(3_700, 7), (4_400, 7)]);
+    }
+
+    #[test]
+    fn releases_that_were_held_back_follow_at_once_near_the_limit() {
+        assert_eq!(single_jobs(|ms| ms < 3_300)[3..5], [(3_300, 0), (3_301, 4)]);
     }
 }
