@@ -23,6 +23,7 @@ use crate::ids::{LaneId, Priority, Shard};
 use crate::limits::CLAIM_ROWS_DEFAULT;
 use crate::time::Span;
 use contention::Contention;
+use standby::Standby;
 
 mod choice;
 mod contention;
@@ -30,6 +31,7 @@ mod inputs;
 mod limited;
 mod pauses;
 mod shared;
+mod standby;
 
 /// A queue by its place in the list that the scheduler was made with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -292,6 +294,7 @@ struct Lane {
     /// The time between claims meanwhile.
     assumed: Pace,
     contention: Contention,
+    standby: Standby,
 }
 
 impl Lane {

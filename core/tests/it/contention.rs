@@ -94,6 +94,8 @@ struct Simulation {
     /// Claims that wait for the lane, behind the one that has it.
     queue: VecDeque<(usize, u16)>,
     is_locked: bool,
+    /// Whether every worker claims after every notification.
+    always_races: bool,
     counts: Counts,
 }
 
@@ -123,6 +125,7 @@ impl Simulation {
             dead: None,
             queue: VecDeque::new(),
             is_locked: false,
+            always_races: false,
             counts: Counts::default(),
         };
         let mut at = 50_000;
@@ -182,7 +185,7 @@ impl Simulation {
                     if *listens {
                         self.counts.heard += 1;
                         listening.handle_notified(&[LANE], tick);
-                        self.wake(worker, now, Wake::Lane(LANE));
+                        self.notify(worker, now);
                         self.listen(worker, now);
                     }
                 }
@@ -231,6 +234,14 @@ impl Simulation {
             }
             Event::Listens { worker } => self.listen(worker, now),
         }
+    }
+
+    fn notify(&mut self, worker: usize, now: u64) {
+        if self.always_races {
+            return self.wake(worker, now, Wake::Lane(LANE));
+        }
+        self.workers[worker].handle_notified(LANE, false, Tick(now));
+        self.decide(worker, now);
     }
 
     fn wake(&mut self, worker: usize, now: u64, wake: Wake) {
@@ -399,5 +410,98 @@ fn a_backlog_is_shared() {
             Load { workers, places: 1_024, every_us: 0, jobs: 100_000, run_us: 0, dies_us: None };
         let (each, ..) = simulated(load);
         assert!(each < 0.02, "{workers} workers: {each} transactions a job");
+    }
+}
+
+#[test]
+fn at_a_light_load_only_one_worker_claims() {
+    for workers in [2, 3, 30] {
+        let load =
+            Load { workers, places: 64, every_us: 400_000, jobs: 1_000, run_us: 0, dies_us: None };
+        let Counts { vain, busy, polls, .. } = Simulation::new(load).run();
+        assert!(vain + busy < 30 * workers, "{workers} workers: {vain} and {busy}");
+        assert!(polls < 1_300 * workers, "{workers} workers: {polls}");
+    }
+}
+
+/// The workers of the first loads are often full, and those of the last never are.
+#[test]
+fn standing_by_hardly_delays_jobs() {
+    for (workers, places, run_us) in
+        [(8, 1, 300_000), (4, 4, 800_000), (3, 8, 1_200_000), (3, 64, 0)]
+    {
+        let load = Load { workers, places, every_us: 100_000, jobs: 3_000, run_us, dies_us: None };
+        let late = |always_races| {
+            let counts = Simulation { always_races, ..Simulation::new(load) }.run();
+            counts.waits.iter().filter(|wait| **wait > 10_000).count()
+        };
+        let (standing_by, racing) = (late(false), late(true));
+        assert!(
+            standing_by <= racing + racing / 10 + 10,
+            "{workers} × {places}: {standing_by} and {racing}"
+        );
+    }
+}
+
+/// A job that follows a notification from SQL gets none of its own, and the serving worker may be gone.
+#[test]
+fn a_worker_that_stands_by_polls_after_the_last_unannounced_job() {
+    let load = Load { workers: 1, places: 4, every_us: 0, jobs: 0, run_us: 0, dies_us: None };
+    let mut scheduler = Simulation::new(load).workers.remove(0);
+    let (mut claims, mut polls) = (Vec::new(), Vec::new());
+    for ms in 0..11_000 {
+        let now = Tick(ms * 1_000);
+        if [1_000, 2_000, 3_000, 4_000, 10_000, 10_060].contains(&ms) {
+            scheduler.handle_notified(LANE, ms >= 10_000, now);
+        }
+        while let Some(action) = scheduler.poll(now) {
+            if let SchedulerAction::Poll { .. } = action {
+                polls.extend((ms >= 10_000).then_some(ms));
+                scheduler.handle_polled(&[], now).unwrap();
+            } else {
+                claims.push(ms);
+                scheduler
+                    .handle_claimed(LANE, Claimed { rows: 0, more: false, waited: Span::ZERO }, now)
+                    .unwrap();
+            }
+        }
+    }
+    assert_eq!((claims, polls), (vec![1_000, 2_000, 3_000, 4_000], vec![10_070, 10_130, 10_500]));
+}
+
+#[test]
+fn a_backlog_does_not_hide_an_urgent_job_from_a_worker_that_stands_by() {
+    let lanes =
+        [1, 4].map(|n| LaneSpec { lane: LaneId(n), priority: Priority(n as i16), shard: Shard(0) });
+    // The backlog begins before the urgent job's notification, or before its check.
+    for backlog_ms in [9_000, 10_010] {
+        let queue = QueueSpec { limit: 4, lanes: lanes.to_vec() };
+        let mut scheduler = Scheduler::new(SchedulerConfig::new(None, 7), vec![queue]);
+        let mut urgent = Vec::new();
+        for ms in 0..10_050 {
+            let now = Tick(ms * 1_000);
+            if [1_000, 2_000, 3_000, 4_000, 5_000, 10_000].contains(&ms) {
+                scheduler.handle_notified(LANE, false, now);
+            } else if ms == backlog_ms {
+                scheduler.handle_notified(LaneId(4), false, now);
+            }
+            scheduler.handle_finished(QueueNo(0), scheduler.in_hand().min(1), None).unwrap();
+            while let Some(action) = scheduler.poll(now) {
+                if let SchedulerAction::Claim { lane, rows, .. } = action {
+                    urgent.extend((lane == LANE).then_some(ms / 1_000));
+                    let rows = if lane == LANE { 0 } else { rows };
+                    scheduler
+                        .handle_claimed(
+                            lane,
+                            Claimed { rows, more: rows > 0, waited: Span::ZERO },
+                            now,
+                        )
+                        .unwrap();
+                } else if let SchedulerAction::Poll { .. } = action {
+                    scheduler.handle_polled(&[], now).unwrap();
+                }
+            }
+        }
+        assert_eq!(urgent, [1, 2, 3, 4, 10]);
     }
 }

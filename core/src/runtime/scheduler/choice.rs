@@ -12,6 +12,7 @@ impl Scheduler {
         if self.drain.is_some() {
             return self.poll_drain(now);
         }
+        self.begin_checks(now);
         let placed = self.poll_pausing().or_else(|| self.poll_begin(now));
         let placed = placed.or_else(|| self.poll_patience(now));
         placed.or_else(|| self.poll_claim(now)).or_else(|| self.poll_lanes(now))
@@ -35,7 +36,7 @@ impl Scheduler {
         let claim = (0..self.queues.len())
             .filter(|_| claims_open)
             .fold(None, |wake, queue| earlier(wake, self.claim_due(queue)));
-        earlier(patience, earlier(claim, self.poll_due()))
+        [patience, claim, self.poll_due(), self.next_check()].into_iter().flatten().min()
     }
 
     fn is_drained(&self) -> bool {

@@ -5,7 +5,7 @@
 //! serves the lane as if it were alone. The others look now and then, and one that finds jobs which have waited
 //! goes on claiming, because the first is full, slow or gone.
 
-use super::{Backoff, Span};
+use super::{Backoff, Span, Tick};
 use crate::claim::lane::LaneLock;
 
 /// Penalty from which a worker stands by, and how claims change it. A worker that is alone doesn't come to it; of two, each of
@@ -21,6 +21,8 @@ const STAND_BY_FIRST: Span = Span::from_ms(8);
 const STAND_BY_LONGEST: Span = Span::from_ms(100);
 /// Time that a job waits at most for a worker that serves its lane, as a rule.
 const LATE: Span = Span::from_ms(10);
+/// How long after its job a notification may arrive, as a rule.
+const NOTIFIED_WITHIN: Span = Span::from_ms(100);
 
 /// Shortest and longest pause before another try of a lane that another session had locked: about as
 /// long as a claim of a few jobs, and of many.
@@ -38,19 +40,23 @@ pub(super) struct Contention {
     stand_by: Backoff,
     /// Tries in a row that found the lane locked.
     busy: Backoff,
+    /// When a claim last found jobs.
+    found_at: Option<Tick>,
 }
 
 impl Contention {
     pub(super) const fn new(seed: u64) -> Self {
         Self {
             penalty: 0,
+            found_at: None,
             stand_by: Backoff::new(STAND_BY_FIRST, STAND_BY_LONGEST, seed),
             busy: Backoff::new(BUSY_FIRST, BUSY_LONGEST, seed),
         }
     }
 
     /// A claim found jobs, the first of which had waited for this time. Returns the least time until the next claim.
-    pub(super) fn handle_found(&mut self, waited: Span) -> Span {
+    pub(super) fn handle_found(&mut self, waited: Span, now: Tick) -> Span {
+        self.found_at = Some(now);
         self.handle_free();
         if self.penalty < PENALTY_MAX {
             self.penalty = self.penalty.saturating_sub(FOUND);
@@ -68,6 +74,14 @@ impl Contention {
         self.penalize(if is_assumed { 0 } else { VAIN })
     }
 
+    /// A claim did not find the job that was announced. Another worker was faster, unless this worker's own last claim took it.
+    /// Returns the least time until the next claim.
+    pub(super) fn handle_lost(&mut self, now: Tick) -> Span {
+        self.handle_free();
+        let may_be_own = self.found_at.is_some_and(|at| now.since(at) < NOTIFIED_WITHIN);
+        self.penalize(if may_be_own { VAIN } else { BUSY })
+    }
+
     /// Another session had the lane. Returns the time until the next try.
     pub(super) fn handle_busy(&mut self) -> Span {
         let pause = self.busy.failed();
@@ -79,8 +93,13 @@ impl Contention {
         self.delay()
     }
 
-    fn delay(&mut self) -> Span {
-        if self.penalty < PENALTY_MAX { Span::ZERO } else { self.stand_by.failed() }
+    /// The least time until the lane is searched again.
+    pub(super) fn delay(&mut self) -> Span {
+        if self.stands_by() { self.stand_by.failed() } else { Span::ZERO }
+    }
+
+    pub(super) const fn stands_by(&self) -> bool {
+        self.penalty >= PENALTY_MAX
     }
 
     /// A claim had the lane, or waited for it as long as it could.

@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::{
     Backoff, Claimed, Contention, Drain, Fault, Lane, LaneId, LaneSpec, Pace, QueueNo, Scheduler,
-    Span, Tick, Wake,
+    Span, Standby, Tick, Wake,
 };
 
 /// Least time between two polls because a queue was resumed.
@@ -34,6 +34,7 @@ impl Scheduler {
             frequent_until: Tick::default(),
             assumed: Pace::new(ASSUMED_FIRST, ASSUMED_LONGEST),
             contention: Contention::new(seed),
+            standby: Standby::default(),
         });
         self.queues[queue.0].lanes.push(place);
         self.queues[queue.0].woken = true;
@@ -62,11 +63,13 @@ impl Scheduler {
         lane.backoff.succeeded();
         let is_assumed = now < lane.frequent_until && !claimed.more && !lane.again;
         let delay = match (claimed.rows, claimed.more) {
+            (0, false) if lane.announced && !is_assumed => lane.contention.handle_lost(now),
             (0, false) => lane.contention.handle_vain(is_assumed),
             // Nothing was searched.
             (0, true) => Span::ZERO,
-            (1.., _) => lane.contention.handle_found(claimed.waited),
+            (1.., _) => lane.contention.handle_found(claimed.waited, now),
         };
+        lane.standby.handle_claimed(claimed, now);
         let pace = if claimed.rows > 0 { lane.assumed.restart() } else { lane.assumed.widen() };
         lane.retry_at = now.after(if is_assumed { delay.max(pace) } else { delay });
         lane.wanted = claimed.more || lane.again || is_assumed;
@@ -265,7 +268,7 @@ impl Scheduler {
         Ok(())
     }
 
-    fn want(&mut self, place: usize) {
+    pub(super) fn want(&mut self, place: usize) {
         let lane = &mut self.lanes[place];
         if lane.asked.is_some() {
             lane.again = true;
