@@ -21,6 +21,7 @@ from . import (
     children,
     dump,
     flags,
+    fleet,
     helpers,
     limits,
     load,
@@ -68,6 +69,7 @@ CHECKS: dict[str, Check] = {
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
     "roles": upgrades.check_roles,
     "activation": activation.check,
+    "fleet": fleet.check,
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.

@@ -4,6 +4,7 @@
 mod activity;
 mod cancels;
 pub(crate) mod candidacy;
+mod checks;
 mod keys;
 #[cfg(feature = "metrics")]
 pub(crate) mod measure;
@@ -22,6 +23,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::internal::RingForecast;
 use awa_driver::core::ops::{MeasureRetained, MeasureRings, RollupOutcome, RotateOutcome};
 use awa_driver::core::runtime::leader::{Election, ElectionAction, ElectionConfig};
 use awa_driver::core::runtime::maintenance_schedule::{
@@ -119,6 +121,7 @@ impl MaintenanceService {
             client: client.led_by(Some(candidate.leader)),
             maintenance,
             clock,
+            forecast: Mutex::default(),
             blockers: Mutex::default(),
             quiet: Mutex::default(),
             summarized_at: Mutex::default(),
@@ -195,6 +198,7 @@ struct Shared {
     client: Client,
     maintenance: Maintenance,
     policies: Mutex<BTreeMap<Ring, RingPolicy>>,
+    forecast: Mutex<Option<RingForecast>>,
     blockers: Mutex<pruning::Blockers>,
     stored: Mutex<StoredRetention>,
     clock: HostClock,
@@ -351,7 +355,7 @@ impl Shared {
             self.client.log_failed("comparing sequences with their rows", &error);
         }
         let (mut all, mut failed) = (DutyReport::default(), None);
-        let mut observed = self.observe_all().await?;
+        let mut observed = self.forecast_or_observe().await?;
         for ring in Ring::ALL {
             let tended = self.tend(ring, observed.remove(&ring)).await;
             if !matches!(tended, Ok(DutyReport { done: 0, .. })) {

@@ -3,3 +3,4 @@
 pub(crate) mod history;
 pub(crate) mod lane;
 pub(crate) mod poll;
+pub(crate) mod sampling_poll;

@@ -2,8 +2,11 @@
 
 pub use crate::admin::effects::{Effect, Note, after_cancel, after_discard, after_retry};
 pub use crate::admin::query::{terms, unquoted};
+pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
+pub use crate::operation::part::Briefly;
 pub use crate::operation::part::RolledBack;
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
+pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
 pub use crate::workflow::downstream::{FindGivenUp, has_given_up};
 pub use crate::workflow::tries::{RetractTry, TryPart};

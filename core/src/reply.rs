@@ -347,6 +347,14 @@ replies! {
     FailuresCounted(lanes: Vec<(LaneId, i64)>);
     /// The size of a slot, and about that of its dead rows.
     WasteMeasured { bytes: i64, dead_bytes: i64 };
+    /// A poll of the open slot, with the sequences as they were after its snapshot, and the id that it took after reading them.
+    OpenPolled { polled: Polled, position: LaneSeq, open: Opening, xid: Option<Xid> };
+    /// False only if no rescue is due.
+    RescuesChecked { may_be_due: bool };
+    /// The clock, a digest of the rings, and the bytes of their open slots in the order of `Ring::ALL`.
+    RingsChecked { now: Instant, digest: i64, open_bytes: Vec<i64> };
+    /// A self-contained step was sent alone and did nothing, because the session's default isolation level is not READ COMMITTED.
+    IsolationRejected;
 }
 
 /// The result of a poll.

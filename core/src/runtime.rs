@@ -23,6 +23,7 @@ pub mod overdue;
 pub mod places;
 pub mod policy;
 pub mod reconciler;
+pub(crate) mod ring_forecast;
 pub mod scheduler;
 pub mod search;
 pub mod sequence_repair;

@@ -841,4 +841,17 @@ steps! {
     MatchEnded { jobs: Vec<JobId>, until: Option<Instant> } -> Matched [reads]: "match the terminal rows of {} jobs", jobs.len();
     /// Read what `RetakeKeys` would find, without taking locks.
     ReadRetryKeys { rows: Vec<TerminalRef> } -> KeysRetaken [reads]: "read the unique keys of {} terminal rows", rows.len();
+
+    // --- Cheap checks before searches ---
+    /// As `PollLanes`, but search only the slot of `open`, and each lane above its floor; a lane without one is only checked
+    /// for a pause. Then read the position and the ring's state. If the position has reached `sample_from`, or the state is not
+    /// `open`, take a transaction id after that.
+    PollOpen { lanes: Vec<(LaneId, Option<LaneSeq>)>, open: Option<crate::Opening>, sample_from: LaneSeq }
+        -> OpenPolled [reads, self_contained]: "poll {} lanes in the open slot", lanes.len();
+    /// As `ReadNextDue`, in a statement that needs no transaction block.
+    CheckDue -> NextDue [reads, self_contained]: "check when the next deferred job is due";
+    /// Check whether `FindSilent`, `FindDueCancels` or `FindOverdue` may find anything.
+    CheckRescues { silent_after: Span } -> RescuesChecked [reads, self_contained]: "check whether a rescue may be due";
+    /// Measure the open slot of each ring, and compute a digest of all slots' states and of the stored retention.
+    CheckRings -> RingsChecked [reads, self_contained]: "check whether the rings have changed";
 }

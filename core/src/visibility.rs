@@ -126,6 +126,12 @@ impl Window {
         self.newest_below(now.xmin)
     }
 
+    /// The lowest that [`Window::low`] can be, whichever transactions end before the next search.
+    pub(crate) fn floor(&self) -> LaneSeq {
+        let settled = self.seen.as_ref().map_or(LaneSeq(0), |seen| self.settled(seen));
+        self.frontier.map_or(settled, |frontier| frontier.min(settled))
+    }
+
     fn newest_below(&self, id: Xid) -> LaneSeq {
         self.sample_below(id).map_or(LaneSeq(0), |s| s.position)
     }
@@ -181,10 +187,7 @@ impl Window {
             if self.is_of_another_history(new.position) {
                 return Self::default();
             }
-            self.samples.push(new);
-            if self.samples.len() > SAMPLES_KEPT_MAX {
-                self.thin();
-            }
+            self.add(new);
         }
         let since = self.state_before_unclaimed(&seen, last);
         let is_newer = |new: &Opening| self.since.is_none_or(|known| known.strays <= new.strays);
@@ -213,6 +216,34 @@ impl Window {
     pub fn after_poll(self, seen: Snapshot) -> Self {
         let since = self.since;
         Self { since, ..self.after_claim(seen, None, None) }
+    }
+
+    /// The window after a poll that found the ring in the state `open`. If the lane had no job in the snapshot `empty_in`, the
+    /// poll has proved as much as an empty claim.
+    pub(crate) fn after_sampling_poll(
+        mut self,
+        open: Opening,
+        sample: Option<Sample>,
+        empty_in: Option<Snapshot>,
+    ) -> Self {
+        if let Some(sample) = sample {
+            self.add(sample);
+        }
+        if let Some(seen) = empty_in {
+            // No later bound is below the newest settled sample.
+            let settled = self.samples.partition_point(|sample| sample.xid <= seen.xmin);
+            self.samples.drain(..settled.saturating_sub(1));
+            self = self.after_claim(seen, None, None);
+        }
+        self.since.take_if(|since| *since != open);
+        self
+    }
+
+    fn add(&mut self, sample: Sample) {
+        self.samples.push(sample);
+        if self.samples.len() > SAMPLES_KEPT_MAX {
+            self.thin();
+        }
     }
 
     /// Halves the older samples. Dropping one only lowers a bound, which is always safe.

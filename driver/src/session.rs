@@ -217,7 +217,8 @@ impl Session {
             let alone = self.send(piece, Within::Alone).await?;
             self.is_strict = matches!(
                 alone.replies[..],
-                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))]
+                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))
+                    | Reply::IsolationRejected]
             );
             if !self.is_strict {
                 return Ok(alone);

@@ -1519,5 +1519,127 @@ $sql$, variadic ''::text || names || ''::text);
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- PollOpen.sql
+  select 'case coalesce($6, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+select pg_current_snapshot()::text as seen,
+       array(select l.lane_id
+               from unnest($1::bigint[], $2::bigint[]) as l (lane_id, floor)
+              cross join lateral (
+                select r.lane_seq
+                  from %2$s.ready_entries%7$s r
+                 where r.lane_id = l.lane_id and r.lane_seq > l.floor
+                 order by r.lane_seq
+                 limit 1) as f
+              cross join lateral (
+                select greatest(f.lane_seq - 1, max(e.spent_to)) as position, range_agg(e.range) as positions
+                  from (select e.spent_to, unnest(e.ranges) as range
+                          from %2$s.ready_claim_attempt_batches%7$s e
+                         where e.lane_id = l.lane_id and e.last_seq >= f.lane_seq) as e) as spent
+              cross join lateral (
+                select from %2$s.ready_entries%7$s r
+                 where r.lane_id = l.lane_id and r.lane_seq > spent.position and spent.positions @> r.lane_seq is not true
+                 order by r.lane_seq
+                 limit 1) as waiting
+              where l.lane_id <> all (s.paused)
+              order by l.lane_id) as holding,
+       s.paused, s.position, (s.segment %% 1024)::int as slot, s.segment / 1024 as generation, s.strays,
+       case when s.position < $5::bigint and s.segment = $3::bigint and s.strays = $4::bigint then null
+            when pg_is_in_recovery() then null
+            when set_config('synchronous_commit', 'off', true) is not null then pg_current_xact_id()::text::bigint end as xid
+  from (select coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end) as position,
+               coalesce(pg_sequence_last_value(%4$L::pg_catalog.regclass),
+                        case when has_sequence_privilege(%4$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%4$L::pg_catalog.regclass) end) as segment,
+               coalesce(pg_sequence_last_value(%5$L::pg_catalog.regclass),
+                        case when has_sequence_privilege(%5$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%5$L::pg_catalog.regclass) end) as strays,
+               array(select distinct l.lane_id
+                       from (select p.queue from %2$s.pauses p where p.until > statement_timestamp() and p.ctid >= '(0,0)'
+  union all
+ select q.queue::text collate "default" from %2$s.queue_limits q where q.ctid >= '(0,0)'
+ offset 0) as p
+                      cross join lateral (select l.lane_id from %2$s.queue_lanes l
+                                           where p.queue in ('', l.queue) and l.lane_id = any ($1::bigint[])
+                                          offset 0) as l
+                      order by l.lane_id) as paused
+        offset 0) as s
+ where current_setting('transaction_isolation') = 'read committed';
+$sql$,
+           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 15) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.poll_open(bigint[], bigint[], bigint, bigint, bigint, int)
+    returns table (seen text, holding bigint[], paused bigint[], "position" bigint, slot int, generation bigint, strays bigint, xid bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckDue.sql
+  body := pg_catalog.format($sql$return query
+select now() as now,
+       (select run_at from %2$s.deferred_jobs where run_at < '10000-01-01 00:00:00+00'::timestamptz order by run_at limit 1) as due,
+       exists (select from %2$s.requests) or exists (select from %2$s.wake_ups)
+         or coalesce((select check_at from %2$s.promises where check_at is not null order by check_at limit 1) <= now(), false) as asked
+ where current_setting('transaction_isolation') = 'read committed';
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.check_due()
+    returns table (now timestamptz, due timestamptz, asked boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckRescues.sql
+  body := pg_catalog.format($sql$return query
+select exists (select from %2$s.workers w
+                where w.ctid >= '(0,0)'
+                  and w.beat_at not between clock_timestamp() - interval '0.000001 s' * $1::bigint and clock_timestamp())
+       or exists (select from %2$s.cancel_requests c where c.ctid >= '(0,0)' and c.force_at <= statement_timestamp())
+       or exists (select from %2$s.lease_claim_batches b where b.deadline_at between '-infinity' and statement_timestamp())
+       or exists (select from %2$s.lease_claims c where c.deadline_at between '-infinity' and statement_timestamp())
+         as may_be_due
+ where current_setting('transaction_isolation') = 'read committed';
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.check_rescues(bigint)
+    returns table (may_be_due boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckRings.sql
+  body := pg_catalog.format($sql$return query
+with rings (place, slot, version, tables) as materialized (
+  select 1, current_slot, xmin, array['ready_entries', 'ready_tombstones', 'ready_claim_attempt_batches', 'receipt_completion_batches',
+                                      'receipt_completion_tombstones', 'done_entries', 'queue_terminal_count_deltas']
+    from %2$s.queue_ring_state
+   union all
+  select 2, current_slot, xmin, array['leases'] from %2$s.lease_ring_state
+   union all
+  select 3, current_slot, xmin, array['lease_claim_batches', 'lease_claims', 'lease_claim_closure_batches', 'lease_claim_closures']
+    from %2$s.claim_ring_state
+   union all
+  select 4, current_slot, xmin, array['done_entries', 'queue_terminal_count_deltas'] from %2$s.dead_letter_ring_state
+)
+select statement_timestamp() as now,
+       hashtextextended(array(select r.version from rings r
+                               union all select xmin from %2$s.queue_ring_slots
+                               union all select xmin from %2$s.lease_ring_slots
+                               union all select xmin from %2$s.claim_ring_slots
+                               union all select xmin from %2$s.dead_letter_ring_slots
+                               union all select xmin from %2$s.retentions
+                               union all select xmin from %2$s.completed_retention)::text, 0) as digest,
+       array(select (select sum(pg_total_relation_size(format('%%I.%%I', (pg_catalog.parse_ident(%2$L))[1], t.name || '_' || r.slot)::regclass))::bigint
+                       from unnest(r.tables) as t (name))
+               from rings r
+              order by r.place) as open_bytes
+ where current_setting('transaction_isolation') = 'read committed';
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.check_rings()
+    returns table (now timestamptz, digest bigint, open_bytes bigint[])
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 end
 {quote};

@@ -38,6 +38,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(limits::all()?);
     steps.extend(activity());
     steps.extend(searches());
+    steps.extend(checks());
     steps.push(handlers_pause()?);
     Ok(steps)
 }
@@ -46,6 +47,16 @@ const SLOT: Slot = Slot(3);
 const DEAD_LETTERS: Slot = Slot(103);
 const LANE: LaneId = LaneId(5);
 const SEQ: LaneSeq = LaneSeq(77);
+
+fn checks() -> [Step; 4] {
+    let open = Some(awa_core::Opening { segment: segment(3, 5), strays: 7 });
+    [
+        Step::PollOpen { lanes: vec![(LANE, Some(SEQ))], open, sample_from: SEQ },
+        Step::CheckDue,
+        Step::CheckRescues { silent_after: Span::from_secs(10) },
+        Step::CheckRings,
+    ]
+}
 
 fn installation() -> Vec<Step> {
     vec![

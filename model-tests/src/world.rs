@@ -25,6 +25,7 @@ mod keys;
 mod lane;
 mod lock;
 mod mutation;
+mod prechecks;
 mod property;
 mod ring;
 mod rows;

@@ -1,5 +1,5 @@
 //! The statements that also exist as PL/pgSQL functions, whose plans the server caches. Connections
-//! that cannot prepare statements call these functions instead.
+//! that cannot prepare statements call these functions instead. All connections call the [`CHECKS`].
 //!
 //! `migrations/sql/cached.sql` defines them, and is generated from the same `.sql` files.
 
@@ -213,9 +213,32 @@ const FUNCTIONS: &[Function] = &[
     },
 ];
 
+/// Frequent reads that usually find nothing. Their functions carry the settings that a transaction block would make, so that
+/// each costs one short message.
+const CHECKS: &[Function] = &[
+    Function {
+        file: "PollOpen",
+        name: "poll_open",
+        parameters: &["bigint[]", "bigint[]", "bigint", "bigint", "bigint"],
+        per_slot: true,
+    },
+    Function { file: "CheckDue", name: "check_due", parameters: &[], per_slot: false },
+    Function {
+        file: "CheckRescues",
+        name: "check_rescues",
+        parameters: &["bigint"],
+        per_slot: false,
+    },
+    Function { file: "CheckRings", name: "check_rings", parameters: &[], per_slot: false },
+];
+
+pub(crate) fn is_check(file: &str) -> bool {
+    CHECKS.iter().any(|function| function.file == file)
+}
+
 /// The call that replaces the statement in `file`, if there is one.
 pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Option<String> {
-    let function = FUNCTIONS.iter().find(|function| function.file == file)?;
+    let function = FUNCTIONS.iter().chain(CHECKS).find(|function| function.file == file)?;
     let mut arguments: Vec<_> = (1..=function.parameters.len()).map(|n| format!("${n}")).collect();
     if function.per_slot {
         arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));

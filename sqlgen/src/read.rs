@@ -33,7 +33,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Answer::Done => Vec::new(),
     };
     let rows = &rows[..];
-    Ok(match step.answer() {
+    // See leaf/is_read_committed.sql.
+    let is_rejected = rows.is_empty() && step.is_self_contained() && step.is_read();
+    Ok(match if is_rejected { Kind::IsolationRejected } else { step.answer() } {
         Kind::Locked => Reply::Locked,
         Kind::Tried => Reply::Tried { locked: only(rows)?.get("locked")? },
         Kind::Truncated => Reply::Truncated,
@@ -134,11 +136,31 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             };
             Reply::StillOpen(each(rows, open)?.into_iter().flatten().collect())
         }
-        Kind::Polled => {
-            let (row, seen) = (only(rows)?, snapshot(only(rows)?.get("seen")?)?);
-            let (holding, paused) = (lane_ids(row, "holding")?, lane_ids(row, "paused")?);
-            Reply::Polled(Polled { seen, holding, paused })
+        Kind::Polled => Reply::Polled(polled(only(rows)?)?),
+        Kind::OpenPolled => {
+            let row = only(rows)?;
+            let open = Opening { segment: segment(row)?, strays: row.get("strays")? };
+            let xid = row.get::<Option<i64>>("xid")?.map(|id| Xid(id.cast_unsigned()));
+            Reply::OpenPolled {
+                polled: polled(row)?,
+                position: LaneSeq(row.get("position")?),
+                open,
+                xid,
+            }
         }
+        Kind::RescuesChecked => {
+            Reply::RescuesChecked { may_be_due: only(rows)?.get("may_be_due")? }
+        }
+        Kind::RingsChecked => {
+            let row = only(rows)?;
+            let now = row.get::<Timestamptz>("now")?.0;
+            Reply::RingsChecked {
+                now,
+                digest: row.get("digest")?,
+                open_bytes: row.get("open_bytes")?,
+            }
+        }
+        Kind::IsolationRejected => Reply::IsolationRejected,
         Kind::LeaseMaterialized => {
             Reply::LeaseMaterialized { is_open: only(rows)?.get("is_open")? }
         }
@@ -244,6 +266,11 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::GroupsCounted => Reply::GroupsCounted(each(rows, limits::group_status)?),
         Kind::ParkedRead => Reply::ParkedRead(optional(rows, limits::parked_job)?),
     })
+}
+
+fn polled<R: Row>(row: &R) -> Result<Polled, Misshapen> {
+    let seen = snapshot(row.get("seen")?)?;
+    Ok(Polled { seen, holding: lane_ids(row, "holding")?, paused: lane_ids(row, "paused")? })
 }
 
 /// Reads the one row of an answer.

@@ -191,6 +191,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ReadOwnXid => sql.bind(sql!(claim, "ReadOwnXid"), values![]),
         Step::ReadHistory { creates } => sql.bind(sql!(claim, "ReadHistory"), values![*creates]),
+        Step::PollOpen { lanes, open, sample_from } => {
+            attempts::poll_open(sql, lanes, *open, *sample_from)
+        }
+        Step::CheckDue => sql.bind(sql!(enqueue, "CheckDue"), values![]),
+        Step::CheckRescues { silent_after } => {
+            sql.bind(sql!(worker, "CheckRescues"), values![].set("silent_us", silent_after.us()))
+        }
+        Step::CheckRings => sql.bind(sql!(ring, "CheckRings"), values![]),
         Step::PollLanes { lanes } => sql.bind(sql!(claim, "PollLanes"), attempts::polled(lanes)),
         Step::FailUnclaimable { lane, limit } => {
             let values = values![lane.0, i64::from(*limit), ERRORS_KEPT_MAX as i64];
@@ -393,9 +401,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadLastId => sql.bind(sql!(admin, "ReadLastId"), values![]),
         Step::LimitTime { limit } => sql.bind(sql!(installation, "LimitTime"), values![limit.us()]),
         Step::PrepareLease => sql.script(sql!(attempt, "PrepareLease"), &[]),
-        // Not prepared: that would come before `PrepareLease`, and wait for a locked table without a timeout.
         Step::TakeLease { holder, lease } => {
-            sql.plan_and_bind(sql!(worker, "TakeLease"), values![*holder, lease.us()])
+            sql.bind(sql!(worker, "TakeLease"), values![*holder, lease.us()])
         }
         Step::CheckLease { holder } => sql.bind(sql!(worker, "CheckLease"), values![*holder]),
         Step::ReadHome => sql.plan_and_bind(sql!(installation, "ReadHome"), values![]),

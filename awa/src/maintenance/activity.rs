@@ -4,7 +4,8 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{SampleActivity, WaitBriefly};
+use awa_driver::core::ask::SampleActivity;
+use awa_driver::core::internal::Briefly;
 use awa_driver::core::ops::Ask;
 use tokio::time::Instant;
 
@@ -31,8 +32,8 @@ impl Shared {
         let observed = quiet().take().filter(|quiet| now - quiet.until <= PAUSE_MAX);
         let since = observed.map_or(now, |quiet| quiet.since);
         let sample = SampleActivity { idle: (now - since).into() };
-        match self.client.run_settled((WaitBriefly, sample, other.clone())).await {
-            Ok(((), is_stored, answer)) => {
+        match self.client.run_settled(Briefly((sample, other.clone()))).await {
+            Ok((is_stored, answer)) => {
                 *quiet() = Some(Quiet { since: if is_stored { now } else { since }, until: now });
                 Ok(answer)
             }

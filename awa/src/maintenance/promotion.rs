@@ -1,8 +1,9 @@
 //! The promotion round: promotes due jobs, and finds callers' requests, wake-ups that no worker heard of, and expired promises.
 
 use awa_driver::Error;
+use awa_driver::core::ask::CheckDue;
 use awa_driver::core::limits;
-use awa_driver::core::ops::{Promote, SweepPromises};
+use awa_driver::core::ops::{Promote, Promoted, SweepPromises};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 
 use super::Shared;
@@ -10,8 +11,14 @@ use crate::workflow::wake_ups::{self, Left};
 
 impl Shared {
     pub(super) async fn promote(&self) -> Result<DutyReport, Error> {
-        let promote = Promote::new(limits::MOVE_ROWS_MAX)?.if_due();
-        let promoted = self.client.promote_piece(promote).await?;
+        let promoted = match self.check(CheckDue).await? {
+            Some((now, due, requests)) if due.is_none_or(|due| due > now) => {
+                Promoted { jobs: Vec::new(), now, due, requests }
+            }
+            Some(_) | None => {
+                self.client.promote_piece(Promote::new(limits::MOVE_ROWS_MAX)?).await?
+            }
+        };
         let done = promoted.jobs.len() as u64;
         self.stats.send_if_modified(|s| {
             s.promoted += done;

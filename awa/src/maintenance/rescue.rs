@@ -5,6 +5,7 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::ask::CheckRescues;
 use awa_driver::core::ops::{Rescue, Rescued};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::runtime::overdue::OverdueClaims;
@@ -36,6 +37,14 @@ impl Shared {
 
     /// None of these duties keeps the others from their work.
     pub(super) async fn rescue(&self) -> Result<DutyReport, Error> {
+        let silent_after = self.silence().reported_after();
+        // After an outage all workers look silent.
+        let checked = self.check(CheckRescues { silent_after }).await;
+        if checked.inspect_err(|_| self.silence().clear())? == Some(false) {
+            self.forget_overdue();
+            self.silence().clear();
+            return Ok(DutyReport::default());
+        }
         let looked = self.look_for_silent().await;
         let overdue = self.rescue_overdue().await;
         let silent = self.rescue_silent().await;

@@ -100,6 +100,7 @@ pub(crate) async fn start(
         plan,
         lanes_of,
         windows: Windows::default(),
+        paused: BTreeSet::new(),
         limited: Limited::default(),
         is_congested: false,
         waiting,
@@ -126,6 +127,8 @@ struct Claimer {
     lanes_of: Vec<Vec<LaneId>>,
     lane_discovery: LaneDiscovery,
     windows: Windows<Era>,
+    /// The lanes that were paused at their last poll.
+    paused: BTreeSet<LaneId>,
     limited: Limited,
     /// Whether it takes no shared places, because the flushers are full.
     is_congested: bool,
@@ -252,8 +255,9 @@ impl Claimer {
     }
 
     fn free_place(&mut self, PlaceFreed { queue, ran, is_released }: PlaceFreed) {
-        if is_released && let Some(lane) = self.lanes_of[queue.0].first() {
-            self.scheduler.handle_throttled(*lane, self.clock.now());
+        if is_released && let Some(lane) = self.lanes_of[queue.0].first().copied() {
+            self.scheduler.handle_throttled(lane, self.clock.now());
+            self.tell_limited(Some(&[lane]), LimitedClaims::handle_wake);
         }
         if let Err(fault) = self.scheduler.handle_finished(queue, 1, ran.map(Into::into)) {
             tracing::error!(%fault, "the scheduler's books");
@@ -265,20 +269,12 @@ impl Claimer {
     fn wake(&mut self, woken: Woken) {
         match woken {
             Woken::Lanes(lanes) => {
-                self.tell_limited(Some(&lanes), LimitedClaims::handle_wake);
-                for lane in lanes {
-                    if self.lanes_of.iter().flatten().any(|known| *known == lane) {
-                        self.scheduler.handle_wake(Wake::Lane(lane));
-                    } else {
-                        self.lane_discovery.handle_wake(lane);
-                    }
-                }
+                self.tell_limited(Some(&lanes), LimitedClaims::handle_announced);
+                self.notified(lanes, false);
             }
             Woken::Throttled(lanes) => {
-                lanes
-                    .iter()
-                    .for_each(|lane| self.scheduler.handle_throttled(*lane, self.clock.now()));
-                self.wake(Woken::Lanes(lanes));
+                self.tell_limited(Some(&lanes), LimitedClaims::handle_wake);
+                self.notified(lanes, true);
             }
             Woken::Unannounced => {
                 let now = self.clock.now();
@@ -301,6 +297,16 @@ impl Claimer {
             Woken::Resumed => {
                 self.tell_limited(None, LimitedClaims::handle_wake);
                 self.scheduler.handle_resumed(self.clock.now());
+            }
+        }
+    }
+
+    fn notified(&mut self, lanes: Vec<LaneId>, is_throttled: bool) {
+        for lane in lanes {
+            if self.lanes_of.iter().flatten().any(|known| *known == lane) {
+                self.scheduler.handle_notified(lane, is_throttled, self.clock.now());
+            } else {
+                self.lane_discovery.handle_wake(lane);
             }
         }
     }
@@ -370,6 +376,7 @@ impl Claimer {
     }
 
     fn claim(&mut self, queue: QueueNo, lane: LaneId, how: (u16, LaneLock), asks_first: bool) {
+        self.paused.remove(&lane);
         let (learned, history) = (self.windows.begin_claim(lane), self.history.clone());
         let deadline = self.plan.deadline.map(Into::into);
         let (client, lease) = (self.plan.client.clone(), self.plan.lease.clone());

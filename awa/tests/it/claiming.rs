@@ -3,5 +3,6 @@
 mod aging;
 mod bad_rows;
 mod claims;
+mod polls;
 mod segments;
 mod shards;

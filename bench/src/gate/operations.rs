@@ -1,6 +1,7 @@
 //! The operations that the gate measures.
 
 mod batch;
+mod checks;
 mod later;
 mod limited;
 mod pooled;
@@ -60,6 +61,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.summaries().await?;
     bench.batch().await?;
     bench.limited().await?;
+    bench.checks().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop((bench, contender));
     lab.clear(place).await?;

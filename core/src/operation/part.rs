@@ -37,3 +37,17 @@ impl<T: Transaction> Transaction for Part<'_, T> {
         self.0.flush(steps, false).await
     }
 }
+
+/// Asks a question with the lock timeout of `WaitBriefly`, in a second flush. A driver prepares a flush's statements before it
+/// sends any of them, so in the same flush their preparation would wait for a locked table without that timeout.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Briefly<Q>(pub Q);
+
+impl<Q: super::Ask> Operation for Briefly<Q> {
+    type Outcome = Q::Answer;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Q::Answer> {
+        tx.ask(crate::step::ask::WaitBriefly).await?;
+        Ok(tx.last(self.0).await?)
+    }
+}

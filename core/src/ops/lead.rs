@@ -5,8 +5,8 @@ use crate::runtime::leader::Lease;
 use crate::step::ask::{CheckLease, PrepareLease, TakeLease};
 use crate::time::Span;
 
-/// Takes, renews or gives up the lease of leadership. COMMIT is part of its only flush, so on a
-/// driver that pipelines, nothing stays locked while the server waits for the client.
+/// Takes, renews or gives up the lease of leadership. COMMIT is part of the flush that writes, so on a
+/// driver that pipelines, the lease never stays locked while the server waits for the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct AskLease {
@@ -29,8 +29,9 @@ impl Operation for AskLease {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Lease> {
         let Self { holder, lease } = self;
-        let ((), lease) = tx.last((PrepareLease, TakeLease { holder, lease })).await?;
-        Ok(lease)
+        // A flush of its own, so that the lock timeout also covers preparing the next statement.
+        tx.ask(PrepareLease).await?;
+        Ok(tx.last(TakeLease { holder, lease }).await?)
     }
 }
 

@@ -98,13 +98,30 @@ impl<Era: Copy + PartialEq> Windows<Era> {
         polled: &Polled,
     ) {
         for (lane, window) in asked {
-            let same = |known: &Learned<Era>| known.era != era || known.window == window;
-            let unchanged = self.learned.get(&lane).is_none_or(same);
-            let is_empty = !polled.holding.contains(&lane) && !polled.paused.contains(&lane);
-            if unchanged && !self.claiming.contains(&lane) && is_empty {
-                let window = window.after_poll(polled.seen.clone());
-                self.learned.insert(lane, Learned { era, window });
+            if !polled.holding.contains(&lane) && !polled.paused.contains(&lane) {
+                self.replace(era, (lane, &window), window.clone().after_poll(polled.seen.clone()));
             }
+        }
+    }
+
+    /// Like [`Windows::handle_polled`], for a poll that returned the new `windows` itself.
+    #[doc(hidden)]
+    pub fn handle_sampled(
+        &mut self,
+        era: Option<Era>,
+        asked: &[(LaneId, Window)],
+        windows: Vec<Window>,
+    ) {
+        for ((lane, before), after) in asked.iter().zip(windows) {
+            self.replace(era, (*lane, before), after);
+        }
+    }
+
+    /// Stores a polled lane's window, unless the lane has been claimed since the poll began.
+    fn replace(&mut self, era: Option<Era>, (lane, before): (LaneId, &Window), window: Window) {
+        let is_same = |known: &Learned<Era>| known.era != era || known.window == *before;
+        if self.learned.get(&lane).is_none_or(is_same) && !self.claiming.contains(&lane) {
+            self.learned.insert(lane, Learned { era, window });
         }
     }
 }

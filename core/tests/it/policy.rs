@@ -1,6 +1,7 @@
 //! Tests the ring policy: when it rotates, prunes, skips slots, and leaves the ring alone.
 
 mod backlogs;
+mod forecasts;
 mod waiting;
 mod yielding;
 

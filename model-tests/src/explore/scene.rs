@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use awa_core::ask::{Activate, DeclareQueue, KeepDeadLetters};
+use awa_core::internal::Findings;
 use awa_core::ops::RetryFailed;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
@@ -171,6 +172,10 @@ impl Actor {
     fn known(&self, lanes: &[i64]) -> Vec<(LaneId, Window)> {
         let learned = self.windows.begin_poll(lanes.iter().copied().map(LaneId));
         learned.into_iter().map(|(lane, w)| (lane, w.in_era(self.era()))).collect()
+    }
+
+    fn samples(&mut self, found: &Findings) {
+        self.windows.handle_sampled(self.era(), &self.known(&LANES), found.windows.clone());
     }
 
     /// Ends the task, successfully or not.

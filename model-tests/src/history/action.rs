@@ -196,4 +196,6 @@ actions! {
     Inspect "inspect" {}
     /// Finds jobs by their arguments, tags and queues.
     Find "find" {}
+    /// Polls all lanes as a worker does, and makes the leader's checks.
+    Poll "poll" {}
 }

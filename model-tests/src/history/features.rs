@@ -3,6 +3,7 @@
 
 mod attempts;
 mod limits;
+mod polls;
 mod select;
 mod settings;
 
@@ -153,6 +154,7 @@ impl<S: Storage> Player<S> {
             | Verb::AddShard {}
             | Verb::Maintain { .. } => return self.perform_on_settings(verb, acts),
             Verb::Inspect {} => return self.inspect(acts),
+            Verb::Poll {} => return self.poll(acts),
             Verb::Find {} => return self.find(acts),
         };
         self.send(vec![step], acts)

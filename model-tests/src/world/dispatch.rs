@@ -85,6 +85,12 @@ impl World {
             }
             Step::ReadOwnXid => Ok(Reply::OwnXid(self.own_xid(s))),
             Step::ReadHistory { creates } => Ok(self.read_history(s, *creates)),
+            Step::PollOpen { lanes, open, sample_from } => {
+                self.poll_open(s, lanes, *open, *sample_from)
+            }
+            Step::CheckDue => Ok(self.next_due(s)),
+            Step::CheckRescues { silent_after } => self.check_rescues(s, *silent_after),
+            Step::CheckRings => Ok(self.check_rings(s)),
             Step::PollLanes { lanes } => self.poll(s, lanes),
             Step::FailUnclaimable { lane, limit } => self.fail_unclaimable(s, *lane, *limit),
             Step::Fence { batches } => self.fence(s, batches),

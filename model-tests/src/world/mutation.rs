@@ -222,6 +222,12 @@ mutations! {
     RetrySkipsOpenBatch,
     /// A sender and a job that takes the address don't wait for each other.
     AddressUnlocked,
+    /// A poll of the open slot searches above the newest sample, although an older producer was still open.
+    PollFromNewestSample,
+    /// A poll of the open slot doesn't notice a rotation or a stray.
+    PollMissesRotation,
+    /// A poll's sample has the snapshot's `xmax` in place of an id of its own.
+    PollSamplesXmax,
 }
 
 impl Mutation {

@@ -291,7 +291,13 @@ impl World {
         Reply::WasteMeasured { bytes, dead_bytes }
     }
 
-    fn load_of(&self, view: &View, ring: Ring, slot: Slot, cutoff: Option<Cutoff>) -> SlotLoad {
+    pub(super) fn load_of(
+        &self,
+        view: &View,
+        ring: Ring,
+        slot: Slot,
+        cutoff: Option<Cutoff>,
+    ) -> SlotLoad {
         let t = &self.tables;
         let done: Vec<_> = t.done.seen(view).filter(|d| d.at.slot == slot).collect();
         let compact: Vec<_> = t.compact.seen(view).filter(|c| c.at.slot == slot).collect();

@@ -11,6 +11,7 @@ mod keys;
 mod leases;
 mod manual;
 mod moves;
+mod polls;
 mod schedules;
 mod tiers;
 mod waiting;

@@ -7,7 +7,7 @@ use std::{env, fs};
 use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
-use super::{FUNCTIONS, Function};
+use super::{CHECKS, FUNCTIONS, Function, is_check};
 use crate::template::{Template, Words};
 
 const HEAD: &str = "\
@@ -27,10 +27,11 @@ begin
 ";
 
 /// Each placeholder of a statement, with its format specifier.
-const WORDS: [(&str, &str); 7] = [
+const WORDS: [(&str, &str); 8] = [
     ("slot", "%1$s"),
     ("in_slot", "%7$s"),
     ("schema", "%2$s"),
+    ("schema_name", "(pg_catalog.parse_ident(%2$L))[1]"),
     ("position_seq", "%3$L::pg_catalog.regclass"),
     ("open_segment_seq", "%4$L::pg_catalog.regclass"),
     ("strays_seq", "%5$L::pg_catalog.regclass"),
@@ -50,6 +51,12 @@ fn columns(function: &Function) -> &'static str {
       run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
         }
         "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts" => "first bigint[], last bigint[]",
+        "PollOpen" => {
+            "seen text, holding bigint[], paused bigint[], \"position\" bigint, slot int, generation bigint, strays bigint, xid bigint"
+        }
+        "CheckDue" => "now timestamptz, due timestamptz, asked boolean",
+        "CheckRescues" => "may_be_due boolean",
+        "CheckRings" => "now timestamptz, digest bigint, open_bytes bigint[]",
         file => limited_columns(file),
     }
 }
@@ -103,6 +110,11 @@ fn settings(function: &Function) -> &'static str {
     match function.file {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
+        // As in Begin.sql and WaitBriefly.sql.
+        file if is_check(file) => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'"
+        }
         // As in LockLanes.sql.
         file if located(file).starts_with("flow/") => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
@@ -163,8 +175,12 @@ fn definition(function: &Function) -> String {
         let slots =
             if located(function.file).starts_with("attempt/") { CLAIM_SLOTS } else { QUEUE_SLOTS };
         // Slot -1 stands for NULL, in statements that have a form for all slots.
-        let first =
-            if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne") { 0 } else { -1 };
+        let first = if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne" | "PollOpen")
+        {
+            0
+        } else {
+            -1
+        };
         let (slot, last) = (function.parameters.len() + 1, slots - 1);
         format!(
             "  select 'case coalesce(${slot}, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$,
@@ -192,7 +208,7 @@ fn definition(function: &Function) -> String {
 
 #[test]
 fn the_cached_functions_execute_the_current_statements() {
-    let definitions: String = FUNCTIONS.iter().map(definition).collect();
+    let definitions: String = FUNCTIONS.iter().chain(CHECKS).map(definition).collect();
     let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
     assert_is_current("cached.sql", &generated);
 }

@@ -2,7 +2,8 @@
 
 use awa_core::limits::{CLAIM_ROWS_MAX, ERRORS_KEPT_MAX};
 use awa_core::{
-    BatchId, CancelRequest, Ending, Exit, LaneId, Receipt, Sample, Slot, Span, Window, WorkerId,
+    BatchId, CancelRequest, Ending, Exit, LaneId, LaneSeq, Opening, Receipt, Sample, Slot, Span,
+    Window, WorkerId,
 };
 
 use super::{Texts, sql, values};
@@ -36,6 +37,23 @@ pub(super) fn claim_ready(
         Some(_) | None => sql!(claim, "ClaimReady"),
     };
     sql.bind(text.in_slot(only.map(|open| open.segment.slot)), values)
+}
+
+pub(super) fn poll_open(
+    sql: &Texts,
+    lanes: &[(LaneId, Option<LaneSeq>)],
+    open: Option<Opening>,
+    sample_from: LaneSeq,
+) -> Statement {
+    let segment = open.map(|open| open.segment);
+    let values = Values::default()
+        .set_all("lanes", lanes.iter().map(|(lane, _)| lane.0))
+        .set_all("floors", lanes.iter().map(|(_, floor)| floor.map(|floor| floor.0)))
+        // As `open_segment_seq` encodes it.
+        .set("segment", segment.map(|at| at.generation.0 * 1024 + i64::from(at.slot.0)))
+        .set("strays", open.map(|open| open.strays))
+        .set("sample_from", sample_from.0);
+    sql.bind(sql!(claim, "PollOpen").in_slot(segment.map_or(Slot(0), |at| at.slot)), values)
 }
 
 /// The values of a poll.

@@ -102,7 +102,11 @@ impl Texts {
         }
         drop(known);
         let (file, _, ring, slot, oldest_first) = text.key;
-        let call = if self.calls_functions { cached::call(&self.schema, file, slot) } else { None };
+        let call = if self.calls_functions || cached::is_check(file) {
+            cached::call(&self.schema, file, slot)
+        } else {
+            None
+        };
         let statement = || text.template.spell(&self.schema, ring, slot, oldest_first);
         let sql: Arc<str> = call.unwrap_or_else(statement).into();
         let mut known = self.spelled.write().unwrap_or_else(PoisonError::into_inner);

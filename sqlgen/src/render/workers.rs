@@ -66,12 +66,11 @@ pub(super) fn report_attempts(
     sql.plan_and_bind(sql!(worker, "ReportAttempts"), values)
 }
 
-/// Not prepared: that would come before `WaitBriefly`, and wait for a locked table without a timeout.
 pub(super) fn sample_activity(sql: &Texts, idle: Span) -> Statement {
     let values = values![idle.us()]
         .many(ActivityRange::ALL.iter().map(|range| range.period().as_secs() as i64))
         .many(ActivityRange::ALL.iter().map(|range| i64::from(range.periods())));
-    sql.plan_and_bind(sql!(worker, "SampleActivity"), values)
+    sql.bind(sql!(worker, "SampleActivity"), values)
 }
 
 /// The parameters of `ReportTimes`.

@@ -1,9 +1,8 @@
 //! Polls the lanes of a worker's queues for unclaimed jobs.
 
 use awa_driver::Error;
-use awa_driver::core::ops::LanePoll;
-use awa_driver::core::reply::Polled;
-use awa_driver::core::runtime::scheduler::QueueNo;
+use awa_driver::core::internal::{Findings, SamplingPoll};
+use awa_driver::core::runtime::scheduler::{QueueNo, Wake};
 use awa_driver::core::{LaneId, Refusal, Window};
 
 use super::eras::Era;
@@ -14,7 +13,7 @@ use crate::catch_panic::operate;
 pub(super) struct PollDone {
     era: Option<Era>,
     asked: Vec<(LaneId, Window)>,
-    outcome: Result<Option<Polled>, Refusal>,
+    outcome: Result<Option<Findings>, Refusal>,
 }
 
 impl Claimer {
@@ -22,11 +21,13 @@ impl Claimer {
         let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
         let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
         let client = self.plan.client.patient();
+        let paused = self.paused.clone();
         self.plan.client.process().spawn_in(&mut self.talking, async move {
             let poll = async {
                 let (mut session, era) = history.checkout(&client).await?;
                 let asked: Vec<_> = learned.into_iter().map(|(l, w)| (l, w.in_era(era))).collect();
-                let poll = LanePoll::new(asked.clone()).verifying(era.and_then(Era::history));
+                let poll = SamplingPoll::new(asked.clone()).expecting_paused(paused);
+                let poll = poll.verifying(era.and_then(Era::history));
                 let outcome = session.run(poll).await?;
                 Ok(PollDone { era, asked, outcome })
             };
@@ -38,11 +39,20 @@ impl Claimer {
         let now = self.clock.now();
         tell_fault(match result {
             Ok(PollDone { era, asked, outcome: Ok(Some(polled)) }) => {
-                self.windows.handle_polled(era, asked, &polled);
+                self.windows.handle_sampled(era, &asked, polled.windows);
+                for (no, lanes) in self.lanes_of.iter().enumerate() {
+                    if lanes.iter().any(|lane| polled.missed.contains(lane)) {
+                        self.scheduler.handle_wake(Wake::Queue(QueueNo(no)));
+                    }
+                }
                 if !polled.paused.is_empty() {
                     self.find_limited();
                 }
-                self.scheduler.handle_paused_lanes(&polled.paused);
+                for (lane, _) in &asked {
+                    self.paused.remove(lane);
+                }
+                self.paused.extend(polled.paused);
+                self.scheduler.handle_paused_lanes(&Vec::from_iter(self.paused.iter().copied()));
                 self.scheduler.handle_polled(&polled.holding, now)
             }
             Ok(PollDone { outcome: Ok(None), era, .. }) => {

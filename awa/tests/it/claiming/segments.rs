@@ -13,6 +13,7 @@ use awa::engine::ops::{
 };
 use awa::engine::{ClaimedJob, LaneId, NewJob, Ring, Slot, Window, limits};
 use awa::tokio_postgres::{self, IsolationLevel};
+use awa_driver::core::internal::SamplingPoll;
 
 use crate::common;
 use crate::common::faults::private;
@@ -171,12 +172,24 @@ fn is_handed_back(args: &str) -> bool {
     args.parse::<i64>().unwrap() % 5 == 0
 }
 
-/// Claims with a memory of its own until nothing is left.
-async fn work(storm: &Storm) -> Worked {
+/// Claims with a memory of its own until nothing is left. If it `polls`, it claims only what a poll has found.
+async fn work(storm: &Storm, polls: bool) -> Worked {
     let client = storm.bench.another_client().await;
     let (mut window, mut worked) = (Window::default(), Worked::default());
     loop {
         let over = storm.over.load(Ordering::Acquire);
+        if polls {
+            let poll = SamplingPoll::new(vec![(storm.lane, window)]).sampling_always();
+            let mut found = client.run(poll).await.unwrap().unwrap().unwrap();
+            window = found.windows.remove(0);
+            if found.holding.is_empty() {
+                storm.claims.fetch_add(1, Ordering::AcqRel);
+                if over && found.missed.is_empty() {
+                    return worked;
+                }
+                continue;
+            }
+        }
         let is_narrow = window.only().is_some();
         let claim = Claim::new(storm.lane, window, 64, limits::CLAIM_BYTES_MAX, None).unwrap();
         let jobs = match client.run(claim).await.unwrap().unwrap() {
@@ -236,8 +249,9 @@ async fn while_the_ring_turns_every_job_is_claimed_once() {
         })
     });
     let producers: Vec<_> = producers.collect();
-    let workers = [Arc::clone(&storm), Arc::clone(&storm)];
-    let workers = workers.map(|storm| tokio::spawn(async move { work(&storm).await }));
+    let workers = [(Arc::clone(&storm), false), (Arc::clone(&storm), true)];
+    let workers =
+        workers.map(|(storm, polls)| tokio::spawn(async move { work(&storm, polls).await }));
     let maintainer = tokio::spawn({
         let storm = Arc::clone(&storm);
         async move { maintain(&storm).await }

@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
+use awa_core::internal::SamplingPoll;
 use awa_core::ops::{
     BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
     Reschedule, Rescue, RescueSilent, RetryFailed, Rollup, Rotate,
@@ -97,6 +98,7 @@ impl Scene {
             Task::ClaimFromCursor { lane } => {
                 RunningOperation::Claim(Driving::new(s, claim_from(actor.cursor, lane)))
             }
+            Task::SamplingPoll => sampling_poll(actor, s),
             Task::Poll { lane } => poll(actor, s, lane),
             Task::IdentifyHistory => RunningOperation::IdentifyHistory(Driving::new(s, IDENTIFY)),
             Task::Close(how) => return closing(&state.hand, s, how),
@@ -357,6 +359,11 @@ fn poll(actor: &Actor, s: SessionId, lane: i64) -> RunningOperation {
     } else {
         RunningOperation::Poll(Driving::new(s, PollLanes { lanes }))
     }
+}
+
+fn sampling_poll(actor: &Actor, s: SessionId) -> RunningOperation {
+    let poll = SamplingPoll::new(actor.known(&super::LANES)).sampling_always();
+    RunningOperation::SamplingPoll(Driving::new(s, poll.verifying(actor.history)))
 }
 
 fn pause() -> BeginPause {

@@ -342,7 +342,10 @@ impl Scene {
                 actor.windows.handle_polled(actor.era(), asked, &polled);
             }
             (_, Outcome::Extend(Ok((of, Some(until))))) => state.moves_timer(of.id(), *until),
-            (_, Outcome::PooledPoll(Ok(None))) => state.actors[actor].history = None,
+            (_, Outcome::SamplingPoll(Ok(Some(found)))) => state.actors[actor].samples(found),
+            (_, Outcome::PooledPoll(Ok(None)) | Outcome::SamplingPoll(Ok(None))) => {
+                state.actors[actor].history = None
+            }
             (_, Outcome::IdentifyHistory(Ok(history))) => state.actors[actor].identifies(*history),
             _ => {}
         }

@@ -3,6 +3,7 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
+use awa_core::internal::SamplingPoll;
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
     EnqueueKeyed, FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece,
@@ -92,6 +93,7 @@ running_operations! {
     PooledPoll: LanePoll,
     Extend: Extension,
     DeadLetter: DeadLetterFailed,
+    SamplingPoll: SamplingPoll,
 }
 
 /// An operation with a [`Twist`]: steps that lock something are removed from its flushes, and it is told

@@ -137,6 +137,8 @@ pub enum Task {
     DeadLetter(JobId),
     /// Prunes the claim ring's oldest sealed slot, carrying its open receipts. A scene with this task is activated.
     PruneWithReceipts,
+    /// Polls all lanes as a worker does: in the open slot alone if it can, and taking samples.
+    SamplingPoll,
 }
 
 impl Task {

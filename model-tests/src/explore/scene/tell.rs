@@ -26,6 +26,7 @@ fn who(scene: &Scene, a: u8) -> String {
             Task::Claim { .. }
             | Task::ClaimFromCursor { .. }
             | Task::Poll { .. }
+            | Task::SamplingPoll
             | Task::IdentifyHistory,
         ) => "C",
         Some(

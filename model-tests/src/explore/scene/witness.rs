@@ -74,6 +74,18 @@ pub const POLL_MOVES: Witness<State> = ("a poll moves a window", |before, after|
     })
 });
 
+/// A poll searches the open slot above a position that it learned.
+pub const POLL_SHORTCUT: Witness<State> = ("a poll skips positions and slots", |before, after| {
+    before.actors.iter().zip(&after.actors).any(|(was, is)| {
+        let is_bounded = |(_, window): &(_, awa_core::Window)| {
+            window.only().is_some()
+                && window.seen.as_ref().is_some_and(|seen| window.settled(seen).0 > 0)
+        };
+        matches!(is.doing, Doing::Running(RunningOperation::SamplingPoll(_), _))
+            && was.known(&[1]).iter().any(is_bounded)
+    })
+});
+
 /// A backend dies with a claim that was not committed.
 pub const CLAIM_CRASHES: Witness<State> = ("a claim dies before its COMMIT", |before, after| {
     let crashed = before.crashes_left > after.crashes_left && before.hand == after.hand;

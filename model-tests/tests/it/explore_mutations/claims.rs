@@ -84,7 +84,7 @@ fn losing_claims() -> Vec<Case> {
     ]
 }
 
-/// Ways to look for a job in the wrong segment.
+/// Ways to look for a job in the wrong segment, or in too little of the right one.
 fn lost_segments() -> Vec<Case> {
     let case = |id, wrong, mutation, actors, breaks| Case {
         id,
@@ -110,6 +110,27 @@ fn lost_segments() -> Vec<Case> {
             Mutation::RotationUnseen,
             vec![vec![ENQUEUE, ENQUEUE], vec![ROTATE], vec![CLAIM]],
             promise::NOTHING_LOST,
+        ),
+        case(
+            "poll, slot",
+            "a poll of the open slot doesn't notice a rotation",
+            Mutation::PollMissesRotation,
+            vec![vec![ROTATE, ENQUEUE], vec![Task::SamplingPoll; 2]],
+            invariant::NOTHING_PASSED_OVER,
+        ),
+        case(
+            "poll, floor",
+            "a poll of the open slot begins at a sample that is not settled",
+            Mutation::PollFromNewestSample,
+            vec![vec![ENQUEUE], vec![Task::SamplingPoll; 3]],
+            invariant::NOTHING_PASSED_OVER,
+        ),
+        case(
+            "poll, sample",
+            "a poll's sample has no id of its own",
+            Mutation::PollSamplesXmax,
+            vec![vec![ENQUEUE], vec![Task::SamplingPoll]],
+            invariant::NOTHING_PASSED_OVER,
         ),
     ]
 }

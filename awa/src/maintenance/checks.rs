@@ -1,0 +1,47 @@
+//! Checks whether a maintenance task has anything to do, before the leader pays for the task's own reads.
+
+use std::collections::BTreeMap;
+use std::sync::PoisonError;
+
+use awa_driver::Error;
+use awa_driver::core::Ring;
+use awa_driver::core::ask::CheckRings;
+use awa_driver::core::internal::{RingCheck, RingForecast};
+use awa_driver::core::ops::Ask;
+use awa_driver::core::runtime::policy::RingObservation;
+
+use super::Shared;
+
+impl Shared {
+    /// Runs a check, which only reads and so needs no lease. If it returns `None`, run the task: that works around a locked or
+    /// damaged table where it can, and reports it where it cannot.
+    pub(super) async fn check<Q: Ask>(&self, check: Q) -> Result<Option<Q::Answer>, Error> {
+        match self.client.led_by(None).run(check).await {
+            Ok(Ok(answer)) => return Ok(Some(answer)),
+            Ok(Err(refusal)) => tracing::debug!(%refusal, "a check for maintenance was refused"),
+            Err(error) if error.is_connection() => return Err(error),
+            Err(error) => {
+                tracing::debug!(error = %format_args!("{error:#}"), "a check for maintenance failed")
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a forecast of the rings if that calls for no action, and otherwise measures them.
+    pub(super) async fn forecast_or_observe(
+        &self,
+    ) -> Result<BTreeMap<Ring, RingObservation>, Error> {
+        let Some((now, digest, open_bytes)) = self.check(CheckRings).await? else {
+            return self.observe_all().await;
+        };
+        let check = RingCheck { now, digest, open_bytes };
+        let last = || self.forecast.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(rings) = last().as_ref().and_then(|last| last.at(&check, &self.policies())) {
+            return Ok(rings);
+        }
+        let rings = self.observe_all().await?;
+        *last() =
+            Some(RingForecast::new(check, rings.clone(), self.retention_of(Ring::Queue).into()));
+        Ok(rings)
+    }
+}

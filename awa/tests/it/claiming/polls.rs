@@ -1,0 +1,104 @@
+//! Polls of the open slot and the leader's checks, on PostgreSQL.
+
+use std::time::Duration;
+
+use awa::engine::ask::{CheckRescues, CheckRings};
+use awa::engine::ops::Claim;
+use awa::engine::{LaneId, Ring, Span, Window};
+use awa_driver::core::internal::{Findings, SamplingPoll};
+
+use crate::common::faults::private;
+use crate::common::{Bench, connect_to, job, with_settings};
+
+struct Poller {
+    bench: Bench,
+    lane: LaneId,
+    window: Window,
+}
+
+impl Poller {
+    async fn poll(&mut self) -> &'static str {
+        let poll = SamplingPoll::new(vec![(self.lane, self.window.clone())]).sampling_always();
+        let Findings { mut windows, holding, paused, missed } =
+            self.bench.client.run(poll).await.unwrap().unwrap().unwrap();
+        self.window = windows.remove(0);
+        let lists = [(holding, "holding"), (paused, "paused"), (missed, "missed")];
+        lists.into_iter().find(|(lanes, _)| !lanes.is_empty()).map_or("empty", |(_, name)| name)
+    }
+
+    /// Lets another worker claim the only job. The next poll searches one slot.
+    async fn stand_by(&mut self) {
+        assert_eq!(self.bench.claim(9).await.len(), 1);
+        assert_eq!(self.poll().await, "empty");
+        assert!(self.window.only().is_some() && self.window.is_near(), "{:?}", self.window);
+    }
+}
+
+#[tokio::test]
+async fn a_worker_that_never_claims_misses_no_job() {
+    // Transactions of other tests would keep samples from settling.
+    let server = private(&[("autovacuum", "off")]);
+    let url = with_settings(server.url(), &["default_transaction_isolation=serializable"]);
+    let bench = Bench::at(&url, "awa").await;
+    let (client, mut sql) = (bench.client.clone(), connect_to(&bench).await);
+    let mut poller = Poller { lane: bench.lane().await, bench, window: Window::default() };
+    let enqueue = "select awa.enqueue('q', 'k')";
+    poller.bench.execute(enqueue).await;
+    assert_eq!(poller.poll().await, "holding");
+    poller.stand_by().await;
+
+    let late = sql.transaction().await.unwrap();
+    late.batch_execute(enqueue).await.unwrap();
+    for _ in 0..3 {
+        poller.bench.execute(enqueue).await;
+        poller.stand_by().await;
+    }
+    late.commit().await.unwrap();
+    assert_eq!(poller.poll().await, "holding", "a job below the newest samples");
+    poller.stand_by().await;
+
+    client.rotate(Ring::Queue).await.unwrap();
+    poller.bench.execute(enqueue).await;
+    assert_eq!([poller.poll().await, poller.poll().await], ["missed", "holding"]);
+    poller.stand_by().await;
+
+    client.pause(Some("q"), "test", "repairs", None).await.unwrap();
+    poller.bench.execute(enqueue).await;
+    assert_eq!([poller.poll().await, poller.poll().await], ["paused"; 2]);
+    client.resume(Some("q")).await.unwrap();
+    assert_eq!(poller.poll().await, "holding");
+    poller.stand_by().await;
+
+    poller.bench.execute("select setval('awa.position_seq', 1)").await;
+    assert_eq!(poller.poll().await, "missed");
+    assert_eq!(poller.window.seen, None, "the sequence went back");
+}
+
+#[tokio::test]
+async fn the_leaders_checks_agree_with_its_measurements() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let check = async || client.run(CheckRings).await.unwrap().unwrap();
+    let mut digests = vec![check().await.1];
+    bench.fail(1).await;
+    bench.enqueue(2).await;
+    bench.complete(2).await;
+    assert_eq!(check().await.1, digests[0]);
+    for (place, ring) in Ring::ALL.into_iter().enumerate() {
+        let (_, loads) = client.measure_ring(ring, Duration::ZERO).await.unwrap();
+        assert_eq!(check().await.2[place], loads[0].bytes, "{ring}");
+        client.rotate(ring).await.unwrap();
+        digests.push(check().await.1);
+    }
+    bench.execute("insert into S.retentions (jobs, retention_us) values ('failed', 1000000)").await;
+    digests.push(check().await.1);
+    assert!(digests.windows(2).all(|pair| pair[0] != pair[1]), "{digests:?}");
+
+    for (deadline, is_overdue) in [(Span::from_secs(3_600), false), (Span::from_us(1), true)] {
+        client.enqueue(job(1)).await.unwrap();
+        let claim = Claim::new(bench.lane().await, Window::default(), 1, 1_000, Some(deadline));
+        client.run(claim.unwrap()).await.unwrap().unwrap();
+        let rescues = CheckRescues { silent_after: Span::from_secs(10) };
+        assert_eq!(client.run(rescues).await.unwrap(), Ok(is_overdue));
+    }
+}

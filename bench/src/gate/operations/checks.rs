@@ -1,0 +1,48 @@
+//! What an idle fleet sends: polls of the open slot, and the leader's checks.
+
+use anyhow::{Context, Result, ensure};
+use awa::engine::ask::{CheckDue, CheckRescues, CheckRings, FindLanes};
+use awa::engine::internal::SamplingPoll;
+use awa::engine::{LaneId, QueueName, Span, Window};
+
+use super::{Gate, TIMES};
+use crate::contender::queue_name;
+
+const QUEUES: usize = 8;
+
+impl Gate<'_> {
+    pub(super) async fn checks(&mut self) -> Result<()> {
+        let mut lanes = Vec::new();
+        for queue in (1..=QUEUES).map(queue_name) {
+            self.observer.client.declare_queue(&queue, 1).await?;
+            let found = self.observer.run(FindLanes { queue: QueueName::new(&queue)? }).await?;
+            lanes.extend(found.iter().map(|lane| (lane.lane, Window::default())));
+        }
+        // The first poll searches every slot.
+        self.sample(&mut lanes).await?;
+        self.repeat("poll of eight idle queues", TIMES, 1, async |gate| {
+            gate.sample(&mut lanes).await.map(|()| 1)
+        })
+        .await?;
+        self.repeat("check for due jobs", TIMES, 1, async |gate| {
+            gate.observer.run(CheckDue).await.map(|_| 1)
+        })
+        .await?;
+        self.repeat("check for rescues", TIMES, 1, async |gate| {
+            gate.observer.run(CheckRescues { silent_after: Span::from_secs(10) }).await.map(|_| 1)
+        })
+        .await?;
+        self.repeat("check of the rings", TIMES, 1, async |gate| {
+            gate.observer.run(CheckRings).await.map(|_| 1)
+        })
+        .await
+    }
+
+    async fn sample(&self, lanes: &mut [(LaneId, Window)]) -> Result<()> {
+        let found = self.observer.run(SamplingPoll::new(lanes.to_vec())).await?;
+        let found = found.context("the poll verifies no history")?;
+        ensure!(found.holding.is_empty() && found.missed.is_empty(), "the lanes are empty");
+        lanes.iter_mut().zip(found.windows).for_each(|((_, window), next)| *window = next);
+        Ok(())
+    }
+}

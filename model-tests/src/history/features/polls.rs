@@ -1,0 +1,50 @@
+//! Plays a worker's poll and the leader's checks.
+
+use awa_core::ask::{CheckDue, CheckRescues, CheckRings, FindLanes, PollLanes};
+use awa_core::internal::{Findings, SamplingPoll};
+use awa_core::{LaneId, Span, Window};
+
+use super::{DELAY_S, shown};
+use crate::history::operate::heard;
+use crate::history::play::{Player, Said, Wrong, queue_name};
+use crate::history::{Acts, Storage, Trouble};
+
+impl<S: Storage> Player<S> {
+    pub(super) fn poll(&mut self, acts: &mut Acts) -> Said {
+        let mut lanes = Vec::new();
+        for queue in ['a', 'b'] {
+            let found = heard!(self.ask(FindLanes { queue: queue_name(queue)? }, acts));
+            lanes.extend(found.iter().map(|lane| lane.lane));
+        }
+        lanes.sort();
+        let mut found = heard!(self.sample(&lanes, acts));
+        if !found.missed.is_empty() {
+            found = heard!(self.sample(&lanes, acts));
+        }
+        let lanes = lanes.into_iter().map(|lane| (lane, Window::default())).collect();
+        let all = heard!(self.ask(PollLanes { lanes }, acts));
+        if (&found.holding, &found.paused) != (&all.holding, &all.paused) {
+            return Err(Wrong(format!(
+                "a poll found {found:?}, and a search of everything {all:?}"
+            )));
+        }
+
+        let (now, due, requests) = heard!(self.ask(CheckDue, acts));
+        let silent_after = Span::from_secs(DELAY_S);
+        let may_rescue = heard!(self.ask(CheckRescues { silent_after }, acts));
+        let (_, digest, _) = heard!(self.ask(CheckRings, acts));
+        let is_stable = heard!(self.ask(CheckRings, acts)).1 == digest;
+        let checks = (due.map(|due| due <= now), requests, may_rescue, is_stable);
+        Ok(Ok(shown(&(found.holding, found.paused, checks))))
+    }
+
+    /// Polls with the windows that the player's claims use.
+    fn sample(&mut self, lanes: &[LaneId], acts: &mut Acts) -> Result<Findings, Trouble> {
+        let learned = self.windows.begin_poll(lanes.iter().copied()).into_iter();
+        let asked = Vec::from_iter(learned.map(|(lane, window)| (lane, window.in_era(Some(())))));
+        let found = self.ask(SamplingPoll::new(asked.clone()).sampling_always(), acts)?;
+        let found = found.expect("the poll verifies no history");
+        self.windows.handle_sampled(Some(()), &asked, found.windows.clone());
+        Ok(found)
+    }
+}
