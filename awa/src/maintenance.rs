@@ -19,6 +19,7 @@ mod silence;
 mod summaries;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -124,6 +125,7 @@ impl MaintenanceService {
             forecast: Mutex::default(),
             blockers: Mutex::default(),
             quiet: Mutex::default(),
+            may_need_summaries: AtomicBool::new(true),
             summarized_at: Mutex::default(),
             looked_at: Mutex::new(Some(keys::anywhere(seed))),
             requests: Mutex::new(requests::Progress::START),
@@ -205,6 +207,8 @@ struct Shared {
     /// The last unique key that was looked at; `None`: begin with the first.
     looked_at: Mutex<Option<JobKey>>,
     quiet: Mutex<Option<activity::Quiet>>,
+    /// Whether the rings were measured, or slots were found, since the last search for slots to summarise.
+    may_need_summaries: AtomicBool,
     summarized_at: Mutex<BTreeMap<Slot, tokio::time::Instant>>,
     requests: Mutex<requests::Progress>,
     sequences: Mutex<SequenceRepair<Witness>>,
@@ -421,6 +425,7 @@ impl Shared {
 
     /// Looks at all rings in one transaction; at none if one of them can't be read, so that this keeps nobody from the others.
     async fn observe_all(&self) -> Result<BTreeMap<Ring, RingObservation>, Error> {
+        self.may_need_summaries.store(true, Ordering::Relaxed);
         let floor = |ring| (ring, self.maintenance.floor(ring));
         let measure = MeasureRings { rings: Ring::ALL.into_iter().map(floor).collect() };
         match self.client.run_settled(MeasureRetained::new(measure)).await {

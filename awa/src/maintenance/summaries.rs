@@ -1,6 +1,7 @@
 //! Summarises sealed slots, so that counts need not read their successes.
 
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use awa_driver::Error;
@@ -15,9 +16,16 @@ const PAUSE_PER_SLOT: Duration = Duration::from_secs(300);
 
 impl Shared {
     pub(super) async fn summarize(&self) -> Result<(), Error> {
+        // The rings are measured after each rotation, and at every audit.
+        if !self.may_need_summaries.swap(false, Ordering::Relaxed) {
+            return Ok(());
+        }
         let summarized_at = || self.summarized_at.lock().unwrap_or_else(PoisonError::into_inner);
         summarized_at().retain(|_, at| at.elapsed() < PAUSE_PER_SLOT);
-        for slot in self.client.run_settled(FindUnsummarized).await? {
+        let found = self.client.run_settled(FindUnsummarized).await;
+        self.may_need_summaries
+            .fetch_or(!found.as_ref().is_ok_and(Vec::is_empty), Ordering::Relaxed);
+        for slot in found? {
             if summarized_at().contains_key(&slot) {
                 continue;
             }

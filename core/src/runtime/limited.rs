@@ -6,7 +6,7 @@
 //! outcomes wait a moment for a claim that takes jobs, and while the queue is at rest a shared poll replaces the timed claims.
 //!
 //! A queue is *calm* while it is far below its limit and a notification announces each job. Then a job costs one claim: no
-//! series of polls follows it, and its release waits for up to a second, to be sent with others.
+//! series of polls follows it, and its release is left to the timed claim or to the check of all receipts, which come about once a second.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -22,9 +22,7 @@ const POLLING: [Span; 2] = [Span::from_ms(50), Span::from_secs(1)];
 const RETRIES: [Span; 2] = [Span::from_ms(50), Span::from_secs(5)];
 /// How long a release that is not urgent may wait for another claim.
 const RELEASE_WITHIN: Span = Span::from_ms(50);
-/// The same in a calm queue. Claims take the releases along only shortly before that, or once there are many.
-const CALM_RELEASE_WITHIN: Span = Span::from_secs(1);
-const CALM_RELEASE_EARLY: Span = Span::from_ms(300);
+/// The most releases that a calm queue holds back.
 const CALM_RELEASES_MAX: usize = 32;
 
 /// The claims of one worker on one limited queue.
@@ -114,8 +112,8 @@ impl LimitedClaims {
         (self.is_claiming, self.is_woken) = (true, now < self.frequent_until);
         self.is_at_rest = false;
         self.was_announced = mem::take(&mut self.is_announced);
-        let can_wait = self.release_at.is_some_and(|at| at > now.after(CALM_RELEASE_EARLY));
-        if self.was_announced && can_wait && self.closed.len() < CALM_RELEASES_MAX {
+        let can_wait = self.is_calm && self.was_announced && self.release_at.is_none();
+        if can_wait && self.closed.len() < CALM_RELEASES_MAX {
             return Some(Vec::new());
         }
         self.release_at = None;
@@ -190,11 +188,9 @@ impl LimitedClaims {
         self.unused.extend((!was_used).then_some(attempt));
         if was_used && self.is_slack {
             self.closed.push(attempt.receipt.id());
-            self.release_by(now.after(if self.is_calm {
-                CALM_RELEASE_WITHIN
-            } else {
-                RELEASE_WITHIN
-            }));
+            if !self.is_calm {
+                self.release_by(now.after(RELEASE_WITHIN));
+            }
         } else {
             self.handle_closed(attempt.receipt.id());
         }
@@ -262,7 +258,7 @@ mod tests {
     fn single_jobs(is_far_below: fn(u64) -> bool) -> Vec<(u64, usize)> {
         use crate::{BatchId, Instant, JobId, Place, Receipt, RunLease, Slot, Window};
         let (mut claims, mut sent) = (LimitedClaims::new(1), Vec::new());
-        for ms in 0..5_400 {
+        for ms in 0..5_600 {
             let (now, has_job) = (Tick(ms * 1_000), (3_000..=4_500).contains(&ms) && ms % 100 == 0);
             if has_job || ms == 0 {
                 claims.handle_announced();
@@ -297,11 +293,11 @@ mod tests {
     }
 
     #[test]
-    fn a_calm_queue_claims_once_per_job_and_releases_in_groups() {
+    fn a_calm_queue_claims_once_per_job_and_releases_later() {
         let mut sent = single_jobs(|_| true);
-        assert_eq!(sent.len(), 16);
+        assert_eq!(sent.len(), 17);
         sent.retain(|(_, released)| *released > 0);
-        assert_eq!(sent, [(3_700, 7), (4_400, 7)]);
+        assert_eq!(sent, [(5_500, 16)]);
     }
 
     #[test]

@@ -205,7 +205,8 @@ impl Scheduler {
         lane.served = of_queue.claims;
         (lane.asked, lane.asked_at) = (Some(rows), now);
         let lock = lane.contention.lock();
-        let asks_first = lock == LaneLock::Try && lane.contention.is_likely();
+        // An announced job is usually alone, and such a claim returns early if the lane is busy.
+        let asks_first = lock == LaneLock::Try && !lane.announced && lane.contention.is_likely();
         let (queue, lane) = (QueueNo(queue), lane.spec.lane);
         Some(SchedulerAction::Claim { queue, lane, rows, lock, asks_first })
     }

@@ -1,8 +1,8 @@
 //! Answers notifications about a lane that another worker serves.
 //!
 //! Racing for each job would cost every loser two claims. So a worker that stands by gives the serving worker a moment, and then
-//! polls the lane's queue once. That delays a job if the serving worker is full or gone. A worker that finds such a job, or that
-//! fills its own capacity, concludes that the lane needs several workers, and claims at once for the next five minutes.
+//! polls the lane's queue once. That delays a job if the serving worker is full or gone. A worker that finds such a job
+//! concludes that the lane needs several workers, and claims at once for the next five minutes.
 
 use super::{Claimed, LaneId, Scheduler, Span, Tick, Wake};
 
@@ -30,7 +30,7 @@ pub(super) struct Standby {
 impl Standby {
     pub(super) fn handle_claimed(&mut self, claimed: Claimed, now: Tick) {
         let was_late = self.grace.is_some_and(|grace| claimed.waited >= grace);
-        if claimed.rows > 0 && (claimed.more || was_late) {
+        if claimed.rows > 0 && was_late {
             self.needed_until = now.after(NEEDED_FOR);
         }
     }

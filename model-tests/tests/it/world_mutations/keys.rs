@@ -208,6 +208,9 @@ fn no_mutation_is_left_out() {
         Mutation::ClosedReceiptCarried,
         Mutation::SecondCarryForgets,
         Mutation::CarriedReceiptMissed,
+        Mutation::PollFromNewestSample,
+        Mutation::PollMissesRotation,
+        Mutation::PollSamplesXmax,
     ]);
     for mutation in Mutation::ALL {
         assert!(caught.contains(mutation), "{mutation:?} has no history");
