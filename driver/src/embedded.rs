@@ -115,7 +115,9 @@ impl Embedded {
     }
 
     async fn send(&self, mut on: impl Executor, steps: &[Step]) -> Result<Vec<Reply>, Error> {
-        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !step.is_self_contained();
+        // A self-contained read rejects a strict isolation level too, but does not name it.
+        let names_level = |step: &Step| step.is_self_contained() && !step.is_read();
+        let needs_check = |step: &&Step| !step.fits_any_snapshot() && !names_level(step);
         if let Some(step) = steps.iter().find(needs_check) {
             fresh_snapshots(&mut on, step).await?;
         }

@@ -136,7 +136,7 @@ fn render(sql: &Sql, step: &Step, within: Within) -> Statement {
 }
 
 /// Reads the replies. `committing`: the number of the statement that commits, if one was sent.
-fn read_answers<R: Row>(
+pub(crate) fn read_answers<R: Row>(
     steps: &[Step],
     answers: Answers<R>,
     begins: bool,

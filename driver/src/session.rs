@@ -2,6 +2,7 @@
 
 mod direct;
 mod pooled;
+mod single;
 
 use std::ops::DerefMut;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,6 +41,10 @@ pub struct Session {
     sql: Sql,
     /// Whether the most frequent steps are sent as function calls.
     calls_functions: bool,
+    /// Whether the functions for single jobs can be called, as far as is known.
+    has_single_functions: bool,
+    /// How many claims skip those functions, because it is the first or a recent one took several jobs.
+    general_claims_left: u8,
     statements: Statements,
     /// `None` behind a pooler.
     pub(crate) era: Option<Era>,
@@ -70,6 +75,8 @@ impl Session {
             client: client.into(),
             sql,
             calls_functions: false,
+            has_single_functions: true,
+            general_claims_left: 1,
             statements,
             era: (statements == Statements::Named).then(Era::default),
             is_strict: false,
@@ -224,7 +231,13 @@ impl Session {
                 return Ok(alone);
             }
         }
-        self.send(piece, piece.within()).await
+        if is_whole
+            && !self.is_strict
+            && let Some(replies) = self.send_single(piece).await?
+        {
+            return Ok(replies);
+        }
+        self.send(piece, piece.within()).await.inspect(|sent| self.note_claim_size(&sent.replies))
     }
 
     async fn send(&mut self, piece: Flush<'_>, within: Within) -> Result<Replies, Error> {

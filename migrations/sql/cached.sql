@@ -1520,8 +1520,158 @@ $sql$, variadic ''::text || names || ''::text);
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
+  -- ClaimSingle.sql
+  select 'case $12 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $12 ' else '' end
+           || pg_catalog.format($sql$when %1$s then 
+declare
+  taken   bigint;
+  settled bigint;
+  first   bigint;
+begin
+  if not (current_setting('transaction_isolation') = 'read committed') then
+    return;
+  end if;
+  locked := pg_try_advisory_xact_lock(($1::bigint << 32) | ($2 & 4294967295));
+  if not locked then
+    select pg_current_snapshot()::text, statement_timestamp(), true, 0, false, true
+      into seen, attempted_at, moved, "position", asked, is_done;
+    return next;
+    return;
+  end if;
+
+  select pg_current_snapshot()::text, statement_timestamp(), statement_timestamp() + $8 * interval '1 microsecond',
+         $7 and f.lane_seq is not null, c.current_slot, coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
+                case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end),
+         exists (select from %2$s.requests where ctid >= '(0,0)'),
+         coalesce($5[width_bucket(pg_snapshot_xmin(pg_current_snapshot())::text::bigint, $6)], 0),
+         pg_sequence_last_value(%4$L::pg_catalog.regclass) = $9 and pg_sequence_last_value(%5$L::pg_catalog.regclass) = $10
+           and not exists (select from (select p.queue from %2$s.pauses p where p.until > statement_timestamp() and p.ctid >= '(0,0)'
+  union all
+ select q.queue::text collate "default" from %2$s.queue_limits q where q.ctid >= '(0,0)'
+ offset 0) as p
+                            where p.queue = '' or p.queue = (select l.queue from %2$s.queue_lanes l where l.lane_id = $2))
+           and not ((select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
+   from %2$s.schema_home h) is not true),
+         f.lane_seq, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at, f.created_at,
+         case when f.payload is not null
+              then 2 * (f.payload ? 'tags')::int
+                   + 4 * (f.payload ? 'errors')::int
+                   + case when not f.payload ? 'metadata' then 0
+                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
+                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
+                          then 0
+                          else 8 end
+         end, f.kind, f.args::text, f.payload::text
+    into seen, attempted_at, deadline_at, bounded, claim_slot, "position", asked, settled, is_done,
+         taken, lane_seq, job_id, run_lease, attempt, max_attempts, run_at, created_at, traits, kind, args, payload
+    from %2$s.claim_ring_state c
+    left join (select waiting.*
+                 from (select r.lane_seq
+                         from %2$s.ready_entries%7$s r
+                        where r.lane_id = $2 and r.lane_seq > $3
+                        order by r.lane_seq
+                        limit 1) as n
+                cross join lateral (
+                  select greatest($3, max(e.spent_to)) as position, range_agg(e.range) as positions
+                    from (select e.spent_to, unnest(e.ranges) as range
+                            from %2$s.ready_claim_attempt_batches%7$s e
+                           where e.lane_id = $2 and e.last_seq >= n.lane_seq) as e) as spent
+                cross join lateral (
+                  select r.*
+                    from %2$s.ready_entries%7$s r
+                   where r.lane_id = $2 and r.lane_seq > spent.position and spent.positions @> r.lane_seq is not true
+                   order by r.lane_seq
+                   limit 1) as waiting) as f on true;
+
+  if is_done and taken <= settled and not $4 then
+    is_done := false;
+  elsif is_done and taken <> "position" and not $7 then
+    perform from %2$s.ready_entries%7$s r where r.lane_id = $2 and r.lane_seq > taken order by r.lane_seq limit 1;
+    is_done := not found;
+  end if;
+
+  if is_done and taken is not null then
+    first := case when taken <= settled then $3 + 1 else taken end;
+    insert into %2$s.ready_claim_attempt_batches%7$s as e
+           (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
+    values (%1$s, $9 / 1024, $2, first, taken, 1, nextval(%6$L::pg_catalog.regclass), attempted_at,
+            case when bounded then least(taken, settled) else settled end, int8multirange(int8range(first, taken, '[]')))
+    returning array[e.batch_id], pg_current_xact_id()::text::bigint into batch_ids, xid;
+    insert into %2$s.lease_claim_batches as b
+           (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
+            lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+    values (claim_slot, batch_ids[1], %1$s, $9 / 1024, $2, attempted_at, deadline_at, 1, array[taken],
+            case when job_id <> taken then array[job_id] end, array[run_lease + 1], array[(attempt + 1)::smallint], $11, 1)
+    returning b.run_leases[1], b.attempts[1] into run_lease, attempt;
+    if current_setting('synchronous_commit') = 'off' then
+      perform set_config('synchronous_commit', 'local', true);
+    end if;
+  elsif taken is not null then
+    select null, null into args, payload;
+  end if;
+  return next;
+end;
+$sql$, variadic s.slot::text || names || ('_' || s.slot))
+           || case when s.slot % 4 = 3 or s.slot = 15 then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 15) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int)
+    returns table (seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
+      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
+      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text,
+      is_done boolean, locked boolean, asked boolean, "position" bigint, xid bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CompleteSingle.sql
+  select 'case $8 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $8 ' else '' end
+           || pg_catalog.format($sql$when %1$s then 
+declare
+  closing record;
+begin
+  if not (current_setting('transaction_isolation') = 'read committed') then
+    return;
+  end if;
+  if pg_try_advisory_xact_lock($1, $2) then
+    select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$4] as lane_seq,
+           coalesce(b.attempts[$4], b.attempts[1]) as attempt
+      into closing
+      from %2$s.lease_claim_batches_%1$s b
+     where b.batch_id = $3 and $5 = coalesce(b.job_ids[$4], b.lane_seqs[$4])
+       and $6 = coalesce(b.run_leases[$4], b.run_leases[1]) and b.claimed_at = coalesce($7, b.claimed_at)
+       and not exists (select from %2$s.lease_claim_closure_batches_%1$s c
+                        where c.batch_id = $3 and c.receipts @> $3 + $4 - 1)
+       and not exists (select from %2$s.lease_claim_closures_%1$s c
+                        where c.claim_slot = %1$s and c.batch_id = $3 and c.receipt_id = $3 + $4 - 1)
+       and not exists (select from %2$s.attempt_state s where s.job_id = $5 and s.run_lease = $6);
+    if found then
+      insert into %2$s.receipt_completion_batches
+             (ready_slot, ready_generation, lane_id, claim_slot, completed_count, finalized_at, first_seq,
+              last_seq, lane_seqs, job_ids, run_leases, attempts, attempted_at)
+      values (closing.ready_slot, closing.ready_generation, closing.lane_id, %1$s, 1, statement_timestamp(), closing.lane_seq,
+              closing.lane_seq, array[closing.lane_seq], case when $5 <> closing.lane_seq then array[$5] end,
+              array[$6], array[closing.attempt], array[closing.claimed_at]);
+      insert into %2$s.lease_claim_closure_batches_%1$s (claim_slot, batch_id, ready_slot, ready_generation, n, receipts)
+      values (%1$s, $3, closing.ready_slot, closing.ready_generation, 1, int8multirange(int8range($3 + $4 - 1, $3 + $4)));
+      is_done := true;
+    end if;
+  end if;
+  return next;
+end;
+$sql$, variadic s.slot::text || names || ('_' || s.slot))
+           || case when s.slot % 4 = 3 or s.slot = 7 then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 7) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)
+    returns table (is_done boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
   -- PollOpen.sql
-  select 'case coalesce($6, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+  select 'case $6 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $6 ' else '' end
+           || pg_catalog.format($sql$when %1$s then return query
 select pg_current_snapshot()::text as seen,
        array(select l.lane_id
                from unnest($1::bigint[], $2::bigint[]) as l (lane_id, floor)
@@ -1564,8 +1714,8 @@ select pg_current_snapshot()::text as seen,
                       order by l.lane_id) as paused
         offset 0) as s
  where current_setting('transaction_isolation') = 'read committed';
-$sql$,
-           variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
+$sql$, variadic s.slot::text || names || ('_' || s.slot))
+           || case when s.slot % 4 = 3 or s.slot = 15 then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(0, 15) as s (slot);
   execute pg_catalog.format($sql$
     create or replace function %s.poll_open(bigint[], bigint[], bigint, bigint, bigint, int)

@@ -1,5 +1,5 @@
 //! The statements that also exist as PL/pgSQL functions, whose plans the server caches. Connections
-//! that cannot prepare statements call these functions instead. All connections call the [`CHECKS`].
+//! that cannot prepare statements call these functions instead. All connections call the [`STANDALONE`] functions.
 //!
 //! `migrations/sql/cached.sql` defines them, and is generated from the same `.sql` files.
 
@@ -213,9 +213,24 @@ const FUNCTIONS: &[Function] = &[
     },
 ];
 
-/// Frequent reads that usually find nothing. Their functions carry the settings that a transaction block would make, so that
+/// Frequent small transactions. Their functions carry the settings that a transaction block would make, so that
 /// each costs one short message.
-const CHECKS: &[Function] = &[
+const STANDALONE: &[Function] = &[
+    Function {
+        file: "ClaimSingle",
+        name: "claim_single",
+        parameters: &[
+            "int", "bigint", "bigint", "boolean", "bigint[]", "bigint[]", "boolean", "bigint",
+            "bigint", "bigint", "bigint",
+        ],
+        per_slot: true,
+    },
+    Function {
+        file: "CompleteSingle",
+        name: "complete_single",
+        parameters: &["int", "int", "bigint", "int", "bigint", "bigint", "timestamptz"],
+        per_slot: true,
+    },
     Function {
         file: "PollOpen",
         name: "poll_open",
@@ -232,13 +247,13 @@ const CHECKS: &[Function] = &[
     Function { file: "CheckRings", name: "check_rings", parameters: &[], per_slot: false },
 ];
 
-pub(crate) fn is_check(file: &str) -> bool {
-    CHECKS.iter().any(|function| function.file == file)
+pub(crate) fn is_standalone(file: &str) -> bool {
+    STANDALONE.iter().any(|function| function.file == file)
 }
 
 /// The call that replaces the statement in `file`, if there is one.
 pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Option<String> {
-    let function = FUNCTIONS.iter().chain(CHECKS).find(|function| function.file == file)?;
+    let function = FUNCTIONS.iter().chain(STANDALONE).find(|function| function.file == file)?;
     let mut arguments: Vec<_> = (1..=function.parameters.len()).map(|n| format!("${n}")).collect();
     if function.per_slot {
         arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));

@@ -19,6 +19,7 @@ mod render;
 mod row;
 mod sequences;
 mod session;
+mod single;
 mod standalone;
 mod template;
 
@@ -31,6 +32,8 @@ pub use encode::Values;
 pub use read::read;
 pub use registry::{TABLES, Table};
 pub use row::{Answer, Misshapen, Row, Timestamptz};
+#[doc(hidden)]
+pub use single::Single;
 
 /// One statement to send.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Reads a step's reply from the server's answer, by the columns listed at the head of each `.sql` file.
 
-mod claimed;
+pub(crate) mod claimed;
 mod deaths;
 mod installation;
 mod jobs;

@@ -13,6 +13,7 @@ mod promises;
 mod requests;
 mod schedules;
 mod select;
+pub(crate) mod single;
 mod texts;
 mod workers;
 mod yielding;

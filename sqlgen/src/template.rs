@@ -315,7 +315,7 @@ fn filled(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
 
 /// The first key of every advisory lock of the installation: a hash of the schema's name, so that
 /// two installations in one database wait for one another only by a rare collision.
-fn fence_class(schema: &SchemaName) -> i32 {
+pub(crate) fn fence_class(schema: &SchemaName) -> i32 {
     // FNV-1a, 32 bits.
     let hash = schema
         .as_str()

@@ -221,7 +221,10 @@ impl Gate<'_> {
 
     /// Measures operations that change nothing. Their figures per job are those of one operation.
     async fn looking(&mut self) -> Result<()> {
-        self.empty().await?;
+        // A connection takes its shortcut only after a few claims without a backlog.
+        for _ in 0..3 {
+            self.empty().await?;
+        }
         self.repeat("claim of an empty lane", TIMES, 1, async |gate| {
             ensure!(gate.claim(BATCH, None).await?.is_empty(), "the lane is empty");
             Ok(1)

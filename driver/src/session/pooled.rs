@@ -12,7 +12,8 @@ use crate::error::Error;
 const UNTRACKED: [SqlState; 2] =
     [SqlState::INVALID_SQL_STATEMENT_NAME, SqlState::DUPLICATE_PSTATEMENT];
 /// Errors after the functions or their privileges were removed, as by a restore.
-const UNAVAILABLE: [SqlState; 2] = [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
+pub(super) const UNAVAILABLE: [SqlState; 2] =
+    [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
 
 impl Session {
     /// Prefers named statements, if `may_name` and the pooler tracks them, then functions.

@@ -59,6 +59,8 @@ grant execute on function
   {schema}.cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint),
   {schema}.cached_store_flow(text, bigint, bigint, bigint, bigint, timestamptz, bigint, bigint, bigint, bigint, bigint, bigint, bigint, bigint, text, text, text, text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], bigint, bigint[], bigint),
   {schema}.cached_poll_limited(bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bigint),
+  {schema}.claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int),
+  {schema}.complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int),
   {schema}.poll_open(bigint[], bigint[], bigint, bigint, bigint, int),
   {schema}.check_due(), {schema}.check_rescues(bigint), {schema}.check_rings(),
   {schema}.set_fairness(text, text),

@@ -55,6 +55,8 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint)',
       'cached_store_flow(text, bigint, bigint, bigint, bigint, timestamptz, bigint, bigint, bigint, bigint, bigint, bigint, bigint, bigint, text, text, text, text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[], bigint[], bigint[], bigint[], bigint[], bigint[], text[], text[], bigint, bigint[], bigint)',
       'cached_poll_limited(bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bigint)',
+      'claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int)',
+      'complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)',
       'poll_open(bigint[], bigint[], bigint, bigint, bigint, int)', 'check_due()', 'check_rescues(bigint)', 'check_rings()',
       'set_fairness(text, text)',
       'arg_path(text[])']),

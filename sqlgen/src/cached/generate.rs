@@ -7,7 +7,7 @@ use std::{env, fs};
 use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
-use super::{CHECKS, FUNCTIONS, Function, is_check};
+use super::{FUNCTIONS, Function, STANDALONE, is_standalone};
 use crate::template::{Template, Words};
 
 const HEAD: &str = "\
@@ -54,6 +54,13 @@ fn columns(function: &Function) -> &'static str {
         "PollOpen" => {
             "seen text, holding bigint[], paused bigint[], \"position\" bigint, slot int, generation bigint, strays bigint, xid bigint"
         }
+        "ClaimSingle" => {
+            "seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
+      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
+      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text,
+      is_done boolean, locked boolean, asked boolean, \"position\" bigint, xid bigint"
+        }
+        "CompleteSingle" => "is_done boolean",
         "CheckDue" => "now timestamptz, due timestamptz, asked boolean",
         "CheckRescues" => "may_be_due boolean",
         "CheckRings" => "now timestamptz, digest bigint, open_bytes bigint[]",
@@ -111,7 +118,7 @@ fn settings(function: &Function) -> &'static str {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
         // As in Begin.sql and WaitBriefly.sql.
-        file if is_check(file) => {
+        file if is_standalone(file) => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'"
         }
@@ -140,6 +147,7 @@ fn located(file: &str) -> String {
         "ring/",
         "admin/",
         "worker/",
+        "session/",
     ];
     let mut paths = folders.iter().map(|folder| format!("{folder}{file}.sql"));
     paths.find(|path| root.join(path).exists()).expect(file)
@@ -170,18 +178,28 @@ fn statement(function: &Function) -> String {
 fn definition(function: &Function) -> String {
     let (signature, columns, settings) =
         (function.signature(), columns(function), settings(function));
-    let query = format!("return query\n{};\n", statement(function));
-    let body = if function.per_slot {
-        let slots =
-            if located(function.file).starts_with("attempt/") { CLAIM_SLOTS } else { QUEUE_SLOTS };
-        // Slot -1 stands for NULL, in statements that have a form for all slots.
-        let first = if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne" | "PollOpen")
-        {
-            0
+    let statement = statement(function);
+    let is_block = statement.starts_with("declare");
+    let query = format!("{}\n{statement};\n", if is_block { "" } else { "return query" });
+    let slots =
+        if located(function.file).starts_with("attempt/") || function.file == "CompleteSingle" {
+            CLAIM_SLOTS
         } else {
-            -1
+            QUEUE_SLOTS
         };
-        let (slot, last) = (function.parameters.len() + 1, slots - 1);
+    let (slot, last) = (function.parameters.len() + 1, slots - 1);
+    let body = if function.per_slot && is_standalone(function.file) {
+        // Each comparison is set up again in every transaction, so the slot is chosen in two levels.
+        format!(
+            "  select 'case ${slot} / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case ${slot} ' else '' end
+           || pg_catalog.format($sql$when %1$s then {query}$sql$, variadic s.slot::text || names || ('_' || s.slot))
+           || case when s.slot % 4 = 3 or s.slot = {last} then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, {last}) as s (slot);"
+        )
+    } else if function.per_slot {
+        // Slot -1 stands for NULL, in statements that have a form for all slots.
+        let first =
+            if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne") { 0 } else { -1 };
         format!(
             "  select 'case coalesce(${slot}, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
@@ -208,7 +226,7 @@ fn definition(function: &Function) -> String {
 
 #[test]
 fn the_cached_functions_execute_the_current_statements() {
-    let definitions: String = FUNCTIONS.iter().chain(CHECKS).map(definition).collect();
+    let definitions: String = FUNCTIONS.iter().chain(STANDALONE).map(definition).collect();
     let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
     assert_is_current("cached.sql", &generated);
 }

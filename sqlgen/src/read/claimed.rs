@@ -63,6 +63,21 @@ pub(super) fn claimed<R: Row>(rows: &[R]) -> Result<Claimed, Misshapen> {
     })
 }
 
+/// Reads the row of `ClaimSingle.sql`.
+pub(crate) fn single<R: Row>(row: &R) -> Result<Claimed, Misshapen> {
+    let last: Option<i64> = row.at(column::LANE_SEQ)?;
+    let job = last.map(|last| claimed_job(last, row, &mut Batches::of(row)?)).transpose()?;
+    Ok(Claimed {
+        seen: snapshot(row.at(column::SEEN)?)?,
+        bounded: row.at::<Option<bool>>(column::BOUNDED)? == Some(true),
+        moved: row.at::<Option<bool>>(column::MOVED)? == Some(true),
+        last: last.map(LaneSeq),
+        attempted_at: row.at::<Timestamptz>(column::ATTEMPTED_AT)?.0,
+        deadline_at: row.at::<Option<Timestamptz>>(column::DEADLINE_AT)?.map(|at| at.0),
+        jobs: Vec::from_iter(job),
+    })
+}
+
 /// The batches of one claim, and how many jobs of each have been read so far, in lane order.
 struct Batches {
     claim_slot: Slot,

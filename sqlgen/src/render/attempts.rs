@@ -2,8 +2,8 @@
 
 use awa_core::limits::{CLAIM_ROWS_MAX, ERRORS_KEPT_MAX};
 use awa_core::{
-    BatchId, CancelRequest, Ending, Exit, LaneId, LaneSeq, Opening, Receipt, Sample, Slot, Span,
-    Window, WorkerId,
+    BatchId, CancelRequest, Ending, Exit, LaneId, LaneSeq, Opening, Receipt, Sample, Segment, Slot,
+    Span, Window, WorkerId,
 };
 
 use super::{Texts, sql, values};
@@ -49,11 +49,15 @@ pub(super) fn poll_open(
     let values = Values::default()
         .set_all("lanes", lanes.iter().map(|(lane, _)| lane.0))
         .set_all("floors", lanes.iter().map(|(_, floor)| floor.map(|floor| floor.0)))
-        // As `open_segment_seq` encodes it.
-        .set("segment", segment.map(|at| at.generation.0 * 1024 + i64::from(at.slot.0)))
+        .set("segment", segment.map(segment_number))
         .set("strays", open.map(|open| open.strays))
         .set("sample_from", sample_from.0);
     sql.bind(sql!(claim, "PollOpen").in_slot(segment.map_or(Slot(0), |at| at.slot)), values)
+}
+
+/// A segment as `open_segment_seq` encodes it.
+pub(super) fn segment_number(segment: Segment) -> i64 {
+    segment.generation.0 * 1024 + i64::from(segment.slot.0)
 }
 
 /// The values of a poll.
@@ -83,7 +87,7 @@ fn seen(window: &Window) -> Option<String> {
 }
 
 /// A transaction id. It fits: PostgreSQL counts 63 bits.
-fn xid(sample: &Sample) -> i64 {
+pub(super) fn xid(sample: &Sample) -> i64 {
     sample.xid.0.cast_signed()
 }
 

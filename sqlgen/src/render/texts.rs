@@ -102,7 +102,7 @@ impl Texts {
         }
         drop(known);
         let (file, _, ring, slot, oldest_first) = text.key;
-        let call = if self.calls_functions || cached::is_check(file) {
+        let call = if self.calls_functions || cached::is_standalone(file) {
             cached::call(&self.schema, file, slot)
         } else {
             None

@@ -1,14 +1,15 @@
-//! Polls of the open slot and the leader's checks, on PostgreSQL.
+//! Polls of the open slot, the shortcuts for single jobs and the leader's checks, on PostgreSQL.
 
 use std::time::Duration;
 
 use awa::engine::ask::{CheckRescues, CheckRings};
-use awa::engine::ops::Claim;
-use awa::engine::{LaneId, Ring, Span, Window};
+use awa::engine::ops::{Claim, Finished, LaneLock};
+use awa::engine::{LaneId, Refusal, Ring, Span, Window};
 use awa_driver::core::internal::{Findings, SamplingPoll};
 
 use crate::common::faults::private;
-use crate::common::{Bench, connect_to, job, with_settings};
+use crate::common::stepwise::Stepwise;
+use crate::common::{Bench, connect_to, job};
 
 struct Poller {
     bench: Bench,
@@ -37,9 +38,9 @@ impl Poller {
 #[tokio::test]
 async fn a_worker_that_never_claims_misses_no_job() {
     // Transactions of other tests would keep samples from settling.
-    let server = private(&[("autovacuum", "off")]);
-    let url = with_settings(server.url(), &["default_transaction_isolation=serializable"]);
-    let bench = Bench::at(&url, "awa").await;
+    let server =
+        private(&[("autovacuum", "off"), ("default_transaction_isolation", "serializable")]);
+    let bench = Bench::at(server.url(), "awa").await;
     let (client, mut sql) = (bench.client.clone(), connect_to(&bench).await);
     let mut poller = Poller { lane: bench.lane().await, bench, window: Window::default() };
     let enqueue = "select awa.enqueue('q', 'k')";
@@ -100,5 +101,54 @@ async fn the_leaders_checks_agree_with_its_measurements() {
         client.run(claim.unwrap()).await.unwrap().unwrap();
         let rescues = CheckRescues { silent_after: Span::from_secs(10) };
         assert_eq!(client.run(rescues).await.unwrap(), Ok(is_overdue));
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn single_jobs_run_whether_or_not_their_functions_can_be_used() {
+    for (schema, level, calls) in [
+        ("usual", "read committed", 15..30),
+        ("strict", "serializable", 1..5),
+        ("dropped", "read committed", 0..1),
+    ] {
+        let server = private(&[
+            ("autovacuum", "off"),
+            ("track_functions", "pl"),
+            ("default_transaction_isolation", level),
+        ]);
+        let mut bench = Bench::at(server.url(), schema).await;
+        if schema == "dropped" {
+            bench.execute("drop function S.claim_single, S.complete_single").await;
+        }
+        let mut window = Window::default();
+        for _ in 0..10 {
+            bench.execute("select S.enqueue('q', 'k')").await;
+            let jobs;
+            (jobs, window) = bench.claim_from(window, 9).await;
+            assert_eq!(
+                bench.finish(jobs.iter().map(Finished::completed).collect()).await.closed.len(),
+                1
+            );
+        }
+        bench.execute("select S.enqueue('q', 'k')").await;
+        let claim = Claim::new(bench.lane().await, window.clone(), 9, 1_000, None).unwrap();
+        let mut other = Stepwise::begin(&bench, claim.clone()).await;
+        other.until("ClaimReady").await;
+        assert_eq!(
+            bench.client.run(claim.locking(LaneLock::Try)).await.unwrap(),
+            Err(Refusal::LaneBusy)
+        );
+        other.finish().await.unwrap().unwrap();
+        assert_eq!(bench.claim_from(window, 9).await.0, []);
+        assert_eq!(bench.client.counts("q").await.unwrap().completed, 10);
+
+        drop(other);
+        bench.settle(0).await;
+        let count = format!(
+            "select coalesce(sum(calls), 0) from pg_stat_user_functions where schemaname = '{schema}' and funcname like '%single'"
+        );
+        let called = bench.number(&count).await;
+        assert!(calls.contains(&called), "{schema}: {called}");
     }
 }

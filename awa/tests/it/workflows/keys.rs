@@ -1,4 +1,4 @@
-//! Each mode of a unique key with each feature of workflows. docs/guide/once.md has the table.
+//! Each mode of a unique key with each feature of workflows. docs/reference/workflows.md has the table.
 
 use JobState::{Cancelled, Completed, Failed, Scheduled};
 use awa::{Until, UserError};

@@ -1,19 +1,23 @@
-//! What an idle fleet sends: polls of the open slot, and the leader's checks.
+//! What a lightly loaded fleet sends: single jobs, polls of the open slot, and the leader's checks.
 
 use anyhow::{Context, Result, ensure};
+use awa::Client;
 use awa::engine::ask::{CheckDue, CheckRescues, CheckRings, FindLanes};
 use awa::engine::internal::SamplingPoll;
+use awa::engine::ops::Finished;
 use awa::engine::{LaneId, QueueName, Span, Window};
 
 use super::{Gate, TIMES};
-use crate::contender::queue_name;
+use crate::contender::{SCHEMA, queue_name};
 
-const QUEUES: usize = 8;
+/// Queues that no other operation has used.
+const QUEUES: std::ops::Range<usize> = 2..10;
 
 impl Gate<'_> {
     pub(super) async fn checks(&mut self) -> Result<()> {
+        self.observer.client = Client::connect(&self.observer.place.url, SCHEMA).await?;
         let mut lanes = Vec::new();
-        for queue in (1..=QUEUES).map(queue_name) {
+        for queue in QUEUES.map(queue_name) {
             self.observer.client.declare_queue(&queue, 1).await?;
             let found = self.observer.run(FindLanes { queue: QueueName::new(&queue)? }).await?;
             lanes.extend(found.iter().map(|lane| (lane.lane, Window::default())));
@@ -22,6 +26,16 @@ impl Gate<'_> {
         self.sample(&mut lanes).await?;
         self.repeat("poll of eight idle queues", TIMES, 1, async |gate| {
             gate.sample(&mut lanes).await.map(|()| 1)
+        })
+        .await?;
+        self.history = None;
+        (self.lane, self.window) = lanes.swap_remove(0);
+        // A connection's first claim takes no shortcut.
+        self.empty().await?;
+        self.repeat("life of a single job", TIMES, 1, async |gate| {
+            gate.enqueue(1).await?;
+            let jobs = gate.claim(64, None).await?;
+            gate.finish(jobs.iter().map(Finished::completed).collect()).await
         })
         .await?;
         self.repeat("check for due jobs", TIMES, 1, async |gate| {

@@ -258,7 +258,7 @@ fn steps_of(operation: &Operation) -> Vec<Step> {
     actions.into_iter().filter_map(step).chain(branches.into_iter().flatten()).collect()
 }
 
-/// Whether a downstream retry of the job's root, if it began now, may leave the job as it is (docs/guide/repair.md).
+/// Whether a downstream retry of the job's root, if it began now, may leave the job as it is (docs/reference/workflows.md).
 pub(super) fn may_be_left(ledger: &Ledger, job: Id) -> bool {
     let program = &ledger.programs[&job];
     let is_cancelled = |job| ledger.state(job) == Some(Cancelled);

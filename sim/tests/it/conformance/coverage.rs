@@ -46,6 +46,10 @@ impl Connection for Recording<Box<dyn Connection>> {
         self.0.query(text)
     }
 
+    fn era(&self) -> Option<awa::engine::Era> {
+        self.0.era()
+    }
+
     fn discard(&mut self) {
         self.0.discard();
     }

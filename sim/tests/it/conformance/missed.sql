@@ -9,7 +9,10 @@ with log as materialized (
 sources (name, id, text) as (
   select s.name, md5(s.text), s.text from unnest($1::text[], $2::text[]) as s (name, text)
    union all
-  select p.proname || '()', p.proname || '()', p.prosrc from pg_proc p where p.pronamespace = 'conformance'::regnamespace
+  select p.proname || '()', p.proname || '()',
+         case when p.proname like '%\_single' then replace(p.prosrc, ' conformance.', ' "conformance".') else p.prosrc end
+    from pg_proc p
+   where p.pronamespace = 'conformance'::regnamespace
 ),
 -- Each part but the first begins with a write.
 parts as (

@@ -4,7 +4,9 @@
 -- A function's name, kind of exit and first word or SQLSTATE, such as `send_signal():return:accepted`.
 create table public.outcomes (name text);
 
-create function public.numbered(name text, n bigint) returns text return name || coalesce('#' || nullif(n, 1), '');
+-- Some functions repeat their body for each slot, and reaching one copy is enough.
+create function public.numbered(name text, n bigint) returns text
+return name || case when n > 1 and name !~ '^(claim_single|complete_single|poll_open)\(' then '#' || n else '' end;
 
 create function public.report_value(name text, value anyelement) returns anyelement language plpgsql as $$
 begin
@@ -61,7 +63,7 @@ begin
     ),
     exits as (
       select oid, place, part, value, public.numbered(name, row_number() over (partition by name order by oid, place)) as name,
-             case when type = 'boolean' and value not in ('true', 'false') then array['true', 'false']
+             case when type = 'boolean' and value !~ '^(true$|false$|next$|query\M)' then array['true', 'false']
                   when type = 'text' and value like 'case %'
                   then array(select m[1] from regexp_matches(value, '(?:then|else) ''(\w+)''', 'g') m) end as results
         from parts

@@ -1,0 +1,84 @@
+//! Renders a whole claim or completion of a single job as one function call.
+
+use awa_core::{BatchId, ClaimId, Receipt, Snapshot, Span, Step, Xid};
+
+use super::attempts::{fence_key, segment_number, xid};
+use super::{Texts, sql};
+use crate::Statement;
+use crate::encode::Values;
+use crate::template::fence_class;
+
+/// Longer deadlines may overflow a timestamp, which only the general claim guards against.
+const DEADLINE_MAX: Span = Span::from_secs(365 * 86_400);
+/// The most positions that are searched again because of an open transaction. The general claim does so only once it has ended.
+const DOUBT_MAX: i64 = 64;
+
+/// `None` unless `steps` are one of those two transactions.
+pub(crate) fn single(sql: &Texts, steps: &[Step]) -> Option<Statement> {
+    match steps {
+        [
+            Step::TryLane { lane } | Step::LockLane { lane },
+            Step::ReadPosition { lane: read },
+            search @ Step::ClaimReady { lane: searched, .. },
+            Step::ReadOwnXid,
+        ] if lane == read && lane == searched => claim(sql, search),
+        [Step::Fence { batches }, Step::CompleteCompact { receipts }] => {
+            complete(sql, batches, &[], receipts)
+        }
+        [Step::FenceClaims { batches, claims }, Step::CompleteCompact { receipts }] => {
+            complete(sql, batches, claims, receipts)
+        }
+        _ => None,
+    }
+}
+
+fn claim(sql: &Texts, search: &Step) -> Option<Statement> {
+    let Step::ClaimReady { lane, window, limit: limit @ 1.., deadline, worker, .. } = search else {
+        return None;
+    };
+    let open = window.only().filter(|_| window.is_near())?;
+    let seen = window.seen.as_ref()?;
+    let has_backlog = window.frontier.is_some() && *limit > 1;
+    if has_backlog || *deadline > Some(DEADLINE_MAX) {
+        return None;
+    }
+    let all_ended = Snapshot { xmin: Xid(u64::MAX), xmax: Xid(u64::MAX), open: Vec::new() };
+    let low = window.low(&all_ended);
+    let doubt = window.low(seen).0 - low.0;
+    if doubt > DOUBT_MAX {
+        return None;
+    }
+    let values = Values::default()
+        .set("class", fence_class(&sql.schema))
+        .set("lane", lane.0)
+        .set("low", low.0)
+        .set("is_exact", doubt == 0)
+        .set_all("sample_positions", window.samples.iter().map(|sample| sample.position.0))
+        .set_all("sample_xids", window.samples.iter().map(xid))
+        .set("is_last", *limit == 1)
+        .set("deadline_us", deadline.map(Span::us))
+        .set("segment", segment_number(open.segment))
+        .set("strays", open.strays)
+        .set("worker", worker.map(|worker| worker.0));
+    Some(sql.bind(sql!(session, "ClaimSingle").in_slot(open.segment.slot), values))
+}
+
+fn complete(
+    sql: &Texts,
+    batches: &[BatchId],
+    claims: &[ClaimId],
+    receipts: &[Receipt],
+) -> Option<Statement> {
+    let [receipt] = receipts else { return None };
+    let claim = claims.iter().rfind(|claim| claim.batch == receipt.batch);
+    let values = Values::default()
+        .set("class", fence_class(&sql.schema))
+        .set("fence", fence_key(&receipt.batch))
+        .set("batch", receipt.batch.0)
+        .set("place", i32::from(receipt.index.get()))
+        .set("job", receipt.job.0)
+        .set("run_lease", receipt.run_lease.0)
+        .set("claimed_at", claim.map(|claim| claim.claimed_at));
+    (batches == [receipt.batch])
+        .then(|| sql.bind(sql!(session, "CompleteSingle").in_slot(receipt.claim_slot), values))
+}
