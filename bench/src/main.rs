@@ -72,9 +72,9 @@ struct Options {
 enum Command {
     /// Tries the queue under random faults, and audits each change to its tables.
     Soak(soak::Soak),
-    /// Rewrites the tables of the README and docs/benchmarks.md from bench/report.json.
+    /// Rewrites the tables of the README and docs/benchmarks.md from the reports in bench/.
     Tables {
-        /// A run's report.json, which replaces bench/report.json.
+        /// A run's report.json, which replaces bench/fleet.json, bench/report.json or both.
         report: Option<PathBuf>,
     },
     /// A worker process of the soak.

@@ -8,50 +8,36 @@ use awa::{Job, JobFilter, QueueName};
 use crate::contender::{Contender, KIND, Ours, args, queue_name};
 use crate::meter::Sessions;
 use crate::report::Sample;
-use crate::scenario::history::interleave;
 use crate::scenario::{Bench, SMALL, metered};
 
 pub(crate) const SCENARIO: &str = "cancel";
 pub(crate) const NOTE: &str =
     "all jobs of a queue are cancelled by one call: ten times --jobs. No baseline is measured.";
 
-/// Each with the number of queues whose jobs alternate, and whether the jobs wait for a time.
-const CASES: [(&str, usize, bool); 3] = [
-    ("available", 1, false),
-    ("available, in turn with another queue's", 2, false),
-    ("scheduled", 1, true),
-];
+const CASE: &str = "scheduled";
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
-    let (jobs, queue) = (10 * bench.jobs, queue_name(0));
-    for (case, queues, is_scheduled) in CASES {
-        if bench.skips(format!("{SCENARIO}: {case}")) {
-            continue;
-        }
-        let place = bench.lab.place().await?;
-        let client = Ours::install(&place, queues).await?.client().await?;
-        if is_scheduled {
-            let job = Job::from_json(KIND, args(SMALL, 0))
-                .queue(&queue)
-                .run_in(Duration::from_secs(86_400));
-            for first in (0..jobs).step_by(1_000) {
-                client.enqueue_many((first..jobs.min(first + 1_000)).map(|_| job.clone())).await?;
-            }
-        } else {
-            interleave(&client, queues, jobs * queues as u64).await?;
-        }
-        let filter = JobFilter::of_queue(QueueName::new(&queue)?);
-        let cost = metered(&bench.lab, &place, Sessions::Stay, jobs, || async {
-            client.cancel_all(None, filter, Duration::ZERO).await?;
-            Ok(())
-        })
-        .await?;
-        let begun = Instant::now();
-        let counts = client.counts(&queue).await?;
-        ensure!(counts.cancelled.unsigned_abs() == jobs, "{counts:?}");
-        let sample = Sample::new(SCENARIO, case, Ours::NAME, cost);
-        bench.take(sample.with("counts afterwards, ms", begun.elapsed().as_secs_f64() * 1e3));
-        bench.lab.clear(place).await?;
+    if bench.skips(format!("{SCENARIO}: {CASE}")) {
+        return Ok(());
     }
-    Ok(())
+    let (jobs, queue) = (10 * bench.jobs, queue_name(0));
+    let place = bench.lab.place().await?;
+    let client = Ours::install(&place, 1).await?.client().await?;
+    let job =
+        Job::from_json(KIND, args(SMALL, 0)).queue(&queue).run_in(Duration::from_secs(86_400));
+    for first in (0..jobs).step_by(1_000) {
+        client.enqueue_many((first..jobs.min(first + 1_000)).map(|_| job.clone())).await?;
+    }
+    let filter = JobFilter::of_queue(QueueName::new(&queue)?);
+    let cost = metered(&bench.lab, &place, Sessions::Stay, jobs, || async {
+        client.cancel_all(None, filter, Duration::ZERO).await?;
+        Ok(())
+    })
+    .await?;
+    let begun = Instant::now();
+    let counts = client.counts(&queue).await?;
+    ensure!(counts.cancelled.unsigned_abs() == jobs, "{counts:?}");
+    let sample = Sample::new(SCENARIO, CASE, Ours::NAME, cost);
+    bench.take(sample.with("counts afterwards, ms", begun.elapsed().as_secs_f64() * 1e3));
+    bench.lab.clear(place).await
 }

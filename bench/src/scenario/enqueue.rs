@@ -1,4 +1,4 @@
-//! Enqueues in all ways: one job a transaction, batches, COPY; one producer and eight; small args and large.
+//! Enqueues single jobs from several producers, and batches from one.
 
 use anyhow::Result;
 
@@ -15,7 +15,6 @@ pub(crate) const NOTE: &str = "a call is one transaction of a producer. Producer
 enum Way {
     /// Each call is a transaction.
     Call,
-    Copy,
     /// The producer begins and commits the transaction.
     Within,
 }
@@ -28,64 +27,18 @@ struct Case {
     /// Jobs a transaction.
     batch: usize,
     way: Way,
-    bytes: usize,
-    /// The share of the bench's jobs that this case enqueues: one in so many.
-    share: u64,
 }
 
-const CASES: [Case; 17] = [
-    Case { producers: 1, one_process: false, batch: 1, way: Way::Call, bytes: SMALL, share: 5 },
-    Case { producers: 1, one_process: false, batch: 1, way: Way::Within, bytes: SMALL, share: 5 },
-    Case { producers: 8, one_process: true, batch: 1, way: Way::Within, bytes: SMALL, share: 1 },
-    // Enough jobs that making and warming the connections, 0.08 s for Awa's sixteen, is not what is measured.
-    Case { producers: 8, one_process: false, batch: 1, way: Way::Call, bytes: SMALL, share: 1 },
-    Case { producers: 8, one_process: true, batch: 1, way: Way::Call, bytes: SMALL, share: 1 },
-    Case { producers: 64, one_process: true, batch: 1, way: Way::Call, bytes: SMALL, share: 1 },
-    Case { producers: 1, one_process: false, batch: 1, way: Way::Call, bytes: 1_000, share: 10 },
-    Case { producers: 1, one_process: false, batch: 500, way: Way::Call, bytes: SMALL, share: 1 },
-    Case { producers: 1, one_process: false, batch: 500, way: Way::Call, bytes: 100, share: 1 },
-    Case { producers: 1, one_process: false, batch: 500, way: Way::Call, bytes: 1_000, share: 2 },
-    Case {
-        producers: 1,
-        one_process: false,
-        batch: 20,
-        way: Way::Call,
-        bytes: 100_000,
-        share: 200,
-    },
-    Case { producers: 8, one_process: false, batch: 500, way: Way::Call, bytes: SMALL, share: 1 },
-    Case {
-        producers: 1,
-        one_process: false,
-        batch: 10_000,
-        way: Way::Copy,
-        bytes: SMALL,
-        share: 1,
-    },
-    Case { producers: 1, one_process: false, batch: 10_000, way: Way::Copy, bytes: 100, share: 1 },
-    Case {
-        producers: 1,
-        one_process: false,
-        batch: 10_000,
-        way: Way::Copy,
-        bytes: 1_000,
-        share: 2,
-    },
-    Case {
-        producers: 1,
-        one_process: false,
-        batch: 100,
-        way: Way::Copy,
-        bytes: 100_000,
-        share: 200,
-    },
-    Case { producers: 8, one_process: false, batch: 5_000, way: Way::Copy, bytes: SMALL, share: 1 },
+const CASES: [Case; 4] = [
+    Case { producers: 8, one_process: true, batch: 1, way: Way::Within },
+    Case { producers: 8, one_process: false, batch: 1, way: Way::Call },
+    Case { producers: 64, one_process: true, batch: 1, way: Way::Call },
+    Case { producers: 1, one_process: false, batch: 500, way: Way::Call },
 ];
 
 impl Case {
     fn name(&self) -> String {
         let how = match (self.way, self.batch) {
-            (Way::Copy, rows) => format!("COPY of {rows}"),
             (Way::Call, 1) => "one a transaction".to_owned(),
             (Way::Call, rows) => format!("batches of {rows}"),
             (Way::Within, rows) => format!("{rows} in the caller's transaction"),
@@ -95,14 +48,14 @@ impl Case {
             (many, false) => format!("{many} producers"),
             (many, true) => format!("{many} producers of one process"),
         };
-        format!("{how}, {producers}, {} B", self.bytes)
+        format!("{how}, {producers}, {SMALL} B")
     }
 
     /// Args that each producer sends, by transaction.
     fn loads(&self, jobs: u64) -> Vec<Vec<Vec<String>>> {
-        let each = (jobs / self.share / self.producers as u64).max(1);
+        let each = (jobs / self.producers as u64).max(1);
         let load = |producer: u64| {
-            let all: Vec<_> = (0..each).map(|n| args(self.bytes, producer * each + n)).collect();
+            let all: Vec<_> = (0..each).map(|n| args(SMALL, producer * each + n)).collect();
             all.chunks(self.batch).map(<[String]>::to_vec).collect()
         };
         (0..self.producers as u64).map(load).collect()
@@ -137,7 +90,6 @@ async fn one<C: Contender>(bench: &mut Bench, case: Case) -> Result<()> {
                 for batch in load {
                     match case.way {
                         Way::Call => producer.enqueue(0, batch).await?,
-                        Way::Copy => producer.copy(0, batch).await?,
                         Way::Within => producer.within(0, batch).await?,
                     }
                 }

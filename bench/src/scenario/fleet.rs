@@ -108,11 +108,9 @@ const CASES: [Case; 6] = [
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     for case in CASES {
         let entries = case.entries(bench);
-        let (runs, together) = match case {
-            Case { is_heavy: true, .. } => (bench.runs_of_long_cases(), 1),
-            Case { every: None, .. } => (bench.runs_of_long_cases(), usize::MAX),
-            Case { every: Some(_), .. } => (bench.runs, usize::MAX),
-        };
+        let has_cost_target = case.setups.iter().any(|(_, bound)| bound.is_some());
+        let runs = if has_cost_target { bench.runs } else { bench.runs_of_long_cases() };
+        let together = if case.is_heavy { 1 } else { usize::MAX };
         for entries in (0..runs).flat_map(|_| entries.chunks(together)) {
             let mut running = JoinSet::new();
             for (entrant, setup, targets) in entries.iter().cloned() {

@@ -15,7 +15,7 @@ pub(crate) const SCENARIO: &str = "growth";
 pub(crate) const NOTE: &str = "a call is one claim of 512; completions are beside it. Runs are samples of one fill on warm sessions. \
     \"× smallest\" is what a job takes over what it takes of the smallest backlog with nothing pinned.";
 /// Sizes of the backlog, in tenths of the bench's jobs.
-const BACKLOGS: [u64; 4] = [1, 10, 100, 500];
+const BACKLOGS: [u64; 2] = [1, 100];
 const BATCH: usize = 512;
 /// Samples of each backlog, and of the same under a snapshot that is pinned from then on.
 const SAMPLES: [(&str, bool, usize); 2] = [("", false, 5), (", a snapshot pinned", true, 3)];

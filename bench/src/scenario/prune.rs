@@ -22,24 +22,16 @@ pub(crate) const SCENARIO: &str = "prune";
 pub(crate) const NOTE: &str =
     "units are rows; a call is one run of the machine. Awa's own housekeeping: no baseline has it.";
 /// Rows of a slot.
-const ROWS: [u64; 2] = [100_000, 1_000_000];
+const ROWS: u64 = 1_000_000;
 /// Failures among them.
-const FAILURES: [u64; 4] = [0, 10_000, 100_000, 1_000_000];
-/// Failing so many jobs takes long: one run must do.
-const LARGE: u64 = 1_000_000;
+const FAILURES: [u64; 2] = [0, 100_000];
 /// Failures of any age are carried.
 const FLOOR: Duration = Duration::MAX;
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
-    for rows in ROWS {
-        for failures in FAILURES {
-            if failures > rows {
-                continue;
-            }
-            let runs = if failures >= LARGE { 1 } else { bench.runs_of_long_cases() };
-            for _ in 0..runs {
-                one(bench, rows, failures).await?;
-            }
+    for failures in FAILURES {
+        for _ in 0..bench.runs_of_long_cases() {
+            one(bench, ROWS, failures).await?;
         }
     }
     Ok(())

@@ -21,7 +21,6 @@ pub(crate) const NOTE: &str = "each worker is a process, and all claim up to 512
 /// Jobs of a queue that a process runs at a time: more than a claim brings.
 const PLACES: u32 = 1_024;
 const PROCESSES: [usize; 3] = [1, 4, 8];
-const QUEUES: [usize; 2] = [1, 64];
 /// Jobs to drain, in multiples of the bench's: connecting and planning should take a small part of the time.
 const BACKLOG: u64 = 3;
 /// The rate once the first third of the jobs is done: workers have connected and planned by then.
@@ -35,17 +34,13 @@ pub(super) const PEAK_MEMORY: &str = "peak worker MiB";
 const CONTENDERS: [(&str, System); 2] = [(Ours::NAME, System::Awa), (Plain::NAME, System::Plain)];
 
 pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
-    for queues in QUEUES {
-        let queue = if queues == 1 { "a queue".to_owned() } else { format!("{queues} queues") };
-        for processes in PROCESSES {
-            let case = format!("{}, {queue} drained", count(processes));
-            for (contender, system) in CONTENDERS.repeat(bench.runs) {
-                if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
-                    let drain =
-                        Drain { processes, queues, system, ..Drain::of(BACKLOG * bench.jobs) };
-                    let sample = drain.measure(&bench.lab, SCENARIO, &case, contender).await?;
-                    bench.take(sample.with("workers", processes as f64));
-                }
+    for processes in PROCESSES {
+        let case = format!("{}, a queue drained", count(processes));
+        for (contender, system) in CONTENDERS.repeat(bench.runs) {
+            if !bench.skips(format!("{SCENARIO}: {case}: {contender}")) {
+                let drain = Drain { processes, system, ..Drain::of(BACKLOG * bench.jobs) };
+                let sample = drain.measure(&bench.lab, SCENARIO, &case, contender).await?;
+                bench.take(sample.with("workers", processes as f64));
             }
         }
     }
