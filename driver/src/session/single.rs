@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::executor::{Executor, Pipeline};
 use crate::flush::{Flush, Replies, read_answers};
 
-/// After a claim of several jobs, this many claims in a row must take at most one before the shortcut is tried again. Each
+/// After a claim of several jobs, this many claims in a row must take at most one before the shortcut is retried. Each
 /// that it declines costs a round trip.
 const SINGLE_CLAIMS_MIN: u8 = 3;
 
