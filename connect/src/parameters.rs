@@ -195,6 +195,10 @@ fn translated(name: String, value: String) -> (String, String) {
     let translation = match (name.as_str(), value.as_str()) {
         ("ssl", "true" | "1" | "require") => ("sslmode", "require"),
         ("ssl", "false" | "0") => ("sslmode", "disable"),
+        // asyncpg's.
+        ("ssl", mode @ ("disable" | "allow" | "prefer" | "verify-ca" | "verify-full")) => {
+            ("sslmode", mode)
+        }
         // Heroku's and node-postgres's: encrypted, without checking the certificate.
         ("sslmode" | "ssl", "no-verify") => ("sslmode", "require"),
         (_, _) => return (name, value),

@@ -37,11 +37,12 @@ pub(crate) struct Parameters {
 /// Splits `text`. As for `psql`, a text without `=` is the name of a database.
 pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
     let text = untrimmed.trim();
-    let rest = ["postgresql://", "postgres://"].iter().find_map(|prefix| text.strip_prefix(prefix));
+    let rest =
+        text.split_once("://").filter(|(scheme, _)| is_postgres(scheme)).map(|(_, rest)| rest);
     let is_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.:".contains(c);
     match rest {
         Some(rest) => Ok(Parameters { pairs: url(rest)?, is_url: true }),
-        // URLs of SQLAlchemy, JDBC and the like: taken for a database's name, the text with its
+        // URLs of JDBC and the like: taken for a database's name, the text with its
         // password would be sent to the default server.
         None if text.split_once("://").is_some_and(|(scheme, _)| scheme.chars().all(is_scheme)) => {
             unusable("the URL is of another kind: it must begin with `postgresql://`")
@@ -53,6 +54,13 @@ pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
         // The last value can end with an escaped space.
         None => Ok(Parameters { pairs: keywords(untrimmed)?, is_url: false }),
     }
+}
+
+/// SQLAlchemy appends its driver to the scheme, as in `postgresql+asyncpg`. The last three names are those of Django's URL parsers.
+fn is_postgres(scheme: &str) -> bool {
+    let (database, driver) = scheme.split_once('+').unwrap_or((scheme, ""));
+    ["postgresql", "postgres", "postgis", "pgsql", "psql"].contains(&database)
+        && driver.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
 /// `user:password@host:port,host:port/dbname?name=value&..`, each part optional.
@@ -195,6 +203,8 @@ mod tests {
             ("", ""),
             ("app", "dbname=app;"),
             ("postgresql://", ""),
+            ("postgresql+psycopg_async://db/app", "host=db;dbname=app;"),
+            ("postgis://db/app", "host=db;dbname=app;"),
             ("postgres://db.example.org", "host=db.example.org;"),
             ("postgresql://ada:s%40cret@db/app", "user=ada;password=s@cret;host=db;dbname=app;"),
             ("postgresql://ada@/app?host=/run/pg", "user=ada;dbname=app;host=/run/pg;"),
@@ -222,7 +232,7 @@ mod tests {
             ("postgresql://ada:secret%00@db/app", "the password has a `%`"),
             ("postgresql://db/app?secret", "has no `=`"),
             ("postgresql://[::1/app", "an IPv6 address"),
-            ("postgresql+asyncpg://ada:secret@db/app", "it must begin with `postgresql://`"),
+            ("mysql+aiomysql://ada:secret@db/app", "it must begin with `postgresql://`"),
             ("jdbc:postgresql://db/app?password=secret", "it must begin with `postgresql://`"),
         ] {
             let said = read(text);

@@ -208,6 +208,10 @@ fn the_mode_of_tls_is_that_of_libpq() {
     assert_eq!(mode("", variables([("PGREQUIRESSL", "1")])), SslMode::Require);
     assert_eq!(mode("sslrootcert=system", Made::default()), SslMode::VerifyFull);
     assert_eq!(mode("postgresql://h/d?ssl=true", Made::default()), SslMode::Require);
+    assert_eq!(
+        mode("postgresql+asyncpg://h/d?ssl=verify-full", Made::default()),
+        SslMode::VerifyFull
+    );
 }
 
 #[test]
