@@ -42,7 +42,7 @@ pub enum TimelineEvent {
         result: Option<String>,
     },
     /// The job was retried manually, after it had failed or was cancelled. The time of a failed job's retry is not stored, so its
-    /// entry takes that of an adjacent attempt, or the job's run time.
+    /// entry takes that of an adjacent attempt, or the job's run time. It is omitted if a new step could also have restarted the attempts.
     Retried,
 }
 
@@ -115,7 +115,7 @@ impl TimelineEntry {
         let mut all = Vec::from_iter(
             job.map(|job| Self { at: Some(job.created_at), event: TimelineEvent::Enqueued }),
         );
-        all.extend(job.into_iter().flat_map(attempts));
+        all.extend(job.into_iter().flat_map(|job| attempts(job, &workflow.steps)));
         all.extend(
             workflow
                 .steps
@@ -140,7 +140,7 @@ impl TimelineEntry {
     }
 }
 
-fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
+fn attempts(job: &JobRow, steps: &[Promise]) -> Vec<TimelineEntry> {
     let payload = Payload::parse(job.payload.as_deref());
     let mut logs = payload.logs();
     let mut all =
@@ -176,29 +176,48 @@ fn attempts(job: &JobRow) -> Vec<TimelineEntry> {
         )
     }));
     all.extend(last);
-    with_retries(job, all, &Vec::from_iter(payload.retries().iter().map(|at| instant(at))))
+    with_retries(job, steps, all, &Vec::from_iter(payload.retries().iter().map(|at| instant(at))))
 }
 
 /// Adds the manual retries. Those of a cancelled job are `stored`. A failed job's show in its attempts, which begin at 1 again.
+/// A workflow's attempts also start over after a new step, so no retry is added where a step may be the cause.
 fn with_retries(
     job: &JobRow,
+    steps: &[Promise],
     attempts: Vec<TimelineEntry>,
     stored: &[Option<Instant>],
 ) -> Vec<TimelineEntry> {
     let retried = |at| TimelineEntry { at, event: TimelineEvent::Retried };
     let (mut all, mut counted, mut since) = (Vec::new(), 0, None);
+    // The first step that can have restarted the count since the last counted attempt began.
+    let mut restart = None;
     for entry in attempts {
-        if let TimelineEvent::Attempt(AttemptRecord { number, end, .. }) = &entry.event
+        if let TimelineEvent::Attempt(AttemptRecord { number, end, duration, .. }) = &entry.event
             && !matches!(end, AttemptEnd::Deferred | AttemptEnd::Unknown)
         {
-            if *number <= counted && !stored.iter().any(|at| (since..=entry.at).contains(at)) {
+            if *number <= counted
+                && (restart.is_none() || restart > entry.at)
+                && !stored.iter().any(|at| (since..=entry.at).contains(at))
+            {
                 all.push(retried(entry.at));
             }
             (counted, since) = (*number, entry.at);
+            let ended = since.zip(*duration).map(|(began, duration)| began.after(duration.into()));
+            let can_restart = |at: &Option<Instant>| {
+                if *at <= ended {
+                    *at >= since && counted > 1
+                } else {
+                    counted < job.max_attempts.into()
+                }
+            };
+            restart = steps.iter().map(|step| step.settled_at).filter(can_restart).flatten().min();
         }
         all.push(entry);
     }
-    if i64::from(job.attempt.0) < counted && stored.iter().all(|at| *at < since) {
+    if i64::from(job.attempt.0) < counted
+        && restart.is_none()
+        && stored.iter().all(|at| *at < since)
+    {
         all.push(retried(if job.state == JobState::Available {
             since.max(Some(job.run_at))
         } else {

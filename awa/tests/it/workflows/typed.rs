@@ -75,6 +75,11 @@ async fn attempts_and_backoff_count_per_step() {
                 (job.status().await.unwrap().outcome(), seen.all().len()),
                 (Some(outcome), calls)
             );
+            let timeline = client.timeline(job.id()).await.unwrap();
+            assert!(
+                timeline.iter().all(|it| it.event != awa::TimelineEvent::Retried),
+                "{timeline:?}"
+            );
         }
     })
     .await;
