@@ -202,4 +202,16 @@ impl Attempt {
     pub fn deadline(&self) -> Option<tokio::time::Instant> {
         self.shared.deadline.get()
     }
+
+    /// When the job was first enqueued, by the database's clock.
+    #[must_use]
+    pub fn enqueued_at(&self) -> Instant {
+        self.claimed.created_at
+    }
+
+    /// When this attempt was claimed, by the database's clock.
+    #[must_use]
+    pub fn claimed_at(&self) -> Instant {
+        self.claimed.claimed_at
+    }
 }

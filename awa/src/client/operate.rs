@@ -5,11 +5,11 @@ use std::future::IntoFuture as _;
 use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
-use awa_driver::core::attempt::OwnEnd;
+use awa_driver::core::attempt::{Effects, Outcome, OwnEnd};
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DeleteCompleted, DeleteOutcome,
-    DiscardFailed, DiscardOutcome, Finish, Finished, MoveJob, MoveOutcome, Reschedule,
-    RescheduleOutcome, RetryFailed, RetryFailedOutcome,
+    DiscardFailed, DiscardOutcome, Finished, MoveJob, MoveOutcome, Reschedule, RescheduleOutcome,
+    RetryFailed, RetryFailedOutcome,
 };
 use awa_driver::core::{Asked, Field, JobId, QueueName, TerminalFilter, UserError};
 use serde::Serialize;
@@ -95,8 +95,10 @@ impl Client {
     /// Fails on a database error. It is safe to retry if the outcome is unknown.
     pub async fn hand_back(&self, attempt: &Attempt, why: &str) -> Result<bool, Error> {
         let end = Finished::handed_back(attempt.claimed(), why);
-        let plan = Finish::new(vec![Finished { progress: attempt.last_progress(), ..end }]);
-        let mut plan = plan.of_claims([attempt.claimed().attempt_id().claim()]);
+        let end = Finished { progress: attempt.last_progress(), ..end };
+        let effects =
+            Some(Box::new(Effects { logs: attempt.logs_to_store(), ..Effects::default() }));
+        let mut plan = Outcome { end, claimed_at: attempt.claimed_at(), effects }.into_finish();
         while let Some(close) = plan.next() {
             let did = self.run_settled(close).await?;
             plan.take(did);
