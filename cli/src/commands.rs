@@ -243,7 +243,8 @@ async fn migrate(place: &Place) -> Done {
             done.to, done.known
         ),
         (Some(from), []) => format!("Schema {schema} is already at v{from:03}."),
-        (_, applied) => {
+        (None, _) => format!("Installed Awa v{:03} in schema {schema}.", done.to),
+        (Some(_), applied) => {
             let versions: Vec<_> = applied.iter().map(|v| format!("v{v:03}")).collect();
             format!("Applied {} to schema {schema}.", versions.join(", "))
         }

@@ -226,8 +226,9 @@ pub(crate) enum Command {
         #[arg(long)]
         in_advance: bool,
     },
-    /// Let workers of release v044 run again, before a rollback.
+    /// Prepare an upgraded installation for a rollback.
     ///
+    /// This lets workers of release v044 run again.
     /// The first use of a feature that they would mishandle excludes them. While such a feature is
     /// still in use, this command lists it, changes nothing and exits with 3.
     Deactivate,

@@ -103,9 +103,12 @@ begin
       using errcode = 'AWA10', hint = 'Upgrade or stop them before using this feature.';
   end if;
   insert into {schema}.activations (protocol) values ({PROTOCOL});
-  -- Programs recognise the code, and log the message.
-  raise notice 'this transaction activates the installation in schema "%": once it commits, workers of schema v044 cannot run until `awa deactivate`',
-    {schema_name} using errcode = 'AWA11';
+  -- One run of the migrations records one time, so this is true only of an installation that began at v044 or earlier.
+  if (select min(m.applied_at) <> max(m.applied_at) from {schema}.schema_migrations m where m.version <= 45) then
+    -- Programs recognise the code, and log the message.
+    raise notice 'this transaction activates the installation in schema "%": once it commits, workers of schema v044 cannot run until `awa deactivate`',
+      {schema_name} using errcode = 'AWA11';
+  end if;
 end
 {quote};
 

@@ -964,6 +964,33 @@ end
 comment on function {schema}.job_state(bigint) is
   'The state of a job: available, scheduled, retryable, running, waiting_external, completed, failed or cancelled; null if it never existed, or is no longer stored.';
 
+-- It has the caller's privileges, so every role that can read the views can use it.
+create or replace function {schema}.load_job(job bigint)
+returns table (state text, queue text, kind text, args jsonb, attempt smallint, created_at timestamptz, attempted_at timestamptz,
+               finalized_at timestamptz, payload jsonb, result jsonb)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0 set enable_seqscan = off
+set plan_cache_mode = force_generic_plan
+as {quote}
+#variable_conflict use_column
+begin
+  begin
+    select j.state, j.queue, j.kind, j.args, j.attempt, j.created_at, j.attempted_at, j.finalized_at, j.payload,
+           (select p.value from {schema}.promises p where p.job_id = $1 and p.name = '' and p.outcome = 'completed')
+      into state, queue, kind, args, attempt, created_at, attempted_at, finalized_at, payload, result
+      from ({LoadJob}) as j;
+    raise exception using errcode = 'AWA01', message = 'releases the locks';
+  exception when sqlstate 'AWA01' then
+    null;
+  end;
+  if load_job.state is not null then
+    return next;
+  end if;
+end
+{quote};
+comment on function {schema}.load_job(bigint) is
+  'One job with its result, in one row or none. Unlike a query of the views, it reads no history of other jobs.';
+
 -- Deletes a finished job as HideCompleted.sql and DiscardTerminal.sql do (R026-17, R026-22). The statements name the job's slot,
 -- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot.
 create or replace function {schema}.delete_finished(job bigint) returns boolean

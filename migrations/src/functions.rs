@@ -26,6 +26,7 @@ fn filled(text: &str) -> String {
         ("notification_functions", &include_str!("../sql/notifications.sql").trim_end()),
         ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
+        ("LoadJob", &statement(include_str!("../sql/generated/LoadJob.sql"))),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
         ("retry_functions", &include_str!("../sql/retries.sql").trim_end()),

@@ -42,7 +42,7 @@ pub(crate) struct Definition {
     /// With `set`: how many missed occurrences to enqueue after downtime, 0 to 1000.
     #[arg(long, value_name = "N", default_value_t = 1, requires = "cron")]
     pub(crate) catch_up: i64,
-    /// With `set`: skip an occurrence while the previous job is live. Activates the installation.
+    /// With `set`: skip an occurrence while the previous job is live.
     #[arg(long, requires = "cron")]
     pub(crate) skip_overlap: bool,
 }

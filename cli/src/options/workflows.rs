@@ -90,8 +90,8 @@ pub(crate) enum Workflows {
     },
     /// List batches and workflows: failed, then unfinished, then finished ones.
     ///
-    /// A workflow is a job with steps, children or dependencies. Each part of the list is newest
-    /// first.
+    /// A workflow is a job with steps or children. Jobs with dependencies are listed too. Each part
+    /// of the list is newest first.
     #[command(name = "workflows")]
     List {
         /// List only those that are failed, unfinished or finished.

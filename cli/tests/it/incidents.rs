@@ -11,7 +11,7 @@ use crate::common::{Bench, signal, until};
 
 const TRACEBACK: &str = r#"printf 'Traceback (most recent call last):\n  File "h.py", line 8\n\t\033[1m\nKeyError: currency\n' >&2; exit 198"#;
 
-fn execute(bench: &Bench, script: &str) {
+pub fn execute(bench: &Bench, script: &str) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (sql, connection) = tokio_postgres::connect(&bench.url, NoTls).await.unwrap();
         tokio::spawn(connection);

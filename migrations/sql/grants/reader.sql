@@ -5,6 +5,6 @@ grant select on all sequences in schema {schema} to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.request_outcome(bigint),
   {schema}.job_state(bigint), {schema}.counts(text), {schema}.list_schedules(), {schema}.functions_version() to {role};
 grant execute on function {schema}.result(text), {schema}.batch_progress(text), {schema}.read_promises(text[]),
-  {schema}.read_members(text, bigint, bigint), {schema}.notifications_enabled() to {role};
+  {schema}.read_members(text, bigint, bigint), {schema}.notifications_enabled(), {schema}.load_job(bigint) to {role};
 grant execute on function {schema}.cached_flow(text), {schema}.cached_groups(text, text[], bigint, bigint, bigint),
   {schema}.cached_attempts(text, bigint[], bigint), {schema}.carried_receipts(bigint, bigint) to {role};

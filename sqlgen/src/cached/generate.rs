@@ -237,6 +237,7 @@ fn the_embedded_statements_are_current() {
     for file in [
         "ReadCounts",
         "LocateJob",
+        "LoadJob",
         "leaf/is_suspended",
         "leaf/open_carried",
         "leaf/own_functions",

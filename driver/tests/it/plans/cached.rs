@@ -230,6 +230,7 @@ const CALLS: &[&str] = &[
     "select S.enqueue_once('token N', 'mail', 'send')",
     "select S.job_state(1)",
     "select S.job_state(2)",
+    "select S.load_job(1)",
     "select S.request_outcome(N)",
 ];
 
