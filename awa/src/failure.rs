@@ -79,6 +79,13 @@ impl Failure {
         Self::retry("the handler stopped before finishing").by(By::Stop)
     }
 
+    /// A missed deadline, for a handler that knows where its work was at that time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overdue(error: &str) -> Self {
+        Self::because(error, Again::Backoff).by(By::Deadline)
+    }
+
     /// Snoozes the job for at least `delay` and at least one second, without counting the attempt or
     /// recording an error.
     ///

@@ -1,6 +1,7 @@
 //! When and why an attempt has to stop.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub(crate) type StopSignal = watch::Receiver<Option<StopReason>>;
 #[derive(Debug, Default)]
 pub(super) struct Stopping {
     pub(super) reason: OnceLock<StopReason>,
+    pub(super) is_aborting: AtomicBool,
+    /// Notified when either of those is set.
     pub(super) recorded: Notify,
     pub(super) signal: Option<StopSignal>,
 }

@@ -1,5 +1,7 @@
 //! Tells an attempt's work when and why to stop, even after the handler's future is dropped.
 
+use std::sync::atomic::Ordering;
+
 use super::context::Attempt;
 use super::stop::{StopReason, Stopping};
 
@@ -107,6 +109,24 @@ impl Attempt {
             let overdue = || self.shared().deadline.has_passed().then_some(StopReason::Deadline);
             Some(self.stop(cancelled.or_else(signalled).or_else(overdue)?))
         })
+    }
+
+    /// Resolves half a second before the handler is aborted: after any grace period and [overtime](crate::Worker::overtime).
+    #[doc(hidden)]
+    pub async fn aborting(&self) {
+        let stopping = &self.shared().stopping;
+        loop {
+            let recorded = stopping.recorded.notified();
+            if stopping.is_aborting.load(Ordering::Acquire) {
+                return;
+            }
+            recorded.await;
+        }
+    }
+
+    pub(crate) fn announce_abort(&self) {
+        self.shared().stopping.is_aborting.store(true, Ordering::Release);
+        self.shared().stopping.recorded.notify_waiters();
     }
 
     /// Records a reason unless there is one already, and returns the recorded reason.

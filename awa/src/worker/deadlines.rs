@@ -18,11 +18,22 @@ pub(crate) struct Deadlines {
     /// The limit for kinds without one of their own, counted from the claim.
     pub(crate) usual: Option<Duration>,
     pub(crate) by_kind: BTreeMap<String, Option<Duration>>,
+    /// By kind, what stands in for the deadline of a job that has none.
+    of_jobs: BTreeMap<String, Duration>,
+    pub(crate) overtime: Overtime,
+}
+
+/// How long a handler may go on after it was told to stop.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Overtime {
+    pub(crate) after_deadline: Duration,
+    pub(crate) after_shutdown: Duration,
 }
 
 impl Default for Deadlines {
     fn default() -> Self {
-        Self { usual: Some(DEADLINE_DEFAULT), by_kind: BTreeMap::new() }
+        let (by_kind, of_jobs, overtime) = Default::default();
+        Self { usual: Some(DEADLINE_DEFAULT), by_kind, of_jobs, overtime }
     }
 }
 
@@ -49,6 +60,25 @@ impl Worker {
         self.deadlines.by_kind.insert(kind.to_owned(), deadline);
         self
     }
+
+    /// Sets the [`Job::deadline`](crate::Job::deadline) of those jobs of a kind that were enqueued without one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn default_job_deadline(mut self, kind: &str, deadline: Duration) -> Self {
+        self.deadlines.of_jobs.insert(kind.to_owned(), deadline);
+        self
+    }
+
+    /// Delays the abort of handlers that were told to stop, for `awa work`, whose jobs can share a process.
+    ///
+    /// Claims last longer by `after_deadline`, so no other attempt starts meanwhile. A lost lease, a shutdown or the end of a
+    /// cancellation's grace period cuts that time short.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn overtime(mut self, after_deadline: Duration, after_shutdown: Duration) -> Self {
+        self.deadlines.overtime = Overtime { after_deadline, after_shutdown };
+        self
+    }
 }
 
 impl Deadlines {
@@ -56,7 +86,7 @@ impl Deadlines {
     /// A limit is out of range.
     pub(super) fn check(&self) -> Result<(), UserError> {
         let all = self.by_kind.values().chain([&self.usual]).flatten();
-        all.copied().try_for_each(|span| {
+        all.chain(self.of_jobs.values()).copied().chain(self.of_claims()).try_for_each(|span| {
             let (min, max) = (limits::DEADLINE_MIN, limits::DELAY_MAX);
             span_in_range(Field::Deadline, span, min, max).map(|_| ())
         })
@@ -64,6 +94,10 @@ impl Deadlines {
 
     /// The limit that the server keeps: the longest, because nobody knows the jobs of a claim before.
     pub(crate) fn of_claims(&self) -> Option<Duration> {
+        Some(self.longest()?.saturating_add(self.overtime.after_deadline))
+    }
+
+    pub(crate) fn longest(&self) -> Option<Duration> {
         let all = self.by_kind.values().chain([&self.usual]).copied();
         all.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
@@ -90,7 +124,7 @@ impl Deadlines {
         claimed_at: Instant,
         now: Instant,
     ) -> Option<Instant> {
-        let of_job = payload.deadline();
+        let of_job = payload.deadline().or_else(|| self.of_jobs.get(kind).copied());
         if self.by_kind.is_empty() && of_job.is_none() {
             return self.usual.and_then(|span| claimed_at.checked_add(span));
         }
@@ -99,7 +133,7 @@ impl Deadlines {
             Some(own) => after(now, *own),
             None => after(claimed_at, self.usual),
         };
-        let of_claim = after(claimed_at, self.of_claims());
+        let of_claim = after(claimed_at, self.longest());
         [of_claim, of_kind, after(now, of_job)].into_iter().flatten().min()
     }
 }
@@ -113,7 +147,7 @@ mod tests {
         let second = Duration::from_secs;
         let deadlines = |usual, slow| {
             let by_kind = BTreeMap::from([("slow".to_owned(), slow)]);
-            Deadlines { usual, by_kind }
+            Deadlines { usual, by_kind, ..Deadlines::default() }
         };
         let claimed_at = Instant::now();
         let end = |deadlines: &Deadlines, kind: &str, payload: Option<&str>| {

@@ -13,7 +13,7 @@ use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{JobState, QueueName, Span};
 pub(crate) use report::Reporter;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::attempt::stopping::StopOnDrop;
 use crate::attempt::{Attempt, Deadline, StopReason, StopSignal, WorkerContext};
@@ -23,7 +23,7 @@ use crate::handler::Handlers;
 use crate::job::held::HeldJob;
 use crate::payload::Payload;
 use crate::worker::completions::Ends;
-use crate::worker::deadlines::Deadlines;
+use crate::worker::deadlines::{Deadlines, Overtime};
 use crate::worker::holdings::Holdings;
 use crate::worker::restarts::Restarts;
 use crate::worker::{WorkerStats, blocking};
@@ -159,7 +159,7 @@ impl Runner {
 
     /// Whether a rescue may have taken the claim by now.
     fn is_overdue(&self, claimed_at: Instant, now: Instant) -> bool {
-        let deadline = self.deadlines.of_claims().and_then(|span| claimed_at.checked_add(span));
+        let deadline = self.deadlines.longest().and_then(|span| claimed_at.checked_add(span));
         deadline.is_some_and(|at| !may_begin(now.saturating_duration_since(at).into()))
     }
 
@@ -211,21 +211,69 @@ impl Runner {
             let poll = || handled.as_mut().poll(context);
             blocking::published(self.context.id(), attempt.claimed(), poll)
         });
+        let grace_over = self.context.cancels.grace_over(attempt.claimed().attempt_id());
+        tokio::pin!(grace_over);
         let reason = tokio::select! {
             biased;
             handled = &mut handled => return returned(attempt, handled),
+            reason = self.interruption(attempt, &mut stop, &mut grace_over, attempt.shared().deadline.passed()) => reason,
+        };
+        attempt.stop(reason);
+        let abort = Box::pin(async {
+            self.overtime(attempt, &mut stop, grace_over, reason).await;
+            attempt.announce_abort();
+            sleep(RETURN_WITHIN).await;
+        });
+        tokio::select! {
+            biased;
+            handled = handled => returned(attempt, handled),
+            () = abort => aborted(reason),
+        }
+    }
+
+    /// Waits for a reason to stop the handler.
+    async fn interruption(
+        &self,
+        attempt: &Attempt,
+        stop: &mut StopSignal,
+        grace_over: impl Future<Output = ()>,
+        deadline: impl Future<Output = ()>,
+    ) -> StopReason {
+        tokio::select! {
+            biased;
             reason = stop.wait_for(Option::is_some) => {
                 reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
             }
-            () = attempt.shared().deadline.passed() => StopReason::Deadline,
-            () = self.context.cancels.grace_over(attempt.claimed().attempt_id()) => StopReason::Cancelled,
+            () = deadline => StopReason::Deadline,
+            () = grace_over => StopReason::Cancelled,
             // Boxed, because most handlers return first and every attempt's future would grow.
             () = async { Box::pin(self.holdings.lost(attempt)).await } => StopReason::LeaseLost,
-        };
-        attempt.stop(reason);
-        match tokio::time::timeout(RETURN_WITHIN, handled).await {
-            Ok(handled) => returned(attempt, handled),
-            Err(_) => aborted(reason),
+        }
+    }
+
+    /// Waits for as long as a stopped handler may go on.
+    async fn overtime(
+        &self,
+        attempt: &Attempt,
+        stop: &mut StopSignal,
+        grace_over: impl Future<Output = ()>,
+        mut reason: StopReason,
+    ) {
+        let Overtime { after_deadline, after_shutdown } = self.deadlines.overtime;
+        if reason == StopReason::Deadline
+            && !after_deadline.is_zero()
+            && let Some(deadline) = attempt.deadline()
+        {
+            reason = self
+                .interruption(attempt, stop, grace_over, sleep_until(deadline + after_deadline))
+                .await;
+        }
+        if reason == StopReason::Shutdown && !after_shutdown.is_zero() {
+            tokio::select! {
+                biased;
+                () = self.holdings.lost(attempt) => {}
+                () = sleep(after_shutdown) => {}
+            }
         }
     }
 
@@ -246,12 +294,12 @@ async fn await_writes(attempt: &Attempt) {
     let mut drain = attempt.worker().drain.subscribe();
     let grace_over = async {
         let end = drain.wait_for(Option::is_some).await.ok().and_then(|end| *end);
-        tokio::time::sleep_until(end.unwrap_or_else(Instant::now) + RETURN_WITHIN).await;
+        sleep_until(end.unwrap_or_else(Instant::now) + RETURN_WITHIN).await;
     };
     tokio::select! {
         biased;
         () = attempt.journal().written(None) => return,
-        () = tokio::time::sleep(WRITE_WITHIN) => {}
+        () = sleep(WRITE_WITHIN) => {}
         () = grace_over => {}
     }
     tracing::debug!(job = attempt.job().0, "an attempt ends before all its steps are stored");

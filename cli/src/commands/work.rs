@@ -1,5 +1,6 @@
 //! `awa work --exec`: any program can be a handler.
 
+mod deadlines;
 pub(crate) mod exec;
 mod exec_pool;
 mod metrics;
@@ -29,6 +30,7 @@ use super::{Done, Place};
 use crate::options::Work;
 use crate::output::Failed;
 use crate::progress::{self, Unit};
+use deadlines::Deadlines;
 use exec::Program;
 use exec_pool::{ExecPool, Mode, Summary};
 use metrics::Exporter;
@@ -229,17 +231,19 @@ fn configure(
         dead_letter_retention: options.retention.of(Ring::DeadLetter),
         completed_retention: Duration::from_secs(options.completed_retention_s),
     };
-    let Work { deadline_s, concurrency, heartbeat_timeout, .. } = *options;
+    let Work { concurrency, heartbeat_timeout, .. } = *options;
+    let deadlines = Deadlines::new(options);
     let direct_url = direct_url(options)?;
     Ok(move |client| {
         let pool = Arc::clone(&pool);
-        let mut worker = Worker::new(client)
-            .deadline(Some(Duration::from_secs(deadline_s)))
-            .maintenance(Some(maintenance))
-            .fallback(move |attempt| {
-                let pool = Arc::clone(&pool);
-                async move { pool.attempt(attempt).await }
-            });
+        let worker = match &pool.mode {
+            Mode::Shared(processes) => processes.configure(Worker::new(client)),
+            Mode::ProcessPerJob(_) | Mode::InTurn(..) => deadlines.configure(Worker::new(client)),
+        };
+        let mut worker = worker.maintenance(Some(maintenance)).fallback(move |attempt| {
+            let pool = Arc::clone(&pool);
+            async move { pool.attempt(attempt).await }
+        });
         if let Some(url) = &direct_url {
             worker = worker.direct_url(url.as_str());
         }

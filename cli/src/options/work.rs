@@ -56,14 +56,17 @@ pub(crate) struct Work {
     #[arg(long)]
     pub(crate) drain: bool,
     /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the
-    /// attempt fails.
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value_t = 900,
-        value_parser = times::seconds_in(1..=365 * 86_400)
-    )]
-    pub(crate) deadline_s: u64,
+    /// attempt fails. Default: 900.
+    ///
+    /// With --handshake, the job is asked to stop first. The deadlines of the command's tasks replace
+    /// the default, but a value that you give here caps them.
+    #[arg(long, value_name = "SECONDS", value_parser = times::seconds_in(1..=365 * 86_400))]
+    pub(crate) deadline_s: Option<u64>,
+    /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
+    /// that ignores its deadline.
+    #[arg(long, value_name = "DURATION", default_value = "15m", requires = "handshake")]
+    #[arg(value_parser = times::duration)]
+    pub(crate) kill_after: Duration,
     /// Grace period for shutdown, 0 to 31536000.
     ///
     /// Set it below your supervisor's kill timeout (Docker 10 s, Kubernetes 30 s, systemd 90 s).
@@ -78,7 +81,7 @@ pub(crate) struct Work {
     /// How long commands keep running while the database confirms no heartbeat, 20s to 1h. Default: 20s.
     ///
     /// Choose at least 10 s more than your longest failover. If this worker dies, its jobs wait
-    /// correspondingly longer. A value above the default activates the installation.
+    /// correspondingly longer.
     #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     pub(crate) heartbeat_timeout: Option<Duration>,
     /// Connection string for heartbeats and `LISTEN` that bypasses a transaction pooler. It must

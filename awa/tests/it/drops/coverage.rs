@@ -14,6 +14,7 @@ const READS: &str = "only reads, through Client::run";
 
 /// Calls without a case, and the reason.
 const EXEMPT: &[(&str, &str)] = &[
+    ("Attempt::aborting", "only waits for a signal in the process"),
     ("Attempt::cancelled", "only waits for a signal in the process"),
     ("Attempt::stopping", "only waits for a signal in the process"),
     ("PruningHold::lost", "only waits for a signal in the process"),

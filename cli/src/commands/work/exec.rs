@@ -37,6 +37,9 @@ pub(super) const LAST_WORDS: Duration = Duration::from_millis(200);
 /// Pause before starting a command again that this host could not start.
 pub(super) const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
 
+/// A shell runs its traps only after its foreground command. So it outlasts a program that ignores a signal to every process.
+const OUTLAST_PROGRAM: &str = "trap 'exit 129' HUP; trap 'exit 130' INT; trap 'exit 143' TERM; ";
+
 /// The variables with the worker's own credentials.
 const CREDENTIALS: [&str; 6] = [
     "DATABASE_URL",
@@ -69,6 +72,8 @@ pub(super) enum Verdict {
     Released(&'static str),
     /// The job left its work unfinished because its attempt is stopping.
     Stopped,
+    /// The job missed its deadline, as this text describes.
+    Overdue(String),
     /// The job must be tried again: a signal from outside ended the command.
     Signalled(String),
     /// The command was not run, for this reason.
@@ -125,7 +130,8 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn new(options: &Work) -> Self {
-        Self { exec: options.exec.clone(), keeps_env: options.keep_env }
+        let traps = if options.handshake { OUTLAST_PROGRAM } else { "" };
+        Self { exec: format!("{traps}{}", options.exec), keeps_env: options.keep_env }
     }
 
     /// `sh -c`, without its standard output.

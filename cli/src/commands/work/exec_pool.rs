@@ -62,6 +62,8 @@ impl ExecPool {
             Some(Verdict::Completed) => Ok(()),
             Some(Verdict::TryAgain(why)) => Err(Failure::retry(why)),
             Some(Verdict::Stopped) => Err(Failure::stopped()),
+            Some(Verdict::Overdue(why)) => Err(Failure::overdue(&why)),
+            Some(Verdict::Released(_)) if attempt.is_cancelled() => Err(Failure::stopped()),
             Some(Verdict::Released(why)) => release(&attempt, why).await,
             Some(Verdict::Later { again, pauses_group, pauses_queue }) => {
                 let failure = match again {
@@ -180,7 +182,7 @@ impl ExecPool {
 async fn release(attempt: &Attempt, why: &'static str) -> Result<(), Failure> {
     tokio::select! {
         biased;
-        _ = attempt.stopping() => {}
+        () = attempt.aborting() => {}
         released = attempt.client().hand_back(attempt, why) => if let Err(error) = released {
             tracing::warn!("job {} could not be released, and is snoozed: {error:#}", attempt.job());
         },

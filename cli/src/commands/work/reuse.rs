@@ -23,7 +23,7 @@ pub(super) use shared::SharedProcesses;
 pub(super) struct Processes {
     idle: Mutex<Vec<Process>>,
     /// One task for each process whose input was closed.
-    exiting: Mutex<JoinSet<()>>,
+    exiting: ProcessTasks,
     max_jobs: Option<u64>,
     /// How long a process may take to exit.
     grace: Duration,
@@ -32,7 +32,7 @@ pub(super) struct Processes {
 
 impl Processes {
     pub(super) fn new(max_jobs: Option<u64>, grace: Duration, outputs: Outputs) -> Self {
-        Self { idle: Mutex::default(), exiting: Mutex::default(), max_jobs, grace, outputs }
+        Self { idle: Mutex::default(), exiting: ProcessTasks::default(), max_jobs, grace, outputs }
     }
 
     /// Runs a job in an idle process, or in a new one. Dropping the future kills the process.
@@ -75,21 +75,31 @@ impl Processes {
         for process in idle {
             self.retire(process);
         }
-        let exiting = std::mem::take(&mut *lock(&self.exiting));
-        exiting.join_all().await;
+        self.exiting.join().await;
     }
 
     fn retire(&self, process: Process) {
         let (grace, outputs) = (self.grace, self.outputs.clone());
-        let mut exiting = lock(&self.exiting);
-        while exiting.try_join_next().is_some() {}
-        exiting.spawn(async move {
-            let output = |lines: &[u8]| outputs.write(None, lines);
-            let exit = process.close(Some(&output));
-            if tokio::time::timeout(grace, exit).await.is_err() {
-                tracing::warn!("killed a command that did not exit at the end of its input");
-            }
+        self.exiting.spawn(async move {
+            process.close(Some(&|lines| outputs.write(None, lines)), grace).await;
         });
+    }
+}
+
+/// Tasks that each own a process until it exits. Dropping them kills the processes.
+#[derive(Default)]
+struct ProcessTasks(Mutex<JoinSet<()>>);
+
+impl ProcessTasks {
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut tasks = lock(&self.0);
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(task);
+    }
+
+    async fn join(&self) {
+        let tasks = std::mem::take(&mut *lock(&self.0));
+        tasks.join_all().await;
     }
 }
 

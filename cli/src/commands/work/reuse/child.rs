@@ -6,6 +6,7 @@ use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::process::ExitStatus;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use awa::Attempt;
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -79,13 +80,14 @@ impl Child {
         self.input.as_ref().map_or(Ok(false), |input| input.is_unread(sent))
     }
 
-    /// Closes the process's input and logs its output until it exits.
-    pub(super) async fn close(&mut self, log: &mut Log<'_>) {
+    /// Closes the process's input and logs its output until it exits. It is killed after `grace`.
+    pub(super) async fn close(mut self, log: &mut Log<'_>, grace: Duration) {
         self.input = None;
-        match self.wait(log).await {
-            Ok(status) if status.success() => {}
-            Ok(status) => tracing::warn!("an idle command ended with {status}"),
-            Err(error) => tracing::warn!("waiting for an idle command failed: {error}"),
+        match tokio::time::timeout(grace, self.wait(log)).await {
+            Ok(Ok(status)) if status.success() => {}
+            Ok(Ok(status)) => tracing::warn!("an idle command ended with {status}"),
+            Ok(Err(error)) => tracing::warn!("waiting for an idle command failed: {error}"),
+            Err(_) => tracing::warn!("killed a command that did not exit at the end of its input"),
         }
     }
 

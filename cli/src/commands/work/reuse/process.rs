@@ -103,8 +103,8 @@ impl Process {
     }
 
     /// Closes the process's input and passes its output on until it exits.
-    pub(super) async fn close(mut self, output: Option<Output<'_>>) {
-        self.child.close(&mut Log::new(output)).await;
+    pub(super) async fn close(self, output: Option<Output<'_>>, grace: Duration) {
+        self.child.close(&mut Log::new(output), grace).await;
     }
 
     /// Writes the job, counting its bytes in `sent`, and reads until there is a response.

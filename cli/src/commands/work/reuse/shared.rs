@@ -1,23 +1,25 @@
 //! `awa work --reuse --handshake`: processes that report when they are ready, and run many jobs at once.
 //!
 //! docs/reference/handshake.md specifies the protocol. Each process has a `supervisor` task, and each
-//! attempt follows its job through one or more processes in `job`.
+//! attempt follows its job through one or more processes in `job`. `stop` ends one job while sparing the others.
 
 mod job;
 mod message;
+mod running;
+mod stop;
 mod supervisor;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use super::child::Child;
-use super::lock;
+use super::{ProcessTasks, lock};
+use crate::commands::work::deadlines::Deadlines;
 use crate::commands::work::exec::Program;
 use crate::commands::work::output::Outputs;
 use crate::options::Work;
@@ -34,8 +36,14 @@ pub(crate) struct SharedProcesses {
     /// The most jobs that a process runs at once.
     concurrency: usize,
     max_jobs: Option<u64>,
+    deadlines: Deadlines,
+    kill_after: Duration,
+    /// Whether the program wants to hear of failures that it cannot see itself.
+    hears_failures: bool,
     members: Mutex<Vec<Arc<Member>>>,
-    supervisors: Mutex<JoinSet<()>>,
+    /// One permit for each further process that may drain.
+    draining: Arc<Semaphore>,
+    supervisors: ProcessTasks,
     next_id: AtomicU64,
     /// The suspects that have left this worker and may return, by job id and installation.
     suspects: Mutex<BTreeMap<(i64, Option<String>), Suspect>>,
@@ -53,6 +61,8 @@ struct Member {
     /// The jobs that the process was sent, and with those that wait for it.
     sent: AtomicU64,
     reserved: AtomicU64,
+    /// The permit that its stuck jobs share. While it exists, the process takes no jobs. `None`: it has never drained.
+    draining: Mutex<Option<Weak<OwnedSemaphorePermit>>>,
 }
 
 /// Capacity for one job in a process.
@@ -71,6 +81,11 @@ impl Drop for Seat {
 }
 
 impl Member {
+    fn order(&self, order: Order) {
+        // A supervisor that has ended closes its jobs' events.
+        drop(self.orders.send(order));
+    }
+
     /// Waits for the handshake. An error says why there was none.
     async fn ready(&self) -> Result<Arc<Ready>, String> {
         let mut startup = self.startup.clone();
@@ -87,6 +102,15 @@ impl Member {
         let mut startup = self.startup.clone();
         while startup.changed().await.is_ok() {}
         self.ready().await.map(drop)
+    }
+
+    fn drain_permit(&self) -> Option<Arc<OwnedSemaphorePermit>> {
+        lock(&self.draining).as_ref()?.upgrade()
+    }
+
+    /// Such a process may have been replaced, so it is the last choice, and exits once it is idle.
+    fn has_drained(&self) -> bool {
+        lock(&self.draining).is_some()
     }
 
     fn is_ready(&self) -> bool {
@@ -125,8 +149,12 @@ impl SharedProcesses {
             processes: options.processes as usize,
             concurrency: 1,
             max_jobs: options.max_jobs_per_process,
+            deadlines: Deadlines::new(options),
+            kill_after: options.kill_after,
+            hears_failures: false,
             members: Mutex::default(),
-            supervisors: Mutex::default(),
+            draining: Arc::new(Semaphore::new(stop::DRAINING_MAX)),
+            supervisors: ProcessTasks::default(),
             next_id: AtomicU64::new(1),
             suspects: Mutex::default(),
             broken: watch::channel(None).0,
@@ -137,6 +165,8 @@ impl SharedProcesses {
         for member in &members {
             let ready = member.ready().await?;
             offered = offered.min(ready.concurrency.get());
+            pool.deadlines.of_tasks.clone_from(&ready.deadlines);
+            pool.hears_failures = ready.failures;
             if queues.is_empty() {
                 queues.clone_from(&ready.queues);
             }
@@ -144,6 +174,7 @@ impl SharedProcesses {
         if queues.is_empty() {
             return Err("it names no queues, and neither does the command line".to_owned());
         }
+        pool.deadlines.warn_of_capped_tasks();
         let total = queues.len() * options.concurrency as usize;
         pool.concurrency = offered.min(total.div_ceil(pool.processes));
         (pool.members, pool.settings.is_working) = (Mutex::new(members), true);
@@ -160,8 +191,7 @@ impl SharedProcesses {
     /// Tells all processes to exit, and waits for them. Dropping the future kills those that remain.
     pub(crate) async fn close(&self) {
         lock(&self.members).clear();
-        let supervisors = std::mem::take(&mut *lock(&self.supervisors));
-        supervisors.join_all().await;
+        self.supervisors.join().await;
     }
 
     /// Reserves capacity in the least busy process, which may still be starting. A suspect gets a process
@@ -169,15 +199,16 @@ impl SharedProcesses {
     /// [`SPLIT`] processes and all are full.
     fn seat(&self, share: Option<usize>) -> io::Result<Option<Seat>> {
         let mut members = lock(&self.members);
-        members.retain(|member| !member.orders.is_closed());
+        let seated = |member: &Member| member.seated.load(Ordering::Relaxed);
+        members.retain(|it| !it.orders.is_closed() && (seated(it) > 0 || !it.has_drained()));
         let is_open = |member: &Member| {
             self.max_jobs.is_none_or(|max| member.reserved.load(Ordering::Relaxed) < max)
+                && member.drain_permit().is_none()
         };
         let is_ordinary = |member: &&Arc<Member>| member.share.is_none() && is_open(member);
         if share.is_none() && members.iter().filter(is_ordinary).count() < self.processes {
             members.push(self.spawn(None)?);
         }
-        let seated = |member: &Member| member.seated.load(Ordering::Relaxed);
         let suits = |member: &&Arc<Member>| {
             let is_of_its_class = match (member.share, share) {
                 (Some(its), Some(share)) => its <= share,
@@ -187,7 +218,10 @@ impl SharedProcesses {
                 && is_open(member)
                 && seated(member) < member.concurrency(self.concurrency)
         };
-        let best = members.iter().filter(suits).min_by_key(|it| (!it.is_ready(), seated(it)));
+        let best = members
+            .iter()
+            .filter(suits)
+            .min_by_key(|it| (!it.is_ready(), it.has_drained(), seated(it)));
         let member = if let Some(member) = best {
             Arc::clone(member)
         } else if share.is_some()
@@ -220,10 +254,8 @@ impl SharedProcesses {
         let (orders, received) = mpsc::unbounded_channel();
         let (report, startup) = watch::channel(Startup::Pending);
         let settings = self.settings.clone();
-        let mut supervisors = lock(&self.supervisors);
-        while supervisors.try_join_next().is_some() {}
-        supervisors.spawn(supervisor::run(child, received, report, settings, share.is_some()));
-        let (seated, sent, reserved) = Default::default();
-        Ok(Arc::new(Member { orders, startup, share, seated, sent, reserved }))
+        self.supervisors.spawn(supervisor::run(child, received, report, settings, share.is_some()));
+        let (seated, sent, reserved, draining) = Default::default();
+        Ok(Arc::new(Member { orders, startup, share, seated, sent, reserved, draining }))
     }
 }

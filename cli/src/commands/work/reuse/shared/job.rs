@@ -7,21 +7,19 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use awa::{Attempt, StopReason};
-use tokio::sync::{mpsc, watch};
+use awa::Attempt;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::supervisor::{Ending, Event, Job, Order};
-use super::{Seat, SharedProcesses};
+use super::running::Running;
+use super::supervisor::{Ending, Order};
+use super::{Seat, SharedProcesses, message};
 use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
 use crate::commands::work::reuse::lock;
 
 /// Among how many processes the jobs of a dead process are split. More would cost memory, and fewer would
 /// run innocent jobs more often.
 pub(super) const SPLIT: usize = 4;
-/// Time for a job to respond to a stop other than a cancellation. Less than the half second that a worker
-/// gives a handler to return.
-const STOP_WITHIN: Duration = Duration::from_millis(350);
 /// How many processes may fail to start in a row before the program counts as broken.
 const STARTS_MAX: u32 = 3;
 const START_PAUSE: Duration = Duration::from_millis(500);
@@ -31,7 +29,6 @@ const SEAT_PAUSE: Duration = Duration::from_millis(50);
 const SUSPECTS_MAX: usize = 10_000;
 
 const DELAYED: &str = "no process of the command was ready for it in time";
-const BLOCKED: &str = "another job may have blocked its process";
 const INTERRUPTED: &str = "its process ended while the worker was stopping";
 
 /// What a worker remembers about a job. The default is a job that is not a suspect.
@@ -41,47 +38,6 @@ pub(super) struct Suspect {
     /// Whether it was last released because no process was ready in time. Waiting for a start then no longer releases it,
     /// or a slow start could do so for ever.
     was_delayed: bool,
-}
-
-/// A job that a process has. Dropping it kills the process unless the job has ended there.
-struct Running {
-    seat: Seat,
-    id: u64,
-    events: mpsc::UnboundedReceiver<Event>,
-    /// Whether another job has held it up.
-    is_blocked: bool,
-    /// Whether the process has confirmed a stop. One that a job has frozen cannot.
-    is_stopping: bool,
-    has_ended: bool,
-}
-
-impl Running {
-    fn order(&self, order: Order) {
-        // A supervisor that has ended closes the job's events.
-        drop(self.seat.member.orders.send(order));
-    }
-
-    /// Waits until the job has ended in this process. `None`: the process never read it.
-    async fn end(&mut self) -> Option<Ending> {
-        let ending = loop {
-            match self.events.recv().await {
-                Some(Event::Blocked) => self.is_blocked = true,
-                Some(Event::Stopping) => self.is_stopping = true,
-                Some(Event::Ended(ending)) => break Some(ending),
-                None => break None,
-            }
-        };
-        self.has_ended = true;
-        ending
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if !self.has_ended {
-            self.order(Order::Abandon(self.id));
-        }
-    }
 }
 
 impl SharedProcesses {
@@ -116,7 +72,7 @@ impl SharedProcesses {
                 Ok(Some(_)) if is_delayed && latest.is_some_and(|at| at < Instant::now()) => {
                     return Verdict::Released(DELAYED);
                 }
-                Ok(Some(seat)) => self.run_in(seat, attempt, &mut suspect.share).await,
+                Ok(Some(seat)) => self.run_in(seat, attempt, &mut suspect.share, stopping).await,
                 Ok(None) => return Verdict::Released(DELAYED),
                 Err(why) => Err(why),
             };
@@ -139,7 +95,7 @@ impl SharedProcesses {
     }
 
     /// Shrinks the share of a job that was one of `jobs` in a process that failed.
-    fn suspect(&self, share: &mut Option<usize>, jobs: usize) {
+    pub(super) fn suspect(&self, share: &mut Option<usize>, jobs: usize) {
         // Otherwise every job is alone anyway.
         if self.concurrency > 1 {
             *share = Some(jobs.div_ceil(SPLIT));
@@ -199,22 +155,20 @@ impl SharedProcesses {
         mut seat: Seat,
         attempt: &Attempt,
         share: &mut Option<usize>,
+        stopping: &watch::Sender<bool>,
     ) -> Result<Option<Verdict>, String> {
         self.occupy(&mut seat);
         let concurrency = seat.member.concurrency(self.concurrency);
-        let (id, (sender, events)) =
-            (self.next_id.fetch_add(1, Ordering::Relaxed), mpsc::unbounded_channel());
-        let mut running =
-            Running { seat, id, events, is_blocked: false, is_stopping: false, has_ended: false };
-        let job = Job { attempt: attempt.clone(), events: sender, is_alone: concurrency == 1 };
-        running.order(Order::Run(id, job));
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let mut running = Running::start(seat, id, attempt, concurrency == 1);
         let end = tokio::select! {
-            biased;
-            end = running.end() => end,
-            reason = attempt.stopping() => {
-                return Ok(Some(self.stop(running, reason, share).await));
-            }
-        };
+                   biased;
+                   end = running.end() => end,
+                   reason = attempt.stopping() => {
+                       // Boxed, because few jobs are stopped and every job's future would grow.
+        return Ok(Some(Box::pin(self.stop(running, attempt, reason, share)).await));
+                   }
+               };
         match end {
             Some(Ending::Responded(verdict)) => {
                 *share = None;
@@ -222,9 +176,19 @@ impl SharedProcesses {
             }
             Some(Ending::Crashed(verdict)) => {
                 self.suspect(share, 1);
+                let is_released = *stopping.borrow() && matches!(verdict, Verdict::Signalled(_));
+                if !is_released
+                    && let Verdict::TryAgain(why) | Verdict::Signalled(why) | Verdict::Failed(why) =
+                        &verdict
+                {
+                    self.report_failure(attempt, why).await;
+                }
                 Ok(Some(verdict))
             }
-            Some(Ending::Interrupted(jobs)) => {
+            Some(Ending::Interrupted(jobs, how)) => {
+                attempt.log(&format!(
+                    "awa: this job runs again, because the process that it shared {how}"
+                ));
                 self.suspect(share, jobs);
                 Ok(None)
             }
@@ -232,37 +196,28 @@ impl SharedProcesses {
         }
     }
 
-    /// Asks the process to stop the job, and kills the process if it does not.
-    async fn stop(
-        &self,
-        mut running: Running,
-        reason: StopReason,
-        share: &mut Option<usize>,
-    ) -> Verdict {
-        let jobs = running.seat.member.seated.load(Ordering::Relaxed);
-        running.order(Order::Stop(running.id, reason));
-        let end = if reason == StopReason::Cancelled {
-            // The worker drops this future when the cancellation's grace period ends.
-            running.end().await
-        } else {
-            timeout(STOP_WITHIN, running.end()).await.unwrap_or_default()
+    /// Tells another process of a failure that the job's own could not report, so that it reaches the program's error tracker.
+    pub(super) async fn report_failure(&self, attempt: &Attempt, error: &str) {
+        if !self.hears_failures {
+            return;
+        }
+        let report = async {
+            let seat = self.seat(None).ok()??;
+            seat.member.ready().await.ok()?;
+            seat.member.order(Order::ReportFailure(message::failure(attempt, error)));
+            Some(())
         };
-        let is_silent = !running.is_stopping && !matches!(end, Some(Ending::Responded(_)));
-        match end {
-            Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(_)))) => verdict,
-            _ if (running.is_blocked || is_silent)
-                && jobs > 1
-                && reason == StopReason::Deadline =>
-            {
-                self.suspect(share, jobs);
-                Verdict::Released(BLOCKED)
-            }
-            Some(Ending::Responded(_)) => Verdict::Stopped,
-            Some(Ending::Crashed(_) | Ending::Interrupted(_)) | None => {
-                // Its next attempt may need a kill too.
-                self.suspect(share, 1);
-                Verdict::Stopped
-            }
+        let reported = tokio::select! {
+            biased;
+            reported = report => reported,
+            () = attempt.aborting() => None,
+        };
+        if reported.is_none() {
+            tracing::warn!(
+                job = attempt.job().0,
+                error,
+                "no process was ready to hear of a failure"
+            );
         }
     }
 }

@@ -1,12 +1,16 @@
 //! The lines that a process and its worker exchange after the handshake was requested.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
 use awa::engine::Payload;
+use awa::engine::limits::{DEADLINE_MIN, DELAY_MAX};
 use awa::{Attempt, StopReason};
-use serde::Deserialize;
-use serde_json::json;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 use crate::commands::work::reuse::child::job_line;
 use crate::commands::work::reuse::response::{AnyText, Response, parse};
@@ -21,6 +25,24 @@ pub(super) struct Ready {
     /// The queues to serve if the command line names none.
     #[serde(default)]
     pub(super) queues: Vec<String>,
+    /// The deadlines of its tasks, by kind.
+    #[serde(default, rename = "deadlines_s", deserialize_with = "seconds_by_kind")]
+    pub(super) deadlines: BTreeMap<String, Duration>,
+    /// Whether it accepts [`failure`] lines.
+    #[serde(default, rename = "report_failures")]
+    pub(super) failures: bool,
+}
+
+fn seconds_by_kind<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, Duration>, D::Error> {
+    let convert = |(kind, seconds)| match Duration::try_from_secs_f64(seconds) {
+        Ok(deadline) if (DEADLINE_MIN..=DELAY_MAX).contains(&deadline) => Ok((kind, deadline)),
+        Ok(_) | Err(_) => Err(D::Error::custom(format!(
+            "the deadline of {kind:?} must be between 1 ms and 100 years"
+        ))),
+    };
+    BTreeMap::<String, f64>::deserialize(deserializer)?.into_iter().map(convert).collect()
 }
 
 const fn one() -> NonZeroUsize {
@@ -39,8 +61,8 @@ pub(super) enum Report {
     Log(String),
     /// Another job has kept this job from running.
     Blocked,
-    /// The process has read a stop, and nothing else holds this job up.
-    Stopping,
+    /// The process has read a stop, and nothing else holds this job up. It may say where the job is.
+    Stopping(Option<String>),
     /// The outcome, and the result as JSON text.
     Ended(Response, Option<Box<RawValue>>),
 }
@@ -56,12 +78,17 @@ impl Report {
             blocked: bool,
             #[serde(default)]
             stopping: bool,
+            // Any other type is ignored, as an unknown member is.
+            stack: Option<Box<RawValue>>,
             result: Option<Box<RawValue>>,
         }
         let report = match parse(line)? {
             Members { id, log: Some(text), .. } => (id, Self::Log(text.0)),
             Members { id, blocked: true, .. } => (id, Self::Blocked),
-            Members { id, stopping: true, .. } => (id, Self::Stopping),
+            Members { id, stopping: true, stack, .. } => {
+                let stack = stack.and_then(|json| parse::<AnyText>(json.get().as_bytes()).ok());
+                (id, Self::Stopping(stack.map(|text| text.0)))
+            }
             Members { id, result, .. } => (id, Self::Ended(parse(line)?, result)),
         };
         Ok(report)
@@ -72,18 +99,32 @@ pub(super) fn job(id: u64, attempt: &Attempt) -> String {
     let payload = Payload::parse(attempt.payload());
     let (metadata, tags) = (payload.metadata().unwrap_or("{}"), payload.tags().unwrap_or("[]"));
     let (queue, max) = (json!(attempt.queue()), attempt.max_attempts());
+    let (enqueued, claimed) = (attempt.enqueued_at().unix_us(), attempt.claimed_at().unix_us());
+    let errors = payload.errors().into_iter();
+    let errors =
+        Value::from_iter(errors.map(
+            |it| json!({ "attempt": it.attempt, "error": it.error, "at": it.at, "ms": it.ms }),
+        ));
     let more = format!(
-        "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},"
+        "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},\
+         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},"
     );
     job_line(attempt, &more)
 }
 
-pub(super) fn stop(id: u64, reason: StopReason) -> String {
-    let reason = match reason {
-        StopReason::Cancelled => "cancelled",
-        StopReason::Deadline => "deadline",
-        StopReason::LeaseLost => "lease_lost",
-        _ => "shutdown",
+/// `limit` describes the job's deadline.
+pub(super) fn stop(id: u64, reason: StopReason, limit: &str) -> String {
+    let (reason, more) = match reason {
+        StopReason::Cancelled => ("cancelled", String::new()),
+        StopReason::Deadline => ("deadline", format!("\"limit\":{},", json!(limit))),
+        StopReason::LeaseLost => ("lease_lost", String::new()),
+        _ => ("shutdown", String::new()),
     };
-    format!("{{\"id\":{id},\"stop\":\"{reason}\"}}\n")
+    format!("{{\"id\":{id},{more}\"stop\":\"{reason}\"}}\n")
+}
+
+/// Describes a failure that the job's own process could not report.
+pub(super) fn failure(attempt: &Attempt, error: &str) -> String {
+    let failed = json!({ "job": attempt.job().0, "kind": attempt.kind(), "attempt": attempt.number(), "error": error });
+    format!("{{\"failed\":{failed}}}\n")
 }

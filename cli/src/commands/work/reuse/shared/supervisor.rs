@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::{Attempt, StopReason};
+use awa::Attempt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -21,6 +21,8 @@ use crate::commands::work::reuse::lock;
 const LINGER: Duration = Duration::from_secs(10);
 /// How long to wait for the exit code of a process that closed its descriptor.
 const EXIT_WITHIN: Duration = Duration::from_secs(2);
+/// How long a program's error tracker may take to send a failure.
+const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -43,7 +45,12 @@ pub(super) enum Startup {
 
 pub(super) enum Order {
     Run(u64, Job),
-    Stop(u64, StopReason),
+    /// Send this line if the process still runs this job.
+    Stop(u64, String),
+    /// Send this line if the process has asked for failures.
+    ReportFailure(String),
+    /// Kill the process as soon as it runs only jobs that were given up in this way, or are blocked.
+    GiveUp(u64),
     /// Kill the process if it still runs this job.
     Abandon(u64),
 }
@@ -54,11 +61,23 @@ pub(super) struct Job {
     pub(super) events: mpsc::UnboundedSender<Event>,
     /// Whether the process runs one job at a time, so that its output is this job's.
     pub(super) is_alone: bool,
+    pub(super) phase: Phase,
+}
+
+/// How far the stopping of a job has come.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    Running,
+    /// The process has confirmed a stop.
+    Stopping,
+    /// Another job keeps it from running, so a kill need not wait for it.
+    Blocked,
+    GivenUp,
 }
 
 pub(super) enum Event {
     Blocked,
-    Stopping,
+    Stopping(Option<String>),
     Ended(Ending),
 }
 
@@ -67,8 +86,9 @@ pub(super) enum Ending {
     Responded(Verdict),
     /// The process died with only this job.
     Crashed(Verdict),
-    /// The process died or was killed with this many jobs, and nothing shows that this one was the cause.
-    Interrupted(usize),
+    /// The process died or was killed with this many jobs, and nothing shows that this one was the cause. The text
+    /// says what became of the process.
+    Interrupted(usize, String),
 }
 
 /// Why a process takes no more jobs.
@@ -102,6 +122,8 @@ struct Supervisor<'a> {
     written: usize,
     /// The bytes written since the process last had no job.
     written_while_busy: usize,
+    /// A stuck process is not killed before then.
+    spared_until: Instant,
 }
 
 pub(super) async fn run(
@@ -125,6 +147,7 @@ pub(super) async fn run(
         unsent: Vec::new(),
         written: 0,
         written_while_busy: 0,
+        spared_until: Instant::now(),
     };
     let Err(end) = supervisor.serve(&mut orders, settings.ready_within, is_temporary).await;
     drop(orders);
@@ -142,6 +165,7 @@ impl Supervisor<'_> {
         tokio::pin!(not_ready);
         let (mut received, mut retires_at) = (Vec::new(), None);
         loop {
+            let (is_stuck, spared_until) = (self.is_stuck(), self.spared_until);
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
@@ -160,6 +184,7 @@ impl Supervisor<'_> {
                     // Its children may hold the pipe open.
                     descriptor.close()?;
                 }
+                () = async { sleep_until(spared_until).await }, if is_stuck => return Err(End::Abandoned),
                 () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
                 () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if is_spare => return Err(End::Retired),
             }
@@ -174,6 +199,13 @@ impl Supervisor<'_> {
                 self.obey(order)?;
             }
         }
+    }
+
+    /// Whether a job needs a kill, and no other job can still finish.
+    fn is_stuck(&self) -> bool {
+        let mut phases = self.jobs.values().map(|job| job.phase);
+        phases.clone().all(|phase| matches!(phase, Phase::Blocked | Phase::GivenUp))
+            && phases.any(|phase| phase == Phase::GivenUp)
     }
 
     fn note_written(&mut self, bytes: usize) {
@@ -197,13 +229,26 @@ impl Supervisor<'_> {
                 self.unsent.extend_from_slice(message::job(id, &job.attempt).as_bytes());
                 self.jobs.insert(id, job);
             }
-            Order::Stop(id, reason) if self.jobs.contains_key(&id) => {
-                self.unsent.extend_from_slice(message::stop(id, reason).as_bytes());
+            Order::Stop(id, line) if self.jobs.contains_key(&id) => {
+                self.unsent.extend_from_slice(line.as_bytes());
             }
+            Order::ReportFailure(line) => self.report_failure(&line),
+            Order::GiveUp(id) => match self.jobs.get_mut(&id) {
+                // A process that has not even confirmed the stop is frozen, so none of its jobs would finish.
+                Some(Job { phase: Phase::Running, .. }) => return Err(End::Abandoned),
+                Some(job) => job.phase = Phase::GivenUp,
+                None => {}
+            },
             Order::Abandon(id) if self.jobs.contains_key(&id) => return Err(End::Abandoned),
             Order::Stop(..) | Order::Abandon(_) => {}
         }
         Ok(())
+    }
+
+    fn report_failure(&mut self, line: &str) {
+        if matches!(&*self.startup.borrow(), Startup::Ready(ready) if ready.failures) {
+            self.unsent.extend_from_slice(line.as_bytes());
+        }
     }
 
     fn read(&mut self, line: &[u8]) -> Result<(), End> {
@@ -217,12 +262,18 @@ impl Supervisor<'_> {
             return Ok(());
         }
         let (id, report) = Report::parse(line).map_err(End::Invalid)?;
-        match (report, self.jobs.get(&id)) {
+        match (report, self.jobs.get_mut(&id)) {
             (Report::Log(text), Some(job)) => job.attempt.log(&text),
-            (Report::Blocked, Some(job)) => drop(job.events.send(Event::Blocked)),
-            (Report::Stopping, Some(job)) => drop(job.events.send(Event::Stopping)),
+            (Report::Blocked, Some(job)) => {
+                job.phase = job.phase.max(Phase::Blocked);
+                drop(job.events.send(Event::Blocked));
+            }
+            (Report::Stopping(stack), Some(job)) => {
+                job.phase = job.phase.max(Phase::Stopping);
+                drop(job.events.send(Event::Stopping(stack)));
+            }
             // Work that a job left behind may still report.
-            (Report::Log(_) | Report::Blocked | Report::Stopping, None) => {}
+            (Report::Log(_) | Report::Blocked | Report::Stopping(_), None) => {}
             (Report::Ended(..), None) => {
                 return Err(End::Invalid(format!("no running job has the \"id\" {id}")));
             }
@@ -235,9 +286,18 @@ impl Supervisor<'_> {
                     response.verdict(&Said::default())
                 };
                 let verdict = match (verdict, result) {
-                    (Verdict::Completed, Some(result)) => results::store(&attempt, result.get()),
+                    (Verdict::Completed, Some(result)) => {
+                        let verdict = results::store(&attempt, result.get());
+                        if let Verdict::Failed(why) = &verdict {
+                            self.report_failure(&message::failure(&attempt, why));
+                        }
+                        verdict
+                    }
                     (verdict, _) => verdict,
                 };
+                if verdict != Verdict::Completed {
+                    self.spared_until = Instant::now() + REPORT_WITHIN;
+                }
                 self.jobs.remove(&id);
                 if !std::mem::replace(&mut self.has_served, true) {
                     self.failed_starts.store(0, Ordering::Relaxed);
@@ -267,10 +327,7 @@ impl Supervisor<'_> {
     async fn finish(mut self, end: End, settings: &Settings) {
         let status = match end {
             End::Retired if self.is_ready => {
-                if timeout(settings.grace, self.child.close(&mut self.log)).await.is_err() {
-                    tracing::warn!("killed a command that did not exit at the end of its input");
-                }
-                return;
+                return self.child.close(&mut self.log, settings.grace).await;
             }
             End::Closed => timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await.ok(),
             End::NotReady => {
@@ -314,9 +371,9 @@ impl Supervisor<'_> {
         }
         for job in self.jobs.into_values() {
             let ending = match (&end, status) {
-                (End::Abandoned, _) => Ending::Interrupted(count),
+                (End::Abandoned, _) => Ending::Interrupted(count, how.clone()),
                 _ if is_unread => continue,
-                _ if count > 1 => Ending::Interrupted(count),
+                _ if count > 1 => Ending::Interrupted(count, how.clone()),
                 (_, Some(status)) if !status.success() => {
                     Ending::Crashed(exec::verdict(status, &said))
                 }

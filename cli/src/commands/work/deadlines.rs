@@ -1,0 +1,87 @@
+//! Combines the deadlines of the command line, of a program's tasks and of a job.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use awa::Worker;
+use awa::engine::Span;
+
+use crate::options::Work;
+
+const DEFAULT: Duration = Duration::from_secs(900);
+
+pub(super) struct Deadlines {
+    flag: Option<Duration>,
+    /// The deadlines that the program declared in its handshake, by kind.
+    pub(super) of_tasks: BTreeMap<String, Duration>,
+}
+
+impl Deadlines {
+    pub(super) fn new(options: &Work) -> Self {
+        Self { flag: options.deadline_s.map(Duration::from_secs), of_tasks: BTreeMap::new() }
+    }
+
+    /// The longest deadline that a job of this kind can ask for, and what sets it.
+    fn cap(&self, kind: &str) -> (Duration, &'static str) {
+        match (self.flag, self.of_tasks.get(kind)) {
+            (Some(flag), _) => (flag, "--deadline-s"),
+            (None, Some(&own)) if own >= DEFAULT => (own, "the task's `deadline`"),
+            (None, _) => (
+                DEFAULT,
+                "the default of --deadline-s, which a `deadline` in the task's definition replaces",
+            ),
+        }
+    }
+
+    pub(super) fn configure(&self, worker: Worker) -> Worker {
+        let usual = self.flag.unwrap_or(DEFAULT);
+        self.of_tasks.iter().fold(worker.deadline(Some(usual)), |worker, (kind, &own)| {
+            worker.kind_deadline(kind, Some(self.cap(kind).0)).default_job_deadline(kind, own)
+        })
+    }
+
+    /// Names the limit that applies to a job, and its setting.
+    pub(super) fn describe(&self, kind: &str, of_job: Option<Duration>) -> String {
+        let (cap, of_task) = (self.cap(kind), self.of_tasks.get(kind).copied());
+        let (limit, setting) = match of_job.or(of_task).filter(|own| *own < cap.0) {
+            Some(own) if Some(own) == of_task => (own, "the task's `deadline`"),
+            Some(own) => (own, "the job's `deadline`"),
+            None => cap,
+        };
+        format!("{}, set by {setting}", Span::from(limit))
+    }
+
+    pub(super) fn warn_of_capped_tasks(&self) {
+        for (kind, &own) in &self.of_tasks {
+            let (own, cap) = (Span::from(own), Span::from(self.cap(kind).0));
+            if own > cap {
+                tracing::warn!("--deadline-s cuts the deadline of {kind:?} from {own} to {cap}");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_setting_that_applies_is_named() {
+        let s = Duration::from_secs;
+        for (flag, of_task, of_job, limit, setting) in [
+            (None, None, None, 900, "the default"),
+            (None, None, Some(7200), 900, "the default"),
+            (None, Some(7200), Some(7200), 7200, "the task's"),
+            (None, Some(30), None, 30, "the task's"),
+            (None, Some(30), Some(60), 60, "the job's"),
+            (Some(900), Some(7200), Some(7200), 900, "--deadline-s"),
+        ] {
+            let of_tasks = of_task.map(|own| ("k".to_owned(), s(own))).into_iter().collect();
+            let text = Deadlines { flag: flag.map(s), of_tasks }.describe("k", of_job.map(s));
+            assert!(
+                text.starts_with(&format!("{}, set by {setting}", Span::from(s(limit)))),
+                "{text}"
+            );
+        }
+    }
+}
