@@ -43,3 +43,14 @@ def connection() -> Iterator[psycopg.Connection[Any]]:
     """Each statement commits, unless a test begins a transaction."""
     with psycopg.connect(URL, autocommit=True) as connection:
         yield connection
+
+
+@pytest.fixture
+def app(connection, queue, tmp_path):
+    from workers import App
+
+    app = App(connection, queue, tmp_path)
+    yield app
+    if app.worker:
+        app.worker.kill()
+        app.worker.wait()

@@ -85,15 +85,151 @@ def project(queue, tmp_path):
     return tmp_path
 
 
-def test_tasks_are_enqueued_run_and_read_back(project):
-    env = {name: value for name, value in os.environ.items() if name != "DATABASE_URL"}
+def run_script(project, script, files=(), **env):
+    queue = (project / "settings.py").read_text().split('"QUEUES": ["')[1].split('"')[0]
+    for name, source in dict(files).items():
+        (project / name).parent.mkdir(exist_ok=True)
+        (project / name).write_text(source.replace("FRAMEWORK", FRAMEWORK).replace("QUEUE", queue))
+    inherited = {name: value for name, value in os.environ.items() if name != "DATABASE_URL"}
     ended = subprocess.run(
-        [sys.executable, "-c", SCRIPT.replace("FRAMEWORK", FRAMEWORK)],
+        [sys.executable, "-c", script.replace("FRAMEWORK", FRAMEWORK).replace("QUEUE", queue)],
         cwd=project,
-        env={**env, "DJANGO_SETTINGS_MODULE": "settings"},
+        env={**inherited, "DJANGO_SETTINGS_MODULE": "settings", **env},
         capture_output=True,
         text=True,
         timeout=180,
         check=False,
     )
     assert ended.returncode == 0, ended.stderr
+    return ended.stderr
+
+
+def test_tasks_are_enqueued_run_and_read_back(project):
+    assert "Django's settings" not in run_script(project, SCRIPT)
+
+
+PRELUDE = """
+import json, subprocess, sys
+from datetime import timedelta
+import django
+django.setup()
+import awa, pytest
+from django.db import connection, transaction
+
+def work(*results):
+    subprocess.run([sys.executable, "-m", "awa", "work", "--drain"], check=True)
+    for result in results:
+        result.refresh()
+"""
+
+
+def test_a_job_imports_only_the_module_that_defines_its_task(project):
+    task, trap = "from FRAMEWORK import task\n@task(queue_name='QUEUE')\nasync def run(n): pass\n", "open('imported', 'w')\n"
+    files = {
+        "shop/emails.py": task,
+        "loose/jobs.py": task,
+        "shop/own.py": "from FRAMEWORK import task\nurgent = task(queue_name='QUEUE')",
+        "shop/wrapped.py": "from .again import urgent\n@urgent\ndef run(n): pass",
+        "shop/again.py": "from .own import urgent\nfrom FRAMEWORK import task\ndef timed(task): return task",
+        "shop/script.py": trap + "from .again import timed\n@timed\ndef run(n): pass",
+        "shop/celery.py": trap + "from celery import task\n@task\ndef run(n): pass",
+        "shop/tests.py": trap + task,
+        "shop/media/__init__.py": trap + task,
+    }
+    script = """
+from FRAMEWORK import default_task_backend, exceptions
+ours = ["shop.emails.run", "loose.jobs.run", "shop.wrapped.run"]
+others = ["shop.script.run", "shop.celery.run", "shop.tests.other", "shop.media.run", "shop.tasks.transaction_id", "this.s", "os.abort", ".."]
+call = {"args": [1], "kwargs": {}, "secret": "0" * 32}
+jobs = [awa.enqueue(connection, "QUEUE", kind, call).id for kind in ours + others]
+by_name = awa.enqueue(connection, "QUEUE", ours[0], {"n": 1}).id
+work()
+assert [awa.job_state(connection, job) for job in [by_name, *jobs]] == ["completed"] * 4 + ["scheduled"] * len(others)
+assert [default_task_backend.get_result(f"{job}-{'0' * 32}").task.module_path for job in jobs[:3]] == ours
+for job in jobs[3:]:
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        default_task_backend.get_result(f"{job}-{'0' * 32}")
+assert "this" not in sys.modules
+"""
+    with open(project / "settings.py", "a") as settings:
+        settings.write("MEDIA_ROOT = 'shop/media'")
+    assert "Zen of Python" not in run_script(project, PRELUDE + script, files)
+    assert not (project / "imported").exists()
+
+
+def test_values_errors_and_times_are_djangos(project):
+    tasks = """
+import asyncio, datetime, awa, awa.django
+from FRAMEWORK import task
+
+@task(queue_name="QUEUE")
+def echo(value): return {1: value}
+
+@awa.django.options(max_attempts=2, key="{n}")
+@task(queue_name="QUEUE", takes_context=True)
+def retried(context, n=1):
+    own = context.task_result
+    if context.attempt == 1:
+        raise awa.RetryAfter(datetime.timedelta(0), "busy\\n  because\\nKeyError: no")
+    return [str(own.enqueued_at), str(own.started_at), str(own.last_attempted_at), len(own.errors), own.task.priority]
+
+@task(queue_name="QUEUE")
+@awa.django.options(deadline=datetime.timedelta(seconds=1))
+async def slow(): await asyncio.sleep(600)
+"""
+    script = """
+from shop.tasks import echo, retried, slow
+values = [{17: (1, b"x")}, range(2), [float("inf"), "\\0"], {"$awa.json": "1"}]
+echoes, first, late = [echo.enqueue(value) for value in values], retried.using(priority=5).enqueue(), slow.enqueue()
+later = echo.using(run_after=timedelta(hours=1)).enqueue(0)
+assert retried.enqueue(n=1).id == first.id != retried.enqueue(2).id
+while not first.is_finished:
+    work(*echoes, first, late, later)
+assert [it.return_value["1"] for it in echoes] == [{"17": [1, "x"]}, [0, 1], *values[2:]]
+assert first.return_value == [str(first.enqueued_at), str(first.started_at), str(first.last_attempted_at), 1, 5], first
+assert first.started_at < first.last_attempted_at and first.attempts == 2
+assert [error.exception_class for error in first.errors + late.errors] == [awa.RetryAfter, awa.DeadlineExceeded]
+assert later.status == "READY" and echo.get_result(later.id).task.run_after > later.enqueued_at
+
+for command in (["declare-queue", "elsewhere"], ["move", later.id.split("-")[0], "--to", "elsewhere"]):
+    subprocess.run([sys.executable, "-m", "awa", *command], check=True)
+assert echo.get_result(later.id).task.queue_name == "elsewhere"
+"""
+    run_script(project, PRELUDE + script, {"shop/tasks.py": tasks})
+
+
+def test_each_task_starts_as_a_request_does(project):
+    tasks = """
+from asgiref.sync import sync_to_async
+from django.core.cache import caches
+from django.db import connection
+from FRAMEWORK import task
+
+clients = [caches["default"]]
+
+def look():
+    connection.force_debug_cursor = True
+    connection.cursor().execute("select 1")
+    clients.append(caches["default"])
+    return [clients.count(caches["default"]), len(connection.queries)]
+
+@task(queue_name="QUEUE")
+def in_thread(): return look()
+
+@task(queue_name="QUEUE")
+async def on_loop(): return await sync_to_async(look)()
+"""
+    script = """
+from shop.tasks import in_thread, on_loop
+results = [task.enqueue() for task in [in_thread, on_loop] * 10]
+work(*results)
+assert [result.return_value for result in results] == [[1, 1]] * 20
+"""
+    run_script(project, PRELUDE + script, {"shop/tasks.py": tasks})
+
+
+def test_another_database_in_the_environment_gets_a_warning(project):
+    script = "from awa.__main__ import main; main(['migrate', '--sql'])"
+    assert run_script(project, script, DATABASE_URL=os.environ["DATABASE_URL"]) == ""
+    warning = run_script(project, script, DATABASE_URL="postgis://ada:secret@localhost/other")
+    assert "'other'" in warning and "Django's settings" in warning and "secret" not in warning

@@ -23,15 +23,15 @@ import django
 from django.conf import settings
 from django.core.management import call_command
 
-settings.configure(DATABASES={{"default": {database!r}}}, INSTALLED_APPS=["shop"])
+settings.configure(DATABASES={{"default": {database!r}}}, INSTALLED_APPS={apps!r})
 django.setup()
 call_command("migrate")
 """
 
 
-@pytest.mark.parametrize("version", [None, 33])
-def test_django_migrates(version, connection, tmp_path):
-    name = f"django_from_{version or 0}"
+@pytest.mark.parametrize(("version", "apps"), [(None, []), (33, []), (None, ["awa.django"])])
+def test_django_migrates(version, apps, connection, tmp_path):
+    name = f"django_from_{version or 0}_{len(apps)}"
     connection.execute(f"create database {name}")
     url = make_conninfo(URL, dbname=name)
     flags = []
@@ -45,7 +45,7 @@ def test_django_migrates(version, connection, tmp_path):
     (migrations / "__init__.py").touch()
     (migrations / "0001_awa.py").write_text(MIGRATION + LATER)
     (migrations / "0001_awa.sql").write_text(awa_command("migrate", "--sql", "--no-transaction", *flags))
-    (tmp_path / "manage.py").write_text(MANAGE.format(database={**DJANGO_DATABASE, "NAME": name}))
+    (tmp_path / "manage.py").write_text(MANAGE.format(database={**DJANGO_DATABASE, "NAME": name}, apps=["shop", *apps]))
     run(sys.executable, str(tmp_path / "manage.py"))
 
     assert "already at" in awa_command("--database-url", url, "migrate")

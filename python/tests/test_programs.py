@@ -14,7 +14,9 @@ import awa
 
 ROOT = Path(__file__).parents[2]
 EXAMPLES = ROOT / "examples" / "python"
-PROGRAMS = re.findall(r"^```python\n(.*?)^```", (ROOT / "python" / "README.md").read_text(), re.DOTALL | re.MULTILINE)
+# test_wheels.py runs the section on Django.
+README = re.sub(r"(?s)\n## Django\n.*?\n## ", "\n## ", (ROOT / "python" / "README.md").read_text())
+PROGRAMS = re.findall(r"^```python\n(.*?)^```", README, re.DOTALL | re.MULTILINE)
 
 
 @pytest.fixture

@@ -1,59 +1,69 @@
-"""The two wheels, installed outside the checkout, run the README's first example without cargo."""
+"""The README's first example and its Django project, outside the checkout and without cargo.
 
-import json
+The `wheels` stage of .ci/run sets AWA_WHEELS to the output of cli/build-wheels. Otherwise these use the build under test.
+"""
+
 import os
+import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from conftest import URL, run
+from drivers import DJANGO_DATABASE
 from psycopg.conninfo import make_conninfo
 
-ROOT = Path(__file__).parents[2]
+README = (Path(__file__).parents[1] / "README.md").read_text()
 
 
-def cargo_that_has_built(binary, directory):
-    """A `cargo` that reports the binary under test as its build, because a release build takes many minutes."""
-    cargo = shutil.which("cargo")
-    metadata = json.loads(run(cargo, "metadata", "--no-deps", "--format-version=1"))
-    [package] = [package for package in metadata["packages"] if package["name"] == "awa-cli"]
-    [target] = [target for target in package["targets"] if target["kind"] == ["bin"]]
-    copy = shutil.copy(binary, directory / "awa")
-    artifact = {
-        "reason": "compiler-artifact",
-        "package_id": package["id"],
-        "manifest_path": package["manifest_path"],
-        "target": target,
-        "profile": {"opt_level": "0", "debug_assertions": True, "overflow_checks": True, "test": False},
-        "features": [],
-        "filenames": [str(copy)],
-        "executable": str(copy),
-        "fresh": True,
-    }
-    script = directory / "cargo"
-    script.write_text(f"#!/bin/sh\n[ \"$1\" = rustc ] || exec '{cargo}' \"$@\"\ncat <<'END'\n{json.dumps(artifact)}\nEND\n")
-    script.chmod(0o755)
-    return script
+def blocks(text, language):
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```", text)
 
 
-def test_the_wheels_run_the_first_example(connection, tmp_path):
-    wheels, environment = tmp_path / "wheels", tmp_path / "environment"
-    cargo = cargo_that_has_built(os.environ["AWA"], tmp_path)
-    maturin = [str(Path(sys.executable).with_name("maturin")), "build", "--compression-method=stored"]
-    where = ["--manifest-path", str(ROOT / "cli/Cargo.toml"), "--target-dir", str(tmp_path), "--out", str(wheels)]
-    run("env", f"CARGO={cargo}", *maturin, *where)
-    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", str(wheels), str(ROOT / "python"))
-    run(sys.executable, "-m", "venv", "--without-pip", str(environment))
-    python = str(environment / "bin/python")
-    install = ["--python", python, "install", "--no-compile", "psycopg[binary]", *map(str, wheels.iterdir())]
-    run(sys.executable, "-m", "pip", *install)
+@pytest.fixture(scope="module")
+def path(tmp_path_factory):
+    """A PATH with only Python, Awa and a shell."""
+    home = tmp_path_factory.mktemp("installed")
+    (home / "sh").symlink_to(shutil.which("sh"))
+    if "AWA_WHEELS" not in os.environ:
+        (home / "awa").symlink_to(os.environ["AWA"])
+        return f"{Path(sys.executable).parent}:{home}"
+    run(sys.executable, "-m", "venv", "--without-pip", str(home))
+    packages = ["psycopg[binary]", "django", "django-tasks", *map(str, Path(os.environ["AWA_WHEELS"]).iterdir())]
+    run(sys.executable, "-m", "pip", "--python", str(home / "bin/python"), "install", "--no-compile", *packages)
+    return f"{home}/bin:{home}"
 
-    connection.execute("create database from_wheels")
-    (tmp_path / "bin").mkdir()
-    (tmp_path / "bin/sh").symlink_to(shutil.which("sh"))
-    env = {"PATH": f"{environment}/bin:{tmp_path}/bin", "DATABASE_URL": make_conninfo(URL, dbname="from_wheels")}
-    (tmp_path / "tasks.py").write_text((ROOT / "python/README.md").read_text().split("```python\n")[1].split("```")[0])
-    commands = "awa migrate && awa declare-queue mail && python tasks.py && python -m awa work tasks --drain"
-    ended = subprocess.run(["sh", "-c", commands], cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
-    assert "1 completed" in ended.stdout and "ada@example.org" in ended.stderr, ended
+
+def shell(commands, directory, **env):
+    ended = subprocess.run(["sh", "-ec", commands], cwd=directory, env=env, capture_output=True, text=True, check=False)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout + ended.stderr
+
+
+def test_the_first_example(path, connection, tmp_path):
+    connection.execute("create database first_example")
+    (tmp_path / "tasks.py").write_text(blocks(README, "python")[0])
+    commands = "awa migrate; awa declare-queue mail; python tasks.py; python -m awa work tasks --drain"
+    output = shell(commands, tmp_path, PATH=path, DATABASE_URL=make_conninfo(URL, dbname="first_example"))
+    assert "1 completed" in output and "ada@example.org" in output
+
+
+def test_the_django_project(path, connection, tmp_path):
+    connection.execute("create database new_project")
+    section = README.split("\n## Django\n")[1].split("\n## ")[0]
+    (create, deploy), (settings, tasks, tests) = blocks(section, "sh"), blocks(section, "python")
+    shell(create, tmp_path, PATH=path)
+    with open(tmp_path / "mysite/settings.py", "a") as file:
+        database = {**DJANGO_DATABASE, "NAME": "new_project"}
+        file.write(f"{settings}DATABASES['default'] = {database!r}\nINSTALLED_APPS += ['django_tasks']\n")
+    tasks = tasks.replace("django.tasks", "django_tasks")
+    (tmp_path / "shop/tasks.py").write_text(tasks)
+    (tmp_path / "shop/tests.py").write_text(tests)
+    output = shell(f"{deploy.strip()} --drain; python -m awa schedules", tmp_path, PATH=path)
+    assert "Ran 1 test" in output and "1 completed" in output and "django:shop.tasks.send_digest" in output
+
+    (tmp_path / "shop/tasks.py").write_text(tasks.replace("send_digest", "renamed"))
+    output = shell("python manage.py migrate", tmp_path, PATH=path)
+    assert "Removed the schedule of shop.tasks.send_digest" in output and "shop.tasks.renamed" in output

@@ -285,3 +285,50 @@ def test_without_reuse_the_error_names_the_flag():
     ended = subprocess.run(program, input='{"to": "ada"}', capture_output=True, text=True, check=False)
     assert ended.returncode == 1
     assert "--reuse" in ended.stderr
+
+
+@pytest.mark.parametrize("work", [["--handshake"]], indirect=True)
+def test_a_signal_to_the_program_and_its_shell_ends_neither(work):
+    program = "import awa, os, time\nawa.work({'signals': lambda _: (os.killpg(0, 15), time.sleep(0.2))})"
+    assert work(program, ["signals"])[0] == [None]
+
+
+HOOKS = """
+import asyncio, contextvars, logging
+import awa
+
+logging.basicConfig(format="logged %(levelname)s %(awa_kind)s")
+loop, kind = contextvars.ContextVar("loop"), contextvars.ContextVar("kind")
+
+@awa.lifespan
+async def resources():
+    token = loop.set(asyncio.get_running_loop())
+    yield
+    loop.reset(token)
+    print("closed")
+
+@awa.around_attempt
+def wrapper(attempt):
+    token = kind.set(attempt.kind)
+    try:
+        yield
+    except KeyError:
+        raise awa.GiveUp("translated") from None
+    except ZeroDivisionError:
+        pass
+    finally:
+        kind.reset(token)
+
+async def check(attempt):
+    assert (loop.get(), kind.get()) == (asyncio.get_running_loop(), attempt.kind)
+    raise KeyError
+
+awa.work({"async": check, "decorated": lambda it: check(it), "sync": lambda _: loop.get(), "swallowed": lambda _: 1 / 0})
+"""
+
+
+@IN_BOTH_PROTOCOLS
+def test_hooks_run_around_the_process_and_each_attempt(work):
+    (*errors, swallowed), output = work(HOOKS, ["async", "decorated", "sync", "swallowed"])
+    assert errors == ["translated", "translated", None] and "ZeroDivisionError" in swallowed
+    assert output.count("logged ERROR") == 3 and output.count("closed\n") == 1

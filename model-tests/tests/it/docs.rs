@@ -11,8 +11,12 @@ const EXTENSIONS: [&str; 10] =
     [".rs", ".sql", ".tla", ".cfg", ".md", ".py", ".toml", ".txt", ".svg", ".png"];
 
 /// Files that the docs tell the reader to create.
-const READERS_FILES: [&str; 4] = [
+const READERS_FILES: [&str; 8] = [
     "tasks.py",
+    "manage.py",
+    "mysite/settings.py",
+    "shop/tasks.py",
+    "shop/tests.py",
     "tests/jobs.rs",
     "migrations/0007_install_awa.sql",
     "migrations/0031_upgrade_awa.sql",

@@ -11,9 +11,10 @@ The module-level functions use the schema ``awa``; for another schema, use ``awa
 They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL and Rust.
 """
 
-from ._attempt import Attempt, FailedJob, GiveUp, RetryAfter, Snooze, current_attempt
+from ._attempt import Attempt, DeadlineExceeded, FailedJob, GiveUp, RetryAfter, Snooze, current_attempt
 from ._checks import InvalidArgument
 from ._errors import Busy, Error, NotReady, Refused
+from ._hooks import around_attempt, lifespan
 from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
 from ._tasks import Task, TaskResult, task
@@ -26,6 +27,7 @@ __all__ = [
     "BatchProgress",
     "Busy",
     "Counts",
+    "DeadlineExceeded",
     "Enqueued",
     "Error",
     "FailedJob",
@@ -43,6 +45,7 @@ __all__ = [
     "Snooze",
     "Task",
     "TaskResult",
+    "around_attempt",
     "batch",
     "batch_progress",
     "cancel",
@@ -53,6 +56,7 @@ __all__ = [
     "enqueue_many",
     "enqueue_once",
     "job_state",
+    "lifespan",
     "notify_workers",
     "remove_schedule",
     "request_outcome",

@@ -3,15 +3,14 @@
 import argparse
 import os
 import shlex
-import shutil
 import sys
-import sysconfig
-from typing import Any, NoReturn
-from urllib.parse import quote, urlencode
+from typing import NoReturn
+
+from ._command import command
 
 _WORK = """\
 Imports the modules, and runs their tasks. With DJANGO_SETTINGS_MODULE, it also sets up Django and imports
-each app's `tasks` module. Other options, such as --concurrency, --processes and --health, are those of
+the project's tasks. Other options, such as --concurrency, --processes and --health, are those of
 `awa work --help`."""
 _GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--installations", "--on")
 
@@ -24,8 +23,8 @@ def main(arguments: list[str]) -> NoReturn:
         verb += 2 if arguments[verb] in _GLOBAL_OPTIONS_WITH_VALUE else 1
     if arguments[verb : verb + 1] == ["work"] and not any(word.startswith("--exec") for word in arguments):
         arguments = [*arguments[:verb], *_work(arguments[verb + 1 :], added)]
-    command = _command()
-    os.execve(command, [command, *arguments], {**os.environ, **added})
+    path = command()
+    os.execve(path, [path, *arguments], {**os.environ, **added})
 
 
 def _work(arguments: list[str], added: dict[str, str]) -> list[str]:
@@ -49,19 +48,9 @@ def _work(arguments: list[str], added: dict[str, str]) -> list[str]:
             parser.error(f"{module} is not a module name, such as app.tasks")
     program = shlex.join([sys.executable, "-m", "awa._host", options.log_level or "", *modules])
     # The application must see its own environment, without what was added for the worker.
-    command = "".join(f"unset {name}; " for name in added) + f"exec {program}"
+    script = "".join(f"unset {name}; " for name in added) + f"exec {program}"
     flags = [flag for flag in ("--reuse", "--handshake", "--keep-env", "--pass-output") if flag not in others]
-    return ["work", "--exec", command, *flags, *others, *(["--", *options.queue] if options.queue else [])]
-
-
-def _command() -> str:
-    """Find the `awa` command, preferring the one that was installed beside this interpreter."""
-    schemes = [sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")]
-    directories = [sysconfig.get_path("scripts", scheme) for scheme in schemes]
-    command = shutil.which("awa", path=os.pathsep.join([directories[0], *os.get_exec_path(), directories[1]]))
-    if command is None:
-        raise SystemExit("the `awa` command is not installed: install its wheel, or run `pip install ./cli` in a clone")
-    return command
+    return ["work", "--exec", script, *flags, *others, *(["--", *options.queue] if options.queue else [])]
 
 
 def _django_defaults(arguments: list[str]) -> dict[str, str]:
@@ -70,22 +59,31 @@ def _django_defaults(arguments: list[str]) -> dict[str, str]:
         return {}
     from django.conf import settings
 
-    backends = [it for it in getattr(settings, "TASKS", {}).values() if it.get("BACKEND") == "awa.django.Backend"]
-    options = backends[0].get("OPTIONS", {}) if backends else {}
-    defaults = {"AWA_SCHEMA": options["schema"]} if "schema" in options else {}
-    database = settings.DATABASES.get(options.get("database", "default"), {})
+    from .django import _settings
+
+    backends = _settings.backends()
+    backend = backends[0] if backends else _settings.BackendSettings()
+    defaults = {"AWA_SCHEMA": backend.schema} if backends else {}
+    database = settings.DATABASES.get(backend.database, {})
     if "AWA_INSTALLATIONS" not in os.environ and "postg" in database.get("ENGINE", ""):
-        defaults["DATABASE_URL"] = _url(database)
+        defaults["DATABASE_URL"] = _settings.url_of(database)
+        _warn_of_another_database(arguments, defaults["DATABASE_URL"])
     return {name: value for name, value in defaults.items() if name not in os.environ}
 
 
-def _url(database: dict[str, Any]) -> str:
-    parts = {name.lower(): database.get(name) for name in ("HOST", "PORT", "USER", "PASSWORD")}
-    # Django's own options, such as `pool`, are no connection parameters.
-    shared = ("ssl", "service", "passfile", "options", "channel_binding", "target_session_attrs", "connect_timeout")
-    parts |= {name: value for name, value in database.get("OPTIONS", {}).items() if name.startswith(shared)}
-    given = {name: value for name, value in {**parts, "dbname": database.get("NAME")}.items() if value}
-    return f"postgresql://?{urlencode(given, quote_via=quote)}"
+def _warn_of_another_database(arguments: list[str], of_django: str) -> None:
+    from .django._settings import place_of
+
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("--database-url", nargs="?")
+    flag = parser.parse_known_args(arguments)[0].database_url
+    used, configured = place_of(flag or os.environ.get("DATABASE_URL", of_django)), place_of(of_django)
+    if used and configured and used != configured:
+        print(
+            f"awa: warning: using {used} from {'--database-url' if flag else 'DATABASE_URL'}, but Django's settings "
+            f"name {configured}. Unless both lead to one database, this command will not see Django's tasks.",
+            file=sys.stderr,
+        )
 
 
 if __name__ == "__main__":

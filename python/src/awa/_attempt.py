@@ -26,7 +26,14 @@ class Details:
     max_attempts: int
     metadata: Mapping[str, Any]
     tags: list[str]
+    enqueued_at_us: int | None
+    claimed_at_us: int | None
+    errors: list[dict[str, Any]]
     is_stopping: bool = False
+    stop_error: BaseException | None = None
+    """What a stopped attempt ends with, unless it will be released."""
+    names_error_class: bool = False
+    """Whether the exception's class must be readable from the stored error."""
 
 
 @dataclass(frozen=True)
@@ -105,7 +112,8 @@ def attempt_of(line: Mapping[str, Any]) -> Attempt:
     failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
     attempt = Attempt(line["job"], line["kind"], line["attempt"], line["args"], failed, line.get("installation"))
     if "queue" in line:
-        details = Details(line["queue"], line["max_attempts"], line["metadata"], line["tags"])
+        history = (line.get("enqueued_at_us"), line.get("claimed_at_us"), line.get("errors", []))
+        details = Details(line["queue"], line["max_attempts"], line["metadata"], line["tags"], *history)
         object.__setattr__(attempt, "_details", details)
     return attempt
 
@@ -120,6 +128,12 @@ def current_attempt() -> Attempt:
 
 class GiveUp(Exception):
     """Raise from a handler to fail the job permanently, even if it has attempts left."""
+
+
+class DeadlineExceeded(Exception):
+    """Logged and stored for a missed deadline, with the handler's stack as its traceback. Handlers never receive it."""
+
+    __module__ = "awa"
 
 
 class Unsupported(Exception):

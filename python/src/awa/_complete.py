@@ -4,6 +4,9 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Generator
+from typing import TypeVar
+
+Value = TypeVar("Value")
 
 
 class EventLoop:
@@ -12,7 +15,7 @@ class EventLoop:
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
 
-    def run(self, awaitable: Awaitable[object]) -> object:
+    def run(self, awaitable: Awaitable[Value]) -> Value:
         if self._loop is None:
             self._loop = asyncio.new_event_loop()
         return self._loop.run_until_complete(awaitable)

@@ -1,4 +1,4 @@
-"""Maintains Django's database connections between jobs, as Django does between requests."""
+"""Maintains Django's database connections and cache clients between jobs, as Django does between requests."""
 
 import sys
 import threading
@@ -9,7 +9,6 @@ from functools import cache
 
 from ._protocol import print_traceback
 
-# They report each task's start and end, which Awa records anyway.
 TASK_LOGGERS = ("django.tasks", "django_tasks")
 # The name of the threads that run synchronous handlers, whose connections can outlive a job.
 JOB_THREAD = "awa-job"
@@ -20,6 +19,20 @@ _CONNECTED: ContextVar[set[str]] = ContextVar("awa.django.connected")
 
 def is_in_use() -> bool:
     return "django.db" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
+
+
+def forget_cache_clients() -> None:
+    """Drop the clients that were created at startup. Every job would inherit them, and some are not thread-safe."""
+    if module := sys.modules.get("django.core.cache"):
+        from asgiref.local import Local
+
+        # Deleting the entries is not enough: before asgiref 3.9, copies of a context share their dictionary.
+        module.caches._connections = Local(module.caches.thread_critical)
+
+
+def _close_caches() -> None:
+    if close := getattr(sys.modules.get("django.core.cache"), "close_caches", None):
+        close()
 
 
 def refresh_connections(run: Callable[[Awaitable[object]], object], *, check: bool) -> None:
@@ -48,7 +61,10 @@ def refresh_this_thread(check: bool) -> None:
     # A failure here is not the job's: at worst, the handler gets the connection's error itself.
     try:
         close_old_connections()
+        if not check:
+            _close_caches()
         for connection in connections.all(initialized_only=True) if check else ():
+            connection.queries_log.clear()
             is_checked_by_django = connection.settings_dict["CONN_HEALTH_CHECKS"]
             if connection.connection is not None and not is_checked_by_django and not connection.is_usable():
                 connection.close()
@@ -70,12 +86,13 @@ async def own_connections() -> AsyncIterator[None]:
     _CONNECTED.set(threads)
     async with ThreadSensitiveContext():
         yield
-        # Otherwise this would start a thread for every job.
-        if any(not name.startswith(JOB_THREAD) for name in threads):
-            try:
+        try:
+            # Otherwise this would start a thread for every job.
+            if any(not name.startswith(JOB_THREAD) for name in threads):
                 await sync_to_async(connections.close_all)()
-            except Exception:
-                print_traceback()
+            _close_caches()
+        except Exception:
+            print_traceback()
 
 
 @cache

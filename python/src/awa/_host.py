@@ -5,9 +5,11 @@ import importlib.util
 import logging
 import os
 import sys
+from datetime import timedelta
 
 from ._attempt import CURRENT
-from ._serve import is_handshake_requested, serve
+from ._execution import LOGGER
+from ._serve import Program, is_handshake_requested, serve
 from ._tasks import REGISTRY, registered_handlers
 
 
@@ -20,23 +22,46 @@ class _WithJob(logging.Formatter):
 def main(log_level: str, *modules: str) -> None:
     # Otherwise output would wait in a buffer, because it goes to a pipe.
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
-    if "DJANGO_SETTINGS_MODULE" in os.environ:
+    queues: set[str] = set()
+    if is_django := "DJANGO_SETTINGS_MODULE" in os.environ:
         import django
-        from django.utils.module_loading import autodiscover_modules
 
         django.setup()
-        autodiscover_modules("tasks")
+        from .django import _discovery, _settings
+
+        _discovery.import_tasks(scans=not modules)
+        queues = set() if modules else {queue for backend in _settings.backends()[:1] for queue in backend.queues}
     for module in modules:
         _load(module)
     if not is_handshake_requested():
         # A module has called `awa.work`, which returns when the worker stops.
         return
-    if not REGISTRY:
+    if not REGISTRY and not queues:
         raise SystemExit(f"found no tasks in {', '.join(modules) or 'the installed apps'}: define one with @awa.task")
     for registration in REGISTRY.values():
         registration.prepare()
     _configure_logging(log_level)
-    serve(registered_handlers(), {queue for registration in REGISTRY.values() for queue in registration.queues})
+    queues |= {queue for registration in REGISTRY.values() for queue in registration.queues}
+    handlers = registered_handlers()
+
+    def load(kind: str) -> None:
+        if is_django and _discovery.import_task(kind):
+            handlers[kind] = REGISTRY[kind].handler
+            if REGISTRY[kind].deadline is not None:
+                advice = "%s was imported too late for its deadline to exceed the worker's: name its module at startup"
+                logging.getLogger(LOGGER).warning(advice, kind)
+
+    serve(Program(handlers, sorted(queues), _deadlines(), load))
+
+
+def _deadlines() -> dict[str, float]:
+    seconds = {}
+    for kind, registration in REGISTRY.items():
+        if isinstance(registration.deadline, timedelta):
+            seconds[kind] = registration.deadline.total_seconds()
+        elif registration.deadline is not None:
+            logging.getLogger(LOGGER).warning("the deadline of %s must be a timedelta to exceed the worker's", kind)
+    return seconds
 
 
 def _load(name: str) -> None:

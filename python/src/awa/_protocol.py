@@ -1,10 +1,13 @@
 """The pipes to `awa work --reuse`, and the responses that go through them."""
 
+import asyncio
 import os
+import re
 import sys
 import traceback
 from collections.abc import Mapping
 from contextlib import suppress
+from typing import NoReturn
 
 from ._attempt import GiveUp, Handler, RetryAfter, Snooze, Unsupported
 
@@ -55,11 +58,7 @@ def response_to(error: BaseException) -> Response:
         # An older worker retries a job that it cannot snooze.
         response = {"exit": 1, "error": encodable(str(error)), "retry_after_s": seconds, **pauses}
         return {**response, "error": "snoozed", "snooze_s": seconds} if isinstance(error, Snooze) else response
-    text = traceback_of(error)
-    # A handler may have closed the stream.
-    with suppress(OSError, ValueError, AttributeError):
-        sys.stderr.write(text + "\n")
-    return {"exit": 1, "error": text}
+    return {"exit": 1, "error": traceback_of(error)}
 
 
 def traceback_of(error: BaseException) -> str:
@@ -71,6 +70,19 @@ def traceback_of(error: BaseException) -> str:
     if len("".join(parts).encode()) > _START + _END:
         parts = [_shortened(part, _MESSAGE, 0) for part in parts]
     return _shortened("".join(parts), _START, _END).rstrip()
+
+
+def traceback_with_class(error: BaseException) -> str:
+    """Format a traceback from which :func:`class_in` can read the exception's class."""
+    text, path = traceback_of(error), f"{type(error).__module__}.{type(error).__qualname__}"
+    return text if class_in(text) == path else f"{text}\n[raised {path}]"
+
+
+def class_in(error: str) -> str:
+    """Return the dotted path of a stored error's class. An error without a traceback counts as an ``Exception``."""
+    names = re.findall(r"\n\[raised (\S+)]\Z", error) or re.findall(r"(?m)^  .*\n([A-Za-z_][\w.]*)(?::|$)", error)
+    name = names[-1] if names else "Exception"
+    return name if "." in name else f"builtins.{name}"
 
 
 def _shortened(text: str, start: int, end: int) -> str:
@@ -100,3 +112,20 @@ def print_traceback() -> None:
     # A handler may have closed the stream.
     with suppress(OSError, ValueError):
         traceback.print_exc()
+
+
+def exit_now(code: int) -> NoReturn:
+    flush_output()
+    os._exit(code)
+
+
+def crash() -> NoReturn:
+    print_traceback()
+    exit_now(1)
+
+
+def crash_if_failed(task: "asyncio.Task[None]") -> None:
+    try:
+        task.result()
+    except BaseException:
+        crash()

@@ -9,36 +9,54 @@ import inspect
 import json
 import logging
 import os
-import signal
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import time
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, nullcontext
 from contextvars import ContextVar, copy_context
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
-from typing import NoReturn
+from typing import Any
 
-from . import _django
-from ._attempt import CURRENT, Attempt, Handler, attempt_of
+from . import _django, _stacks
+from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, attempt_of
 from ._complete import EventLoop, complete_async, reject_lazy
+from ._execution import LOGGER, Execution, log_failure
+from ._hooks import WRAPPERS, lifespans
 from ._protocol import (
     Response,
+    crash,
+    crash_if_failed,
     encodable,
+    exit_now,
     flush_output,
     handler_of,
-    print_traceback,
-    response_to,
     take_input,
     take_response_descriptor,
     traceback_of,
 )
+from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
 _CONCURRENCY = 1_000_000
 # Seconds after which an event loop that runs no callback counts as blocked.
 _BLOCKED_AFTER = 0.1
+# Seconds for which an overdue job may block the loop before the worker stops waiting for the other coroutines.
+_HOPELESS_AFTER = 10
+
+
+@dataclass
+class Program:
+    """What a process serves."""
+
+    handlers: Mapping[str, Handler]
+    queues: list[str] = field(default_factory=list)
+    deadlines: dict[str, float] = field(default_factory=dict)
+    """In seconds, by kind."""
+    load: Callable[[str], None] = lambda _: None
+    """Called for a kind that has no handler, and may add one."""
 
 
 @dataclass
@@ -51,6 +69,12 @@ class _Run:
     begin: Callable[[], object] | None = None
     task: "asyncio.Task[None] | None" = None
     is_cancellable: bool = False
+    thread: int | None = None
+    # Set if that thread waits for what the task raises.
+    raised: "SimpleQueue[BaseException | None] | None" = None
+
+    def __post_init__(self) -> None:
+        self.execution = Execution(self.attempt)
 
     def enter(self) -> None:
         CURRENT.set(self.attempt)
@@ -69,49 +93,45 @@ def is_handshake_requested() -> bool:
     return "AWA_HANDSHAKE" in os.environ
 
 
-def serve(handlers: Mapping[str, Handler], queues: Iterable[str] = ()) -> None:
+def serve(program: Program) -> None:
     """Report ready, and run jobs until the worker closes the input."""
     del os.environ["AWA_HANDSHAKE"]
     responses = take_response_descriptor()
     if responses is None:
         raise SystemExit("--handshake needs the descriptor in AWA_RESPONSE_FD, which a wrapper has closed")
-    with closing(EventLoop()) as loop:
+    jobs = take_input()
+    with closing(EventLoop()) as loop, lifespans(loop):
         try:
-            loop.run(_serve(handlers, responses, sorted(queues)))
+            loop.run(_serve(program, jobs, responses))
         except BaseException:
             # `sys.exit` in a task that a handler started. Cancelling the jobs would make them all fail.
-            _crash()
+            crash()
 
 
-async def _serve(handlers: Mapping[str, Handler], responses: int, queues: list[str]) -> None:
-    server = _Server(handlers, responses)
+async def _serve(program: Program, jobs: int, responses: int) -> None:
+    _django.forget_cache_clients()
+    server = _Server(program, responses)
     log = _AttemptLog(server)
     logging.getLogger().addHandler(log)
-    threading.Thread(target=server.read, args=[take_input()], name="awa-input").start()
+    threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
     flush_output()
-    server.send({"ready": True, "concurrency": _CONCURRENCY, "queues": queues})
-    if threading.current_thread() is threading.main_thread():
-        # The worker releases the jobs of a process that its own stop signal has killed.
-        signal.signal(signal.SIGINT, signal.SIG_DFL)
+    leave_shutdown_to_worker()
+    offer = {"concurrency": _CONCURRENCY, "queues": program.queues, "deadlines_s": program.deadlines}
+    server.send({"ready": True, "report_failures": True, **offer})
     await server.closed.wait()
     logging.getLogger().removeHandler(log)
 
 
-def _exit(code: int) -> NoReturn:
-    flush_output()
-    os._exit(code)
+def _in_background(work: Callable[..., None], *arguments: object) -> None:
+    """Logging can block, as when it sends mail. The event loop and the thread that reads the worker's lines must not."""
 
+    def run() -> None:
+        try:
+            work(*arguments)
+        except BaseException:
+            crash()
 
-def _crash() -> NoReturn:
-    print_traceback()
-    _exit(1)
-
-
-def _crash_if_failed(task: "asyncio.Task[None]") -> None:
-    try:
-        task.result()
-    except BaseException:
-        _crash()
+    threading.Thread(target=run, name="awa-report").start()
 
 
 def _batches(descriptor: int) -> Iterator[list[bytearray]]:
@@ -125,9 +145,9 @@ def _batches(descriptor: int) -> Iterator[list[bytearray]]:
 
 
 class _Server:
-    def __init__(self, handlers: Mapping[str, Handler], responses: int) -> None:
-        self.handlers, self.responses, self.process = handlers, responses, os.getpid()
-        self.loop, self.closed = asyncio.get_running_loop(), asyncio.Event()
+    def __init__(self, program: Program, responses: int) -> None:
+        self.program, self.responses, self.process = program, responses, os.getpid()
+        self.loop, self.loop_thread, self.closed = asyncio.get_running_loop(), threading.get_ident(), asyncio.Event()
         # Each job starts with the context variables that the application set, such as its decimal precision.
         self.context = copy_context()
         self.runs: dict[int, _Run] = {}
@@ -150,7 +170,7 @@ class _Server:
                 while unsent:
                     unsent = unsent[os.write(self.responses, unsent) :]
             except OSError:
-                _crash()
+                crash()
 
     def respond(self, run: _Run, failure: Response | None) -> None:
         flush_output()
@@ -164,12 +184,15 @@ class _Server:
                 self.start([_Run(job["id"], attempt_of(job)) for job in messages if "job" in job])
                 for message in messages:
                     if "stop" in message and (run := self.runs.get(message["id"])):
-                        self.stop(run)
+                        self.stop(run, message)
+                    elif failed := message.get("failed"):
+                        error, job = RuntimeError(failed["error"]), (failed["kind"], failed["job"], failed["attempt"])
+                        _in_background(log_failure, logging.ERROR, "failed", error, *job)
         except Exception:
-            _crash()
+            crash()
         if self.runs:
             # The worker has died, and another will run these jobs.
-            _exit(1)
+            exit_now(1)
         self.for_threads.put(None)
         self.loop.call_soon_threadsafe(self.closed.set)
 
@@ -177,7 +200,7 @@ class _Server:
         for_loop = []
         for run in runs:
             self.runs[run.id] = run
-            handler = self.handlers.get(run.attempt.kind)
+            handler = self.program.handlers.get(run.attempt.kind)
             if inspect.iscoroutinefunction(handler):
                 run.begin = partial(handler, run.attempt)
                 for_loop.append(run)
@@ -188,13 +211,39 @@ class _Server:
         if for_loop:
             self.loop.call_soon_threadsafe(self.create_tasks, for_loop, context=self.context.copy())
 
-    def stop(self, run: _Run) -> None:
-        run.attempt._known().is_stopping = True
-        self.send({"id": run.id, "blocked" if run.begin and self.is_blocked(run) else "stopping": True})
+    def stop(self, run: _Run, message: Mapping[str, Any]) -> None:
+        """Report where the job is, and only then tell it to stop, so that its response comes after the report."""
+        details, reason = run.attempt._known(), message["stop"]
+        if run.begin and self.is_blocked(run):
+            self.send({"id": run.id, "blocked": True})
+        else:
+            limit = f" of {message['limit']}" if "limit" in message else ""
+            overdue = DeadlineExceeded(f"{run.attempt.kind} missed its deadline{limit}")
+            error = overdue if reason == "deadline" else asyncio.CancelledError(reason)
+            stack = _stacks.of_task(run.task, self.loop_thread) if run.task else _stacks.of_thread(run.thread)
+            self.send({"id": run.id, "stopping": True, "stack": traceback_of(error.with_traceback(stack))})
+            details.stop_error = error if reason in ("deadline", "cancelled") else None
+            if error is overdue:
+                _in_background(self.report_overdue, run, error)
+        details.is_stopping = True
+        self.loop.call_soon_threadsafe(run.cancel)
+
+    def report_overdue(self, run: _Run, error: BaseException) -> None:
+        """Log a missed deadline. If the job then keeps the loop blocked, report the jobs that cannot finish."""
+        run.execution.log(logging.ERROR, "missed its deadline", error)
+        since = time.monotonic()
+        while run.task and not run.task.done():
+            if asyncio.current_task(self.loop) is not run.task:
+                since = time.monotonic()
+            elif time.monotonic() - since > _HOPELESS_AFTER:
+                since = time.monotonic()
+                for other in list(self.runs.values()):
+                    if other.begin and other is not run:
+                        self.send({"id": other.id, "blocked": True})
+            time.sleep(_BLOCKED_AFTER)
 
     def is_blocked(self, run: _Run) -> bool:
-        """Cancel the job's task, and return whether another task keeps the loop from running."""
-        self.loop.call_soon_threadsafe(run.cancel)
+        """Return whether another task keeps the loop from running."""
         if self.is_responsive.is_set():
             self.is_responsive.clear()
             self.loop.call_soon_threadsafe(self.is_responsive.set)
@@ -207,57 +256,74 @@ class _Server:
             while run := self.for_threads.get():
                 self.context.copy().run(self.run_sync, run)
         except BaseException:
-            _crash()
+            crash()
         # Passes the order to exit on to the next thread.
         self.for_threads.put(None)
 
     def run_sync(self, run: _Run) -> None:
         run.enter()
-        returned, failure = None, None
+        run.thread, kind, failure = threading.get_ident(), run.attempt.kind, None
         _django.refresh_this_thread(check=True)
         try:
-            returned = handler_of(self.handlers, run.attempt.kind)(run.attempt)
-            reject_lazy(returned)
+            with run.execution:
+                if self.program.handlers.get(kind) is None:
+                    self.program.load(kind)
+                returned = handler_of(self.program.handlers, kind)(run.attempt)
+                self.leave_fork()
+                reject_lazy(returned)
+                if inspect.isawaitable(returned) or isinstance(returned, Future):
+                    run.begin = lambda: returned
+                    if WRAPPERS:
+                        self.wait_for_loop(run)
         except BaseException as error:
-            failure = response_to(error)
-        self.leave_fork()
+            self.leave_fork()
+            failure = run.execution.fail(error)
         _django.refresh_this_thread(check=False)
         self.idle_threads.release()
-        if inspect.isawaitable(returned) or isinstance(returned, Future):
-            run.begin = lambda: returned
+        if run.begin and not run.raised:
             self.loop.call_soon_threadsafe(self.create_tasks, [run])
         else:
             self.respond(run, failure)
+
+    def wait_for_loop(self, run: _Run) -> None:
+        """Keep this thread while the loop runs what the handler returned, because its wrappers must end here."""
+        _django.refresh_this_thread(check=False)
+        run.raised = SimpleQueue()
+        self.loop.call_soon_threadsafe(self.create_tasks, [run])
+        if (error := run.raised.get()) is not None:
+            raise error
 
     def create_tasks(self, runs: list[_Run]) -> None:
         for run in runs:
             run.task = self.loop.create_task(self.run_async(run))
             # A job whose task has failed would never be answered.
-            run.task.add_done_callback(_crash_if_failed)
+            run.task.add_done_callback(crash_if_failed)
 
     async def run_async(self, run: _Run) -> None:
         run.enter()
-        failure: Response | None = None
+        raised: BaseException | None = None
         async with _django.own_connections():
             run.is_cancellable = True
             if run.attempt.is_stopping:
                 self.loop.call_soon(run.cancel)
             try:
-                await complete_async(run.begin and run.begin())
+                with nullcontext() if run.raised else run.execution:
+                    await complete_async(run.begin and run.begin())
             except BaseException as error:
-                if run.attempt.is_stopping and isinstance(error, asyncio.CancelledError):
-                    self.send({"id": run.id, "log": f"The job was stopped here:\n{traceback_of(error)}"})
-                    failure = {"exit": 1}
-                else:
-                    failure = response_to(error)
+                raised = error
             run.is_cancellable = False
             self.leave_fork()
-        self.respond(run, failure)
+        if run.raised:
+            run.raised.put(raised)
+        elif raised is None:
+            self.respond(run, None)
+        else:
+            _in_background(lambda error: self.respond(run, run.execution.fail(error)), raised)
 
     def leave_fork(self) -> None:
         """If the handler forked and its child returned too, end the child."""
         if os.getpid() != self.process:
-            _exit(0)
+            exit_now(0)
 
 
 class _AttemptLog(logging.Handler):
@@ -274,7 +340,8 @@ class _AttemptLog(logging.Handler):
         if last_resort and logging.getLogger().handlers == [self] and record.levelno >= last_resort.level:
             last_resort.handle(record)
         run = _RUN.get(None)
-        if run is None or record.name in _django.TASK_LOGGERS:
+        # These loggers report outcomes, which are stored anyway.
+        if run is None or record.name in (LOGGER, *_django.TASK_LOGGERS):
             return
         try:
             self.server.send({"id": run.id, "log": encodable(self.format(record))})

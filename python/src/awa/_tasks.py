@@ -37,6 +37,7 @@ class Registration:
     queues: set[str]
     prepare: Callable[[], object] = lambda: None
     """Raises if the handler could run no job."""
+    deadline: timedelta | None = None
 
 
 REGISTRY: dict[str, Registration] = {}
@@ -214,7 +215,8 @@ def task(function: Any = None, /, *, kind: str | None = None, **options: Unpack[
     """Register a function or coroutine function as a task, which ``python -m awa work MODULE`` runs.
 
     ``kind`` defaults to the function's dotted path; set it so that waiting jobs survive a rename. The other
-    options are those of :class:`awa.Job`, and ``queue`` defaults to ``"default"``.
+    options are those of :class:`awa.Job`, and ``queue`` defaults to ``"default"``. A ``deadline`` replaces the
+    worker's default of 15 minutes.
     """
 
     def register(function: Callable[..., object]) -> Task[..., object, object]:
@@ -225,7 +227,7 @@ def task(function: Any = None, /, *, kind: str | None = None, **options: Unpack[
         path = _path_of(function)
         made = Task[..., object, object](function, path if kind is None else kind).using(**options)
         handler = made._handle_async if inspect.iscoroutinefunction(function) else made._handle
-        register_kind(made.kind, Registration(path, handler, {made.queue}, lambda: made._hints))
+        register_kind(made.kind, Registration(path, handler, {made.queue}, lambda: made._hints, options.get("deadline")))
         return made
 
     return register if function is None else register(function)
@@ -239,7 +241,7 @@ def register_kind(kind: str, registration: Registration) -> None:
 
 
 def registered_handlers() -> dict[str, Handler]:
-    return {kind: registration.handler for kind, registration in REGISTRY.items()}
+    return {kind: registration.handler for kind, registration in list(REGISTRY.items())}
 
 
 def _path_of(function: Callable[..., object]) -> str:

@@ -10,15 +10,10 @@ from typing import TextIO
 from ._attempt import CURRENT, Attempt, Handler, attempt_of
 from ._complete import EventLoop, complete
 from ._django import refresh_connections
-from ._protocol import (
-    Response,
-    flush_output,
-    handler_of,
-    response_to,
-    take_input,
-    take_response_descriptor,
-)
-from ._serve import is_handshake_requested, serve
+from ._execution import Execution
+from ._hooks import lifespans
+from ._protocol import Response, flush_output, handler_of, take_input, take_response_descriptor
+from ._serve import Program, is_handshake_requested, serve
 
 
 def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
@@ -34,10 +29,15 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
     if not isinstance(handlers, Mapping) and not hasattr(handlers, "get"):
         raise TypeError(f"handlers must map job kinds to functions, not be {handlers!r}")
     if is_handshake_requested():
-        serve(handlers)
+        serve(Program(handlers))
         return
     process, result_file = os.getpid(), os.environ.get("AWA_RESULT_FILE")
-    with open(take_input(), encoding="utf-8") as jobs, _take_responses() as responses, closing(EventLoop()) as loop:
+    with (
+        open(take_input(), encoding="utf-8") as jobs,
+        _take_responses() as responses,
+        closing(EventLoop()) as loop,
+        lifespans(loop),
+    ):
         for line in jobs:
             job = json.loads(line)
             if not isinstance(job, dict) or not job.keys() >= {"job", "kind", "attempt", "args"}:
@@ -69,11 +69,12 @@ def _take_responses() -> TextIO:
 
 def _run(handlers: Mapping[str, Handler], attempt: Attempt, loop: EventLoop) -> Response | None:
     """Return the response if the job did not succeed."""
-    token = CURRENT.set(attempt)
+    token, execution = CURRENT.set(attempt), Execution(attempt)
     try:
-        complete(handler_of(handlers, attempt.kind)(attempt), loop)
+        with execution:
+            complete(handler_of(handlers, attempt.kind)(attempt), loop)
     except (Exception, asyncio.CancelledError) as error:
-        return response_to(error)
+        return execution.fail(error)
     finally:
         CURRENT.reset(token)
     return None

@@ -19,6 +19,7 @@ from . import _django
 from ._attempt import CURRENT, Attempt, GiveUp, Handler, Snooze, attempt_of
 from ._complete import EventLoop, complete, complete_async
 from ._drivers import Rows, async_driver
+from ._execution import Execution
 from ._protocol import handler_of
 from ._run import Query, call
 from ._schema import CAPTURES, Job, Schema
@@ -138,7 +139,8 @@ class Jobs:
         if job.until in ("started", "in_turn", "replaced"):
             self._release(job)
         try:
-            yield attempt
+            with Execution(attempt):
+                yield attempt
         except Snooze:
             raise
         except Exception as error:
@@ -190,7 +192,7 @@ class Jobs:
 
 
 class _Loop(EventLoop):
-    def run(self, awaitable: Any) -> object:
+    def run(self, awaitable: Any) -> Any:
         if not _django.is_in_use():
             return super().run(awaitable)
         # This runs Django's queries in the calling thread, which has the test's transaction.

@@ -1,0 +1,179 @@
+"""Finds a project's tasks by reading its source.
+
+Anyone who can enqueue chooses a job's kind, and importing a module runs it. So a module is imported only if its
+source defines a Django task of that name.
+"""
+
+import ast
+import logging
+import os
+import re
+import sys
+from collections.abc import Iterator
+from functools import lru_cache
+from importlib import import_module
+from importlib.util import resolve_name
+from pathlib import Path
+from types import ModuleType
+
+from django.apps import apps
+from django.conf import settings
+from django.utils.module_loading import autodiscover_modules
+
+from .._execution import LOGGER
+from .._tasks import REGISTRY
+from ._settings import backends
+
+_DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task")
+# Spares most files from being parsed at startup.
+_MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|awa\.django")
+_NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
+
+
+def import_tasks(*, scans: bool = True) -> None:
+    """Import each app's ``tasks`` module and, with ``scans``, the other modules with tasks in the project's packages."""
+    autodiscover_modules("tasks")
+    packages = _packages() if scans else {}
+    # An app inside another package may have a shorter name, and must not be imported under both.
+    skipped = {directory.resolve() for directory in packages.values()}
+    for package, directory in packages.items():
+        for module, path in _modules(package, directory, skipped):
+            try:
+                if module not in sys.modules and _MAY_HAVE_TASKS.search(path.read_bytes()) and _tasks_in(module, path):
+                    _import(module)
+            except (Exception, SystemExit):
+                # It may be an optional part of a third-party app.
+                logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
+
+
+def import_task(kind: str) -> bool:
+    """Register the task with this dotted path, and return whether there is one."""
+    module, _, name = kind.rpartition(".")
+    if module not in sys.modules and not ((path := _source_of(module)) and name in _tasks_in(module, path)):
+        return False
+    # This also waits for another thread that is importing the module.
+    members = list(vars(_import(module)).values())
+    if kind not in REGISTRY and backends():
+        from ._framework import base
+        from ._handlers import register
+
+        # A task that was defined for another backend, and enqueued with `using(backend=...)`.
+        for member in members:
+            if issubclass(type(member), base.Task) and member.module_path == kind:
+                register(member, ())
+    return kind in REGISTRY
+
+
+def _import(module: str) -> ModuleType:
+    try:
+        return import_module(module)
+    except BaseException:
+        # Its first tasks would run without the rest of the module.
+        for kind in list(REGISTRY):
+            if kind.rpartition(".")[0] == module:
+                REGISTRY.pop(kind, None)
+        raise
+
+
+def _packages() -> dict[str, Path]:
+    """Return the directories of the installed apps, and of the package that holds the settings."""
+    packages = {app.name: Path(app.path) for app in apps.get_app_configs()}
+    top = sys.modules.get(os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0])
+    if top and hasattr(top, "__path__"):
+        packages[top.__name__] = Path(top.__path__[0])
+    return {name: path for name, path in packages.items() if name.partition(".")[0] not in ("django", "awa")}
+
+
+def _is_upload(path: Path) -> bool:
+    if not settings.MEDIA_ROOT or not path.resolve().is_relative_to(media := Path(settings.MEDIA_ROOT).resolve()):
+        return False
+    return not any(directory.resolve().is_relative_to(media) for directory in _packages().values())
+
+
+def _modules(package: str, directory: Path, skipped: set[Path]) -> Iterator[tuple[str, Path]]:
+    for path in sorted(directory.glob("*")):
+        name = path.name.removesuffix(".py")
+        if not name.isidentifier() or _NOT_AT_STARTUP.fullmatch(name):
+            continue
+        if path.suffix == ".py":
+            yield package if name == "__init__" else f"{package}.{name}", path
+        elif os.path.isfile(path / "__init__.py") and path.resolve() not in skipped and not _is_upload(path):
+            yield from _modules(f"{package}.{name}", path, skipped)
+
+
+def _source_of(module: str) -> Path | None:
+    """Return a module's file, without importing anything."""
+    parts = module.split(".")
+    if not all(map(str.isidentifier, parts)):
+        return None
+    inside = [(name, path) for name, path in _packages().items() if f"{module}.".startswith(f"{name}.")]
+    stems = [path.joinpath(*parts[name.count(".") + 1 :]) for name, path in inside]
+    stems += [Path(root, *parts) for root in sys.path]
+    files = (file for stem in stems for file in (stem / "__init__.py", stem.with_suffix(".py")))
+    return next((file for file in files if os.path.isfile(file) and not _is_upload(file)), None)
+
+
+def _tasks_in(module: str, path: Path) -> set[str]:
+    """Return the names of the functions that a module makes tasks of."""
+    source, names = _source(module, path), set()
+    for node in source.statements:
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+            names |= {node.name} if any(map(source.makes_tasks, node.decorator_list)) else set()
+        elif isinstance(node, ast.Assign) and isinstance(node.value, ast.Call) and source.makes_tasks(node.value):
+            names |= set(map(ast.unparse, node.value.args))
+    return names
+
+
+class _Source:
+    """A module's top level."""
+
+    def __init__(self, module: str, path: Path) -> None:
+        self.module, self.statements = module, list(_top_level(ast.parse(path.read_bytes(), path)))
+        package = module if path.stem == "__init__" else module.rpartition(".")[0]
+        self.imports: dict[str, str] = {}
+        for node in self.statements:
+            if isinstance(node, ast.ImportFrom):
+                origin = resolve_name("." * node.level + (node.module or ""), package)
+                # The first binding wins over a fallback after `except ImportError`.
+                self.imports = {it.asname or it.name: f"{origin}.{it.name}" for it in node.names} | self.imports
+            elif isinstance(node, ast.Import):
+                self.imports |= {it.asname: it.name for it in node.names if it.asname}
+
+    def _path_of(self, expression: ast.expr) -> str:
+        while isinstance(expression, ast.Call):
+            expression = expression.func
+        first, dot, rest = ast.unparse(expression).partition(".")
+        return self.imports.get(first, first if dot else f"{self.module}.{first}") + dot + rest
+
+    def makes_tasks(self, decorator: ast.expr, hops: int = 4) -> bool:
+        """Whether this is ``task``, or an alias or wrapper of it."""
+        path = self._path_of(decorator)
+        if _DECORATOR.fullmatch(path):
+            return True
+        module, _, name = path.rpartition(".")
+        if not hops or not (file := _source_of(module)):
+            return False
+        home = _source(module, file)
+        return home.makes_tasks(ast.Name(name), hops - 1) if name in home.imports else home._wraps_task(name)
+
+    def _wraps_task(self, name: str) -> bool:
+        nodes: list[ast.AST] = []
+        for node in self.statements:
+            is_assigned = isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name
+            if is_assigned or (isinstance(node, ast.FunctionDef) and node.name == name):
+                nodes += ast.walk(node)
+        local = {it.arg for it in nodes if isinstance(it, ast.arg)}
+        local |= {it.id for it in nodes if isinstance(it, ast.Name) and isinstance(it.ctx, ast.Store)}
+        uses = (it for it in nodes if isinstance(it, (ast.Name, ast.Attribute)) and ast.unparse(it) not in local)
+        return any(_DECORATOR.fullmatch(self._path_of(it)) for it in uses)
+
+
+# Many functions share a few decorators.
+_source = lru_cache(maxsize=8)(_Source)
+
+
+def _top_level(block: ast.AST) -> Iterator[ast.AST]:
+    for node in ast.iter_child_nodes(block):
+        yield node
+        if isinstance(node, (ast.If, ast.Try, ast.ExceptHandler, ast.With)):
+            yield from _top_level(node)

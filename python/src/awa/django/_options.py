@@ -1,0 +1,75 @@
+"""Awa's options for a Django task."""
+
+import inspect
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from string import Formatter
+from typing import Any, Literal, TypeVar
+
+from .._checks import InvalidArgument, check_optional
+
+Decorated = TypeVar("Decorated")
+Until = Literal["started", "in_turn", "replaced", "done", "period", "forever"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class options:
+    """A decorator that gives a Django task options of its own. Other backends ignore them.
+
+    - ``max_attempts``: replaces the backend's.
+    - ``deadline``: the time limit for each attempt, which replaces the worker's default.
+    - ``key``: a unique key, as a format string over the task's parameters, such as ``"order-{order_id}"``.
+    - ``until``, ``period``: how long the key is held, as for :class:`awa.Job`.
+    - ``schedule``: a cron expression in ``TIME_ZONE``. ``manage.py migrate`` stores it.
+    - ``skip_overlap``: skips an occurrence of the schedule while the previous one is unfinished.
+    """
+
+    max_attempts: int | None = None
+    deadline: timedelta | None = None
+    key: str | None = None
+    until: Until | None = None
+    period: timedelta | None = None
+    schedule: str | None = None
+    skip_overlap: bool = False
+
+    def __post_init__(self) -> None:
+        check_optional("int", max_attempts=self.max_attempts)
+        check_optional("timedelta", deadline=self.deadline, period=self.period)
+        check_optional("text", key=self.key, until=self.until, schedule=self.schedule)
+        if self.key is None and (self.until or self.period):
+            raise InvalidArgument("until and period need a key")
+        if self.schedule is None and self.skip_overlap:
+            raise InvalidArgument("skip_overlap needs a schedule")
+        if self.schedule is not None and self.key is not None:
+            raise InvalidArgument("a scheduled task cannot have a key: use skip_overlap=True")
+
+    def __call__(self, decorated: Decorated, /) -> Decorated:
+        target: Any = decorated
+        is_task = hasattr(target, "get_backend")
+        function = target.func if is_task else target
+        if not inspect.isfunction(function):
+            raise InvalidArgument(f"awa.django.options decorates a task of Django, not {decorated!r}")
+        for _, field, _, _ in Formatter().parse(self.key or ""):
+            if field is not None and re.split(r"[.\[]", field)[0] not in inspect.signature(function).parameters:
+                raise InvalidArgument(f"the key has {{{field}}}, which is not a parameter of {function.__name__}")
+        vars(function)["_awa_options"] = self
+        if is_task:
+            target.get_backend().validate_task(target)
+        return decorated
+
+
+_NONE = options()
+
+
+def options_of(task: Any) -> options:
+    return getattr(task.func, "_awa_options", _NONE)
+
+
+def arguments_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return all arguments of a call by name, or raise ``TypeError`` if they do not fit."""
+    function: Callable[..., object] = task.func
+    bound = inspect.signature(function).bind(*([None] if task.takes_context else []), *args, **kwargs)
+    bound.apply_defaults()
+    return bound.arguments

@@ -1,0 +1,122 @@
+"""Converts between Django's calls and results and what a job stores."""
+
+import json
+import secrets
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, fields
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.conf import settings
+from django.utils import timezone
+from django.utils.crypto import salted_hmac
+
+from .._checks import InvalidArgument, described
+from .._codec import encode
+from .._protocol import class_in
+from ._framework import base
+
+# The only member of an object that holds a value as JSON text, because jsonb cannot hold NaN, NUL or surrogates.
+_AS_TEXT = "$awa.json"
+
+
+def pack(value: object, place: str) -> Any:
+    """Return the stored form of any value that Django's own backends accept."""
+    try:
+        text = json.dumps(base.normalize_json(value))
+    except (TypeError, ValueError) as error:
+        raise InvalidArgument(f"{place} is {described(value)}, which JSON cannot hold: {error}") from error
+    plain = json.loads(text)
+    try:
+        return {_AS_TEXT: text} if _is_packed(plain) else encode(plain, Any, place)
+    except InvalidArgument:
+        return {_AS_TEXT: text}
+
+
+def unpack(stored: Any) -> Any:
+    return json.loads(stored[_AS_TEXT]) if _is_packed(stored) else stored
+
+
+def _is_packed(value: object) -> bool:
+    return isinstance(value, dict) and value.keys() == {_AS_TEXT}
+
+
+def call_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any], run_at: datetime | None) -> dict[str, Any]:
+    """Return the args of the job for a call."""
+    return {
+        "args": [pack(value, f"args[{index}]") for index, value in enumerate(args)],
+        "kwargs": {name: pack(value, name) for name, value in kwargs.items()},
+        "priority": task.priority,
+        "backend": task.backend,
+        # Applications show result ids to their users, who must not be able to guess others.
+        "secret": secrets.token_hex(16),
+        **({"run_after": run_at.isoformat()} if run_at else {}),
+    }
+
+
+def stored_call(job: int, args: dict[str, Any]) -> dict[str, Any]:
+    """Read a job's args. Those from a schedule or from SQL are just the task's keyword arguments."""
+    if args.keys() >= {"args", "kwargs", "secret"}:
+        return args
+    return {"args": [], "kwargs": args, "secret": salted_hmac("awa.django", str(job), algorithm="sha256").hexdigest()[:32]}
+
+
+@dataclass(frozen=True)
+class StoredTask:
+    """What a job says about its task."""
+
+    job: int
+    queue: str
+    call: Mapping[str, Any]
+    status: str
+    enqueued_at: datetime | None
+    attempted_at: datetime | None = None
+    finished_at: datetime | None = None
+    attempts: int = 0
+    errors: Sequence[Mapping[str, Any]] = ()
+    value: Any = None
+
+    def result(self, task: Any, backend: str) -> Any:
+        call = self.call
+        run_after = _local(datetime.fromisoformat(call["run_after"])) if "run_after" in call else None
+        priority = call.get("priority", task.priority)
+        starts = [start for start in [*map(_start_of, self.errors), self.attempted_at] if start]
+        result = base.TaskResult(
+            task=changed(task, queue_name=self.queue, priority=priority, backend=backend, run_after=run_after),
+            id=f"{self.job}-{call['secret']}",
+            status=base.TaskResultStatus[self.status],
+            enqueued_at=_local(self.enqueued_at),
+            started_at=min(map(_local, starts), default=None),
+            last_attempted_at=_local(starts[-1]) if starts else None,
+            finished_at=_local(self.finished_at),
+            args=[unpack(value) for value in call["args"]],
+            kwargs={name: unpack(value) for name, value in call["kwargs"].items()},
+            backend=backend,
+            errors=[task_error(entry.get("error") or "") for entry in self.errors],
+            worker_ids=["awa"] * self.attempts,
+        )
+        object.__setattr__(result, "_return_value", unpack(self.value))
+        return result
+
+
+def changed(task: Any, **changes: object) -> Any:
+    """Like ``task.using``, but without validation: a job may be in a queue that the settings do not list."""
+    copy = object.__new__(type(task))
+    for field in fields(task):
+        object.__setattr__(copy, field.name, changes.get(field.name, getattr(task, field.name)))
+    return copy
+
+
+def task_error(text: str) -> Any:
+    return base.TaskError(exception_class_path=class_in(text), traceback=text)
+
+
+def _start_of(error: Mapping[str, Any]) -> datetime | None:
+    if error.get("at") is None or error.get("ms") is None:
+        return None
+    return datetime.fromisoformat(error["at"].replace("Z", "+00:00")) - timedelta(milliseconds=error["ms"])
+
+
+def _local(time: datetime | None) -> Any:
+    is_converted = time and not settings.USE_TZ and timezone.is_aware(time)
+    return timezone.make_naive(time, timezone.get_default_timezone()) if is_converted else time

@@ -1,0 +1,118 @@
+"""Makes ``manage.py migrate`` install or upgrade Awa's schema, declare the queues and store the schedules.
+
+Awa keeps its own list of migrations, and retries its locks on a busy database. So the app runs ``awa migrate``
+instead of having migrations of its own.
+"""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+from django.apps import AppConfig
+from django.conf import settings
+from django.core.management import CommandError
+from django.db import connections, transaction
+from django.db.migrations.executor import MigrationExecutor
+from django.db.models.signals import post_migrate, pre_migrate
+
+from .._command import command
+from .._run import Query, _run
+from .._schema import Schema
+from .._tasks import REGISTRY
+from ._discovery import import_task, import_tasks
+from ._options import options_of
+from ._settings import BackendSettings, backends, url_of
+
+
+class AwaConfig(AppConfig):  # type: ignore[misc]
+    name = "awa.django"
+    label = "awa"
+
+    def ready(self) -> None:
+        pre_migrate.connect(_before_migrations, sender=self)
+        post_migrate.connect(_after_migrations, sender=self)
+
+
+def _before_migrations(using: str, **output: Any) -> None:
+    """Install Awa first, so that data migrations can enqueue."""
+    for backend in _backends_on(using):
+        if not _has_script(_unapplied(using)):
+            _say(_install(backend), **output)
+
+
+def _after_migrations(using: str, plan: Any = None, **output: Any) -> None:
+    # `flush` sends this signal without a plan.
+    for backend in _backends_on(using) if plan is not None else ():
+        if _has_script(_unapplied(using)):
+            return
+        if _has_script(plan):
+            _say(_install(backend), **output)
+        import_tasks()
+        _declare(backend, {queue for registration in REGISTRY.values() for queue in registration.queues})
+        with transaction.atomic(using):
+            for change in _store_schedules(backend) if backends() else ():
+                _say(change, **output)
+
+
+def _say(text: str, verbosity: int = 1, stdout: Any = sys.stdout, **_: object) -> None:
+    if verbosity:
+        stdout.write(f"Awa: {text}\n")
+
+
+def _unapplied(database: str) -> Any:
+    executor = MigrationExecutor(connections[database])
+    return executor.migration_plan(executor.loader.graph.leaf_nodes())
+
+
+def _has_script(plan: Any) -> bool:
+    """Whether a migration holds the output of `awa migrate --sql`, which fails if the schema has moved on."""
+    scripts = (str(getattr(operation, "sql", "")) for migration, _ in plan for operation in migration.operations)
+    return any("awa.statement_timeout" in script for script in scripts)
+
+
+def _backends_on(database: str) -> list[BackendSettings]:
+    vendor = connections[database].vendor
+    configured = backends() or ([BackendSettings()] if vendor == "postgresql" else [])
+    found = [backend for backend in configured if backend.database == database]
+    if found and vendor != "postgresql":
+        raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{database!r}] is {vendor}")
+    return found
+
+
+def _install(backend: BackendSettings) -> str:
+    # The URL is not an argument, because other users can read those.
+    env = {**os.environ, "DATABASE_URL": url_of(connections[backend.database].settings_dict, as_owner=True)}
+    env.pop("AWA_INSTALLATIONS", None)
+    migrate = [command(), "--quiet", f"--schema={backend.schema}", "migrate"]
+    ended = subprocess.run(migrate, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=False)
+    if ended.returncode:
+        raise CommandError(f"`awa migrate` exited with {ended.returncode}")
+    _declare(backend, set(backend.queues))
+    return ended.stdout.partition("\n")[0]
+
+
+def _declare(backend: BackendSettings, queues: set[str]) -> None:
+    query = "select {schema}.declare_queue(queue) from unnest({queues}::text[]) as queue"
+    _run(connections[backend.database], Query(Schema(backend.schema)._statement(query, queues=sorted(queues)), len))
+
+
+def _store_schedules(backend: BackendSettings) -> Iterator[str]:
+    """Make the stored schedules equal to those of the tasks, and describe the changes."""
+    from ._handlers import TASKS
+
+    schema, connection = Schema(backend.schema), connections[backend.database]
+    stored = {it.kind: it for it in schema.schedules(connection) if it.name == f"django:{it.kind}"}
+    for kind in stored:
+        import_task(kind)
+    here = [it.alias for it in backends() if (it.database, it.schema) == (backend.database, backend.schema)]
+    for kind, task in TASKS.items():
+        if (own := options_of(task)).schedule is not None and task.backend in here:
+            job, zone = task.get_backend()._job(task), settings.TIME_ZONE or "UTC"
+            state = schema.set_schedule(connection, f"django:{kind}", own.schedule, job, zone=zone, skip_overlap=own.skip_overlap)
+            stored.pop(kind, None)
+            yield f"The schedule of {kind} is {state}."
+    for stale in stored.values():
+        schema.remove_schedule(connection, stale.name)
+        yield f"Removed the schedule of {stale.kind}."

@@ -1,0 +1,1 @@
+"""The app has no models, but Django sends its migration signals only to apps that have this module."""
