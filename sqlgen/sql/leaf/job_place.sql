@@ -50,17 +50,17 @@ claimed_in as materialized (
                                  limit 1) < s.claimed_at then s.stride else 0 end,
            s.stride / 2
       from search s
-     where s.stride >= 4
+     where s.stride > 0
   )
-  select s.block from search s where s.stride < 4 limit 1
+  select s.block from search s where s.stride = 0 limit 1
 ),
 -- One row for each range of blocks, the likeliest first. Together the ranges cover the slot, so the search is only a hint.
 looks as materialized (
   select b.*
     from newest r
    cross join claimed_in c
-   cross join lateral (values (c.block - 8, c.block + 16), (c.block + 16, c.block + 256), (c.block - 256, c.block - 8),
-                              (c.block + 256, 4294967294), (0, c.block - 256)) as w (low, high)
+   cross join lateral (values (c.block, c.block + 16), (c.block - 8, c.block), (c.block + 16, c.block + 256),
+                              (c.block - 256, c.block - 8), (c.block + 256, 4294967294), (0, c.block - 256)) as w (low, high)
     left join lateral (
       select true as is_found, coalesce(b.attempts[i.place], b.attempts[1]) as attempt,
              coalesce(b.run_leases[i.place], b.run_leases[1]) as run_lease,
@@ -147,8 +147,7 @@ place as materialized (
           -- Ruling out a running job reads all later evidence, so the likeliest blocks of successes come first.
           select 'compact', 'completed', r.*, b.attempt, b.run_lease, b.attempted_at, b.finalized_at
             from unhidden r
-           cross join (select * from looks limit 1) as b
-           where b.is_found
+           cross join (select * from (select * from looks limit 2) as l where l.is_found limit 1) as b
            union all
           select 'running', a.state, r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq,
                  a.attempt, a.run_lease, a.claimed_at, null
