@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 38] = [
+const CALLS: [&str; 39] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -26,6 +26,7 @@ const CALLS: [&str; 38] = [
     "batch_progress(BATCH)",
     "request_outcome(#)",
     "list_schedules()",
+    "load_job(#)",
     "notifications_enabled()",
     "declare_queue('new#')",
     "declare_queue('q')",
@@ -47,7 +48,7 @@ const CALLS: [&str; 38] = [
 ];
 const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 30;
+const OF_ANY_LEVEL: usize = 31;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 

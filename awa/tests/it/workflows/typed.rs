@@ -75,12 +75,27 @@ async fn attempts_and_backoff_count_per_step() {
                 (job.status().await.unwrap().outcome(), seen.all().len()),
                 (Some(outcome), calls)
             );
-            let timeline = client.timeline(job.id()).await.unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_new_step_is_not_shown_as_a_manual_retry() {
+    on_both(async |client| {
+        let (job, seen) = (client.enqueue(Import { failures: 2 }).await.unwrap(), Seen::default());
+        // `testing::advance` would backdate the steps, but not the errors.
+        for _ in 0..5 {
+            client.reschedule(job, None).await.unwrap();
+            testing::drain(typed(client, &seen).workflow(import)).await.unwrap();
+            let timeline = client.timeline(job).await.unwrap();
             assert!(
                 timeline.iter().all(|it| it.event != awa::TimelineEvent::Retried),
                 "{timeline:?}"
             );
         }
+        assert_eq!(seen.count("b"), 3);
     })
     .await;
 }
