@@ -157,6 +157,23 @@ assert "this" not in sys.modules
     assert not (project / "imported").exists()
 
 
+def test_a_broken_module_costs_no_attempt(project):
+    broken = "from FRAMEWORK import task\n@task(queue_name='QUEUE')\ndef run(): pass\nimport a_missing_module"
+    hooks = "from awa import lifespan\n@lifespan\nasync def hook():\n    print('hook ran')\n    yield"
+    script = """
+import os
+jobs = [awa.enqueue(connection, "QUEUE", "loose.jobs.run", max_attempts=1).id for _ in range(6)]
+with pytest.raises(subprocess.CalledProcessError):
+    work()
+assert {awa.job_state(connection, job) for job in jobs} == {"available"}
+os.remove("shop/jobs.py")
+work()
+assert {awa.job_state(connection, job) for job in jobs} == {"scheduled"}
+"""
+    output = run_script(project, PRELUDE + script, {"shop/jobs.py": broken, "loose/jobs.py": broken, "shop/hooks.py": hooks})
+    assert "ERROR awa: cannot import loose.jobs.run" in output and "hook ran" in output
+
+
 def test_values_errors_and_times_are_djangos(project):
     tasks = """
 import asyncio, datetime, awa, awa.django

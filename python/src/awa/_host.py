@@ -7,7 +7,7 @@ import os
 import sys
 from datetime import timedelta
 
-from ._attempt import CURRENT
+from ._attempt import CURRENT, Unsupported
 from ._execution import LOGGER
 from ._serve import Program, is_handshake_requested, serve
 from ._tasks import REGISTRY, registered_handlers
@@ -45,7 +45,13 @@ def main(log_level: str, *modules: str) -> None:
     handlers = registered_handlers()
 
     def load(kind: str) -> None:
-        if is_django and _discovery.import_task(kind):
+        try:
+            is_found = is_django and _discovery.import_task(kind)
+        except (Exception, SystemExit) as error:
+            # The deploy is at fault, so the job keeps its attempts.
+            logging.getLogger(LOGGER).exception("cannot import %s", kind)
+            raise Unsupported(f"this worker cannot import {kind}: {error!r}") from error
+        if is_found:
             handlers[kind] = REGISTRY[kind].handler
             if REGISTRY[kind].deadline is not None:
                 advice = "%s was imported too late for its deadline to exceed the worker's: name its module at startup"

@@ -26,12 +26,12 @@ from ._settings import backends
 
 _DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task")
 # Spares most files from being parsed at startup.
-_MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|awa\.django")
+_MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|import) awa\b")
 _NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
 
 
 def import_tasks(*, scans: bool = True) -> None:
-    """Import each app's ``tasks`` module and, with ``scans``, the other modules with tasks in the project's packages."""
+    """Import each app's ``tasks`` module and, with ``scans``, the modules with tasks or hooks in the project's packages."""
     autodiscover_modules("tasks")
     packages = _packages() if scans else {}
     # An app inside another package may have a shorter name, and must not be imported under both.
@@ -39,10 +39,12 @@ def import_tasks(*, scans: bool = True) -> None:
     for package, directory in packages.items():
         for module, path in _modules(package, directory, skipped):
             try:
-                if module not in sys.modules and _MAY_HAVE_TASKS.search(path.read_bytes()) and _tasks_in(module, path):
+                if module not in sys.modules and _has_tasks_or_hooks(module, path):
                     _import(module)
             except (Exception, SystemExit):
-                # It may be an optional part of a third-party app.
+                # A broken deploy must claim no jobs, but a library may have an optional part.
+                if {"site-packages", "dist-packages"}.isdisjoint(path.parts):
+                    raise
                 logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
 
 
@@ -66,7 +68,11 @@ def import_task(kind: str) -> bool:
 
 def _import(module: str) -> ModuleType:
     try:
-        return import_module(module)
+        imported = import_module(module)
+        # A thread that has waited for another's import gets the module even if that failed.
+        if sys.modules.get(module) is not imported:
+            raise ImportError(f"importing {module} failed in another thread")
+        return imported
     except BaseException:
         # Its first tasks would run without the rest of the module.
         for kind in list(REGISTRY):
@@ -113,6 +119,14 @@ def _source_of(module: str) -> Path | None:
     return next((file for file in files if os.path.isfile(file) and not _is_upload(file)), None)
 
 
+def _has_tasks_or_hooks(module: str, path: Path) -> bool:
+    if not _MAY_HAVE_TASKS.search(path.read_bytes()):
+        return False
+    source = _source(module, path)
+    decorators = {source.path_of(it) for node in source.statements for it in getattr(node, "decorator_list", ())}
+    return bool(decorators & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
+
+
 def _tasks_in(module: str, path: Path) -> set[str]:
     """Return the names of the functions that a module makes tasks of."""
     source, names = _source(module, path), set()
@@ -139,7 +153,7 @@ class _Source:
             elif isinstance(node, ast.Import):
                 self.imports |= {it.asname: it.name for it in node.names if it.asname}
 
-    def _path_of(self, expression: ast.expr) -> str:
+    def path_of(self, expression: ast.expr) -> str:
         while isinstance(expression, ast.Call):
             expression = expression.func
         first, dot, rest = ast.unparse(expression).partition(".")
@@ -147,7 +161,7 @@ class _Source:
 
     def makes_tasks(self, decorator: ast.expr, hops: int = 4) -> bool:
         """Whether this is ``task``, or an alias or wrapper of it."""
-        path = self._path_of(decorator)
+        path = self.path_of(decorator)
         if _DECORATOR.fullmatch(path):
             return True
         module, _, name = path.rpartition(".")
@@ -165,7 +179,7 @@ class _Source:
         local = {it.arg for it in nodes if isinstance(it, ast.arg)}
         local |= {it.id for it in nodes if isinstance(it, ast.Name) and isinstance(it.ctx, ast.Store)}
         uses = (it for it in nodes if isinstance(it, (ast.Name, ast.Attribute)) and ast.unparse(it) not in local)
-        return any(_DECORATOR.fullmatch(self._path_of(it)) for it in uses)
+        return any(_DECORATOR.fullmatch(self.path_of(it)) for it in uses)
 
 
 # Many functions share a few decorators.
