@@ -74,7 +74,7 @@ enum Command {
     Soak(soak::Soak),
     /// Rewrites the tables of the README and docs/benchmarks.md from the reports in bench/.
     Tables {
-        /// A run's report.json, which replaces bench/fleet.json, bench/report.json or both.
+        /// A run's report.json, which replaces bench/report.json.
         report: Option<PathBuf>,
     },
     /// A worker process of the soak.

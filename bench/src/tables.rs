@@ -1,5 +1,4 @@
-//! Generates the manual's tables. `bench/fleet.json` has the samples of that scenario, which can be measured by itself, and
-//! `bench/report.json` has all others. `bench/tables.txt` has the layout and describes its format.
+//! Generates the manual's tables from the samples in `bench/report.json`. `bench/tables.txt` has the layout and describes its format.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,10 +7,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::conditions::Conditions;
 use crate::report::{Report, Spread, short};
-use crate::scenario::fleet;
 
 const LAYOUT: &str = "bench/tables.txt";
-const REPORTS: [&str; 2] = ["bench/fleet.json", "bench/report.json"];
+const REPORT: &str = "bench/report.json";
 const MARKER: &str = "<!-- generated: ";
 /// A median needs this many samples, unless a † marks its line or its block's first line.
 const SAMPLES_MIN: usize = 3;
@@ -23,24 +21,11 @@ struct Block<'a> {
     lines: Vec<String>,
 }
 
-/// Rewrites the pages from the kept reports, after replacing those for which `new` has samples.
-/// Nothing is written unless they have every figure.
+/// Rewrites the pages from the kept report, or from `new`, which replaces it. Nothing is written unless it has every figure.
 pub(crate) fn publish(new: Option<&Path>) -> Result<()> {
-    let mut kept = read_kept()?;
-    if let Some(Report { conditions, samples }) = new.map(read_report).transpose()? {
-        let parts: (Vec<_>, _) =
-            samples.into_iter().partition(|sample| sample.scenario == fleet::SCENARIO);
-        for (report, samples) in kept.iter_mut().zip(<[_; 2]>::from(parts)) {
-            if !samples.is_empty() {
-                *report = Report { conditions: conditions.clone(), samples };
-            }
-        }
-    }
-    let mut files = Vec::new();
-    for (path, report) in REPORTS.into_iter().zip(&kept) {
-        files.push((in_repository(path), one_sample_per_line(report)?));
-    }
-    files.extend(pages(kept)?);
+    let report = new.map_or_else(read_kept, read_report)?;
+    let mut files = pages(&report)?;
+    files.push((in_repository(REPORT), one_sample_per_line(&report)?));
     for (path, text) in files {
         fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
     }
@@ -55,9 +40,8 @@ fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
 }
 
-fn read_kept() -> Result<[Report; 2]> {
-    let [fleet, others] = REPORTS.map(|path| read_report(&in_repository(path)));
-    Ok([fleet?, others?])
+fn read_kept() -> Result<Report> {
+    read_report(&in_repository(REPORT))
 }
 
 fn read_report(path: &Path) -> Result<Report> {
@@ -71,11 +55,9 @@ fn one_sample_per_line(report: &Report) -> Result<String> {
 }
 
 /// Each page that has generated blocks, with the report's figures in them.
-fn pages([fleet, mut report]: [Report; 2]) -> Result<Vec<(PathBuf, String)>> {
-    let layout =
-        read(&in_repository(LAYOUT))?.replace("{fleet machine}", &machine(&fleet.conditions)?);
-    report.samples.extend(fleet.samples);
-    let mut blocks = blocks(&layout, &report)?;
+fn pages(report: &Report) -> Result<Vec<(PathBuf, String)>> {
+    let layout = read(&in_repository(LAYOUT))?;
+    let mut blocks = blocks(&layout, report)?;
     blocks.sort_by_key(|block| block.page);
     let page = |blocks: &[Block<'_>]| {
         let path = in_repository(blocks[0].page);
@@ -178,19 +160,15 @@ mod tests {
     use crate::meter::Cost;
     use crate::report::Sample;
 
-    fn kept() -> Report {
-        read_report(&in_repository(REPORTS[1])).unwrap()
-    }
-
     fn report_of(rates: &[u64]) -> Report {
         let cost = |jobs| Cost { jobs, seconds: 1.0, ..Cost::default() };
         let samples = rates.iter().map(|jobs| Sample::new("drain", "of 5", "awa", cost(*jobs)));
-        Report { samples: samples.collect(), ..kept() }
+        Report { samples: samples.collect(), ..read_kept().unwrap() }
     }
 
     #[test]
     fn the_manual_shows_the_kept_report() {
-        for (path, text) in pages(read_kept().unwrap()).unwrap() {
+        for (path, text) in pages(&read_kept().unwrap()).unwrap() {
             assert!(read(&path).unwrap() == text, "run `awa-bench tables` to update {path:?}");
         }
     }
