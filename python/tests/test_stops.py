@@ -82,10 +82,11 @@ def late():
 
 
 def test_a_released_neighbour_says_why_it_ran_again(app):
-    [other], [stuck] = app.enqueue("wait", deadline=10 * SECOND), app.enqueue("hang")
+    # The grace period uses over a tenth of the deadline.
+    [other], [stuck] = app.enqueue("wait", deadline=30 * SECOND), app.enqueue("hang")
     app.start()
     app.started(2)
-    awa_command("cancel", str(stuck), "--grace-s=2")
+    awa_command("cancel", str(stuck), "--grace-s=3")
     app.go()
     assert app.outcomes([other]) == {("completed", 1): 1}
     assert "deferred" in shown(other) and "this job runs again" in shown(other)
