@@ -72,7 +72,7 @@ struct Options {
 enum Command {
     /// Tries the queue under random faults, and audits each change to its tables.
     Soak(soak::Soak),
-    /// Rewrites the tables of the README and docs/benchmarks.md from the reports in bench/.
+    /// Rewrites the tables of the README and docs/benchmarks.md from bench/report.json.
     Tables {
         /// A run's report.json, which replaces bench/report.json.
         report: Option<PathBuf>,

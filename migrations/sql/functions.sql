@@ -964,7 +964,7 @@ end
 comment on function {schema}.job_state(bigint) is
   'The state of a job: available, scheduled, retryable, running, waiting_external, completed, failed or cancelled; null if it never existed, or is no longer stored.';
 
--- It has the caller's privileges, so every role that can read the views can use it.
+-- It has the caller's privileges, so every role that can read the tables can use it.
 create or replace function {schema}.load_job(job bigint)
 returns table (state text, queue text, kind text, args jsonb, attempt smallint, created_at timestamptz, attempted_at timestamptz,
                finalized_at timestamptz, payload jsonb, result jsonb)

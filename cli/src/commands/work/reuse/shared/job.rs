@@ -162,13 +162,13 @@ impl SharedProcesses {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut running = Running::start(seat, id, attempt, concurrency == 1);
         let end = tokio::select! {
-                   biased;
-                   end = running.end() => end,
-                   reason = attempt.stopping() => {
-                       // Boxed, because few jobs are stopped and every job's future would grow.
-        return Ok(Some(Box::pin(self.stop(running, attempt, reason, share)).await));
-                   }
-               };
+            biased;
+            end = running.end() => end,
+            reason = attempt.stopping() => {
+                // Boxed, because few jobs are stopped and every job's future would grow.
+                return Ok(Some(Box::pin(self.stop(running, attempt, reason, share)).await));
+            }
+        };
         match end {
             Some(Ending::Responded(verdict)) => {
                 *share = None;
@@ -202,22 +202,18 @@ impl SharedProcesses {
             return;
         }
         let report = async {
-            let seat = self.seat(None).ok()??;
-            seat.member.ready().await.ok()?;
+            let seat = self.seat(None).map_err(|error| error.to_string())?.ok_or("all are full")?;
+            seat.member.ready().await?;
             seat.member.order(Order::ReportFailure(message::failure(attempt, error)));
-            Some(())
+            Ok(())
         };
         let reported = tokio::select! {
             biased;
             reported = report => reported,
-            () = attempt.aborting() => None,
+            () = attempt.aborting() => Err("none was ready in time".to_owned()),
         };
-        if reported.is_none() {
-            tracing::warn!(
-                job = attempt.job().0,
-                error,
-                "no process was ready to hear of a failure"
-            );
+        if let Err(why) = reported {
+            tracing::warn!(job = attempt.job().0, error, why, "no process could log a failure");
         }
     }
 }
