@@ -12,7 +12,7 @@ use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::search::SearchRanges;
 use awa_driver::core::{
     ContentFilter, Field, Instant, JobFilter, JobId, JobQuery, JobState, Kind, ListFilter,
-    QueueName, UserError, in_range,
+    QueueName, Span, UserError, in_range,
 };
 use awa_driver::tokio_postgres::error::SqlState;
 
@@ -173,8 +173,11 @@ impl Client {
         let mut spent = Duration::ZERO;
         while let Some((filter, limit)) = ranges.next(spent.into()) {
             let (begun, wanted) = (tokio::time::Instant::now(), filter.limit.into());
-            match self.run_settled((limit.map(|limit| LimitTime { limit }), list(filter))).await {
-                Ok((_, replies)) => {
+            // A timeout that expires late in COMMIT would cancel the connection's next statement instead.
+            let lift = limit.map(|_| LimitTime { limit: Span::ZERO });
+            let set = limit.map(|limit| LimitTime { limit });
+            match self.run_settled((set, list(filter), lift)).await {
+                Ok((_, replies, _)) => {
                     let jobs = read(replies, wanted);
                     ranges.handle_listed(jobs.len(), begun.elapsed().into());
                     found.extend(jobs);
