@@ -58,7 +58,7 @@ impl<'a> Checkout<'a> {
     /// Runs an operation in its own transaction. After a refusal it was rolled back and can be retried.
     ///
     /// # Errors
-    /// Nothing has changed, unless [`Error::is_outcome_unknown`].
+    /// Nothing has changed, unless [`Error::is_outcome_unknown`]. The exceptions are `Beat` and `WriteSteps`, which are idempotent.
     pub async fn run<O: Operation>(&mut self, operation: O) -> Ran<O> {
         self.drive(operation, false).await
     }

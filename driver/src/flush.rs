@@ -89,7 +89,7 @@ pub(crate) async fn flush<E: Executor>(
     let fits_any = steps.iter().all(Step::fits_any_snapshot);
     let stands_alone =
         matches!(&statements[..], [s] if s.is_bound() && !executor.needs_transaction(s));
-    let (opening, closing) = match within {
+    let (mut opening, closing) = match within {
         // A lone statement is a transaction by itself, at the default isolation level. If any level
         // will do, BEGIN and COMMIT are omitted: one message instead of three for a single enqueue.
         Within::Own { begin: true, commit: true } if fits_any && stands_alone => (None, None),
@@ -105,6 +105,15 @@ pub(crate) async fn flush<E: Executor>(
             (Some(Sql::clear_search_path().into()), Some(Sql::restore_search_path()))
         }
     };
+    let awaits_begin = matches!(within, Within::Own { .. } | Within::Reading { .. })
+        && !steps.iter().all(Sql::tolerates_failed_begin);
+    if let Some(text) = opening.take_if(|_| awaits_begin) {
+        let mut begun = executor.execute(vec![Statement::script(&*text)]).await;
+        if let Some((_, error)) = &mut begun.failed {
+            error.set_before_commit();
+            return read_answers(steps, begun, true, None);
+        }
+    }
     let begins = opening.is_some();
     let commits = matches!(
         within,

@@ -9,7 +9,7 @@ mod generate;
 
 use awa_core::{SchemaName, Slot};
 
-use crate::template::{quoted, quoted_literal};
+use crate::template::{quoted, quoted_literal, template};
 
 /// A function that executes the statement in `file`.
 pub(crate) struct Function {
@@ -262,7 +262,13 @@ pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Optio
     // See `Xid8`.
     let columns =
         if file == "EnqueueReadyOne" { "job_id, pg_catalog.xid8send(xid) as xid" } else { "*" };
-    Some(format!("select {columns} from {schema}.{name}({})", arguments.join(", ")))
+    let call = format!("select {columns} from {schema}.{name}({})", arguments.join(", "));
+    // The functions cannot check this themselves, because older releases call them without that setting.
+    Some(if matches!(file, "CompleteCompact" | "CompleteCompactOne") {
+        format!("{call} where {}", template!("leaf/is_fenced").spell_alone(&[]).trim_end())
+    } else {
+        call
+    })
 }
 
 /// The functions' signatures, as a list of SQL literals.

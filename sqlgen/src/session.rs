@@ -124,6 +124,30 @@ impl Sql {
         begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none)
     }
 
+    /// Whether `step` may be sent before BEGIN is confirmed.
+    ///
+    /// If a cancellation hits BEGIN, PostgreSQL still runs the statements behind it, each in a transaction of its own.
+    /// Frequent steps tolerate that, which saves them a round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn tolerates_failed_begin(step: &Step) -> bool {
+        let stores_nothing = step.is_read()
+            || matches!(
+                step,
+                Step::LockLane { .. }
+                    | Step::TryLane { .. }
+                    | Step::LockLanes { .. }
+                    | Step::Fence { .. }
+                    | Step::FenceClaims { .. }
+                    | Step::ReadPosition { .. }
+                    | Step::ReadOwnXid
+            );
+        let checks_its_lock =
+            matches!(step, Step::ClaimReady { .. } | Step::CompleteCompact { .. });
+        let is_idempotent = matches!(step, Step::Beat { .. } | Step::WriteSteps { .. });
+        stores_nothing || checks_its_lock || is_idempotent
+    }
+
     /// Applies the idle timeout of [`Sql::begin`] to a transaction that is already open.
     #[must_use]
     pub fn limit_idle_time(upload_bytes: usize) -> String {

@@ -98,6 +98,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("named_batches", include_str!("../sql/leaf/named_batches.sql")),
     ("single_closures", include_str!("../sql/leaf/single_closures.sql")),
     ("same_history", include_str!("../sql/leaf/same_history.sql")),
+    ("is_fenced", include_str!("../sql/leaf/is_fenced.sql")),
     ("fence", include_str!("../sql/leaf/fence.sql")),
     ("fence_attempt", include_str!("../sql/leaf/fence_attempt.sql")),
     ("proved", include_str!("../sql/leaf/proved.sql")),

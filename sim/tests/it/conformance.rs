@@ -1,5 +1,6 @@
 //! Runs the conformance suite on every driver of this repository, and on broken ones.
 
+mod cancellations;
 mod coverage;
 
 use std::time::Duration;

@@ -12,6 +12,7 @@
 -- checked one by one.
 with named_claims as materialized (
   {named_batches}
+     and {is_fenced}
 ),
 {progressed},
 whole as materialized (

@@ -15,6 +15,7 @@ with closing as materialized (
    where $3::bigint = coalesce(b.job_ids[$2], b.lane_seqs[$2])
      and $4::bigint = coalesce(b.run_leases[$2], b.run_leases[1])
      and {same_history}
+     and {is_fenced}
      and not exists (select from {schema}.lease_claim_closure_batches_{slot} c
                       where c.batch_id = $1 and c.receipts @> $1 + $2 - 1)
      and not exists (select from {schema}.lease_claim_closures_{slot} c

@@ -3,6 +3,7 @@ select case when current_setting('awa.ending', true) is distinct from 'on' then 
        set_config('lock_timeout', '10s', true),
        pg_advisory_xact_lock_shared({lock_class}, $1::int), pg_advisory_xact_lock({lock_class} # 1, $2::int),
        set_config('lock_timeout', '2s', true), set_config('plan_cache_mode', 'force_generic_plan', true),
+       set_config('awa.fenced', 'on', true),
        exists (select
                  from (select b.worker_id, b.claimed_at from {schema}.lease_claim_batches_{slot} b where b.batch_id = $3::bigint
                         union all
