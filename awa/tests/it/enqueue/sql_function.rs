@@ -299,6 +299,35 @@ async fn a_count_leaves_no_locks() {
     }
 }
 
+/// Django's `get_result` relies on this function.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn load_job_follows_a_failure_through_a_prune_and_a_retry() {
+    let bench = Bench::new().await;
+    let job = bench.fail(1).await[0];
+    let query = bench.spelled("select state, args::text from S.load_job($1)");
+    let load = async || -> Option<(String, String)> {
+        let row = bench.sql.query_opt(&query, &[&job.0]).await.unwrap();
+        row.map(|row| (row.get(0), row.get(1)))
+    };
+    let prune = async || {
+        bench.client.rotate(awa::engine::Ring::Queue).await.unwrap();
+        bench.client.prune_oldest(HOUR.into()).await.unwrap().to_string()
+    };
+    let (_, args) = load().await.unwrap();
+    let in_state = |state: &str| Some((state.to_owned(), args.clone()));
+
+    let pruned = prune().await;
+    assert!(pruned.contains("1 failures carried"), "{pruned}");
+    assert_eq!(load().await, in_state("failed"));
+    bench.client.retry_failed_by_queue("q").await.unwrap();
+    assert_eq!(load().await, in_state("available"));
+    bench.complete(1).await;
+    assert_eq!(load().await, in_state("completed"));
+    prune().await;
+    assert_eq!(load().await, None);
+}
+
 /// SQL users are told the state of a job as the library is, whatever became of it. As for a count, no locks are left.
 #[tokio::test]
 #[ignore = "slow tier"]
