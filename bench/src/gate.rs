@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use awa::Client;
 use awa::engine::ops::{Ended, Lost};
-use awa::engine::{Operation, Reply, Step, Transaction};
+use awa::engine::{Operation, Reply, Sql, Step, Transaction};
 use serde::{Deserialize, Serialize};
 
 use crate::lab::{Lab, Place};
@@ -127,7 +127,7 @@ fn compare(taken: &[(String, Cost)], limits: &BTreeMap<String, Cost>) -> (String
     (text, over)
 }
 
-/// Wraps an operation and counts its flushes.
+/// Wraps an operation and counts its flushes, including a BEGIN that is sent by itself.
 struct Counted<O> {
     operation: O,
     flushes: Arc<AtomicU64>,
@@ -153,7 +153,11 @@ struct Counting<'a, T> {
 
 impl<T: Transaction> Transaction for Counting<'_, T> {
     async fn flush(&mut self, steps: Vec<Step>, commits: bool) -> Result<Vec<Reply>, Lost> {
-        self.flushes += 1;
+        let has_no_begin = commits
+            && matches!(&steps[..], [step] if step.fits_any_snapshot() || step.is_self_contained());
+        let awaits_begin =
+            self.flushes == 0 && !has_no_begin && !steps.iter().all(Sql::tolerates_failed_begin);
+        self.flushes += 1 + u64::from(awaits_begin);
         self.open = !commits;
         self.tx.flush(steps, commits).await
     }

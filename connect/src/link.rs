@@ -57,8 +57,7 @@ impl Closer {
     ///
     /// With `interrupts`, the socket is half-closed at once. A server that is still busy notices
     /// within a second (`session/Introduce.sql`), rolls back and exits. A cancel request would be
-    /// unsafe: if it hit BEGIN, the statements pipelined after it would each commit separately, and
-    /// if it hit COMMIT, the transaction would become visible before a synchronous standby has it.
+    /// unsafe: if it hit COMMIT, the transaction would become visible before a synchronous standby has it.
     pub async fn retire(&self, client: Client, interrupts: bool) {
         self.traffic.keep_socket();
         if interrupts {

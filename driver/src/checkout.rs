@@ -58,7 +58,8 @@ impl<'a> Checkout<'a> {
     /// Runs an operation in its own transaction. After a refusal it was rolled back and can be retried.
     ///
     /// # Errors
-    /// Nothing has changed, unless [`Error::is_outcome_unknown`]. The exceptions are `Beat` and `WriteSteps`, which are idempotent.
+    /// Nothing has changed, unless [`Error::is_outcome_unknown`]. A heartbeat, a promotion or a group of workflow steps
+    /// may also have been stored if its BEGIN was cancelled; these are safe to repeat.
     pub async fn run<O: Operation>(&mut self, operation: O) -> Ran<O> {
         self.drive(operation, false).await
     }

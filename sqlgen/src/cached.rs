@@ -264,7 +264,7 @@ pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Optio
         if file == "EnqueueReadyOne" { "job_id, pg_catalog.xid8send(xid) as xid" } else { "*" };
     let call = format!("select {columns} from {schema}.{name}({})", arguments.join(", "));
     // The functions cannot check this themselves, because older releases call them without that setting.
-    Some(if matches!(file, "CompleteCompact" | "CompleteCompactOne") {
+    Some(if matches!(file, "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts") {
         format!("{call} where {}", template!("leaf/is_fenced").spell_alone(&[]).trim_end())
     } else {
         call

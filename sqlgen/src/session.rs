@@ -139,12 +139,25 @@ impl Sql {
                     | Step::LockLanes { .. }
                     | Step::Fence { .. }
                     | Step::FenceClaims { .. }
+                    | Step::HoldAttempt { .. }
+                    | Step::FindOverdue { .. }
+                    | Step::LockRing { .. }
+                    | Step::LockSlot { .. }
+                    | Step::LeaveProgress { .. }
+                    | Step::LeaveLogs { .. }
                     | Step::ReadPosition { .. }
                     | Step::ReadOwnXid
             );
-        let checks_its_lock =
-            matches!(step, Step::ClaimReady { .. } | Step::CompleteCompact { .. });
-        let is_idempotent = matches!(step, Step::Beat { .. } | Step::WriteSteps { .. });
+        let checks_its_lock = matches!(
+            step,
+            Step::ClaimReady { .. }
+                | Step::CompleteCompact { .. }
+                | Step::CloseAttempts { .. }
+                | Step::HandBack { .. }
+                | Step::WritePromise { .. }
+        );
+        let is_idempotent =
+            matches!(step, Step::Beat { .. } | Step::WriteSteps { .. } | Step::PromoteDue { .. });
         stores_nothing || checks_its_lock || is_idempotent
     }
 

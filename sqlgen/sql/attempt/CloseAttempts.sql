@@ -30,6 +30,7 @@ proved as materialized (
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
          coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
 {proved}
+     and {is_fenced}
 ),
 closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,

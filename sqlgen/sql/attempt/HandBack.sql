@@ -16,6 +16,7 @@ proved as materialized (
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease,
          coalesce(b.attempts[j.place], b.attempts[1]) as attempt, b.batch_id + j.place - 1 as receipt_id
 {proved}
+     and {is_fenced}
      and ((j.job_id, j.run_lease) in (select q.job_id, q.run_lease from requested q)) is not true
 ),
 closing as materialized (

@@ -26,7 +26,7 @@ closed as materialized (
        from {schema}.lease_claim_closures x where x.claim_slot = o.claim_slot and x.batch_id = o.batch_id) as c
    group by o.batch_id
 )
-select found.*, pg_try_advisory_xact_lock({lock_class}, {fence_key}) as fenced
+select found.*, pg_try_advisory_xact_lock({lock_class}, {fence_key}) as fenced, set_config('awa.fenced', 'on', true)
   from (
 select o.claim_slot, o.batch_id, o.place, o.job_id, o.run_lease, o.attempt, coalesce(r.max_attempts, 1::smallint) as max_attempts
   from (select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_id,

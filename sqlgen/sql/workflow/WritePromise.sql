@@ -5,3 +5,4 @@
 --
 -- Columns: outcome text: `new`, `exists`, `ended` if the attempt is not open, or `unknown`; awaited text.
 select {schema}.write_promise($1, $2, $3, $4, $5, $6, $7, $8, $9) as outcome, $9::text as awaited
+ where {is_fenced}

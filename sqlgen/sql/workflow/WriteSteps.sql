@@ -1,5 +1,6 @@
 -- Stores new steps of open attempts, as HoldAttempt.sql and WritePromise.sql do for one. It skips a step whose locks are taken.
--- `are_open` is volatile, so it reads after all the locks, with a snapshot of its own.
+-- `are_open` is volatile, so it reads after all the locks, with a snapshot of its own. That needs READ COMMITTED, which may
+-- not be the default that applies after a cancelled BEGIN.
 --
 -- For each step: $1 int[], $2 int[]: the keys of its claim and its attempt. $3 int[]: the claim's slot. $4 bigint[]: the receipt.
 -- $5 bigint[]: its claim. $6 timestamptz[]: its time. $7 bigint[]: the job. $8 text[]: the name. $9 jsonb[]: the value.
@@ -8,7 +9,8 @@
 with locked as materialized (
   select s.*
     from unnest($1::int[], $2::int[], $7::bigint[], $8::text[], $9::jsonb[]) with ordinality as s (fence, attempt, job, name, value, place)
-   where pg_try_advisory_xact_lock_shared({lock_class}, s.fence) and pg_try_advisory_xact_lock({lock_class} # 1, s.attempt)
+   where {is_read_committed}
+     and pg_try_advisory_xact_lock_shared({lock_class}, s.fence) and pg_try_advisory_xact_lock({lock_class} # 1, s.attempt)
 ),
 stored as (
   insert into {schema}.promises (job_id, name, kind, outcome, value, settled_at)

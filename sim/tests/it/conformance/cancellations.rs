@@ -70,8 +70,10 @@ impl Connection for Session {
             let functions = flush.sql().through_functions();
             let flush = if self.calls_functions { flush.rendered_by(&functions) } else { flush };
             // These may be stored without BEGIN, and would then get another reply than the model's.
-            let is_idempotent =
-                matches!(flush.steps(), [Step::Beat { .. } | Step::WriteSteps { .. }]);
+            let is_idempotent = matches!(
+                flush.steps(),
+                [Step::Beat { .. } | Step::WriteSteps { .. } | Step::PromoteDue { .. }, ..]
+            );
             if flush.begins() && !flush.steps().is_empty() && !is_idempotent {
                 let cancelling =
                     Replacing { executor: &self.client, prefix: "begin", script: CANCELLED };
@@ -105,8 +107,9 @@ async fn a_cancelled_begin_changes_no_history() {
 
 #[test]
 #[ignore = "slow tier"]
-fn nothing_is_claimed_or_completed_after_a_cancelled_begin() {
-    let lines = "enqueue 4 a/2; claim a/2 1; complete all; claim a/2 9; complete all";
+fn pipelined_writes_do_nothing_after_a_cancelled_begin() {
+    let lines = "beat 1; enqueue 5 a/2; claim a/2 1; complete all; claim a/2 2; complete all; \
+        work rows=20; record kind=Step suspends=false; fail any 0; hand back all";
     let ops = Vec::from_iter(lines.split("; ").map(|line| line.parse().unwrap()));
     for calls_functions in [false, true] {
         let (_, played) = conform(Mutation::None, suite(calls_functions).on_postgres(), &ops);
