@@ -43,6 +43,28 @@ pub(crate) fn transaction(statements: &[&str]) -> String {
     format!("{begin};\n{};\ncommit", statements.join(";\n"))
 }
 
+/// Whether the step takes fences in one of Awa's own transactions, and stores nothing.
+const fn takes_fence(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::Fence { .. }
+            | Step::FenceClaims { .. }
+            | Step::HoldAttempt { .. }
+            | Step::FindOverdue { .. }
+    )
+}
+
+/// Whether the step's statement includes `leaf/is_fenced.sql`.
+const fn checks_fence(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::CompleteCompact { .. }
+            | Step::CloseAttempts { .. }
+            | Step::HandBack { .. }
+            | Step::WritePromise { .. }
+    )
+}
+
 impl Sql {
     /// Listens for new jobs.
     #[must_use]
@@ -121,7 +143,13 @@ impl Sql {
             steps.first(),
             Some(Step::EnqueueReady { .. } | Step::EnqueueDeferred { .. } | Step::ReadCursor)
         );
-        begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none)
+        let begin =
+            begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none);
+        // Programs may run such a step by itself. BEGIN then makes the setting in place of a fence.
+        if steps.iter().take_while(|step| !takes_fence(step)).any(checks_fence) {
+            return format!("{}; set local awa.fenced = 'on'", begin.trim_end()).into();
+        }
+        begin
     }
 
     /// Whether `step` may be sent before BEGIN is confirmed.
@@ -132,15 +160,12 @@ impl Sql {
     #[must_use]
     pub const fn tolerates_failed_begin(step: &Step) -> bool {
         let stores_nothing = step.is_read()
+            || takes_fence(step)
             || matches!(
                 step,
                 Step::LockLane { .. }
                     | Step::TryLane { .. }
                     | Step::LockLanes { .. }
-                    | Step::Fence { .. }
-                    | Step::FenceClaims { .. }
-                    | Step::HoldAttempt { .. }
-                    | Step::FindOverdue { .. }
                     | Step::LockRing { .. }
                     | Step::LockSlot { .. }
                     | Step::LeaveProgress { .. }
@@ -148,14 +173,7 @@ impl Sql {
                     | Step::ReadPosition { .. }
                     | Step::ReadOwnXid
             );
-        let checks_its_lock = matches!(
-            step,
-            Step::ClaimReady { .. }
-                | Step::CompleteCompact { .. }
-                | Step::CloseAttempts { .. }
-                | Step::HandBack { .. }
-                | Step::WritePromise { .. }
-        );
+        let checks_its_lock = checks_fence(step) || matches!(step, Step::ClaimReady { .. });
         let is_idempotent =
             matches!(step, Step::Beat { .. } | Step::WriteSteps { .. } | Step::PromoteDue { .. });
         stores_nothing || checks_its_lock || is_idempotent

@@ -1,6 +1,7 @@
 //! Ways in which an attempt ends and a job leaves its lane: the rows that each writes, and that
 //! each happens once.
 
+use awa::engine::ask::{CloseAttempts, CompleteCompact, HandBack};
 use awa::engine::ops::{Claim, ClaimOutcome, Close, Finished, PruneOutcome, Rescue};
 use awa::engine::{ClaimedJob, Ending, Exit, Fault, Ring, Span, Unreadable, Window, limits};
 use awa::{CancelOutcome, JobId, JobState, ListFilter, TerminalFilter, UnreadableJob};
@@ -18,6 +19,20 @@ async fn claim_until(bench: &Bench, deadline: Span) -> Vec<ClaimedJob> {
         ClaimOutcome::Claimed { jobs, .. } => jobs,
         other => panic!("{other:?}"),
     }
+}
+
+/// Programs may send these steps without a fence.
+#[tokio::test]
+async fn a_step_by_itself_closes_an_attempt() {
+    let bench = Bench::new().await;
+    bench.enqueue(3).await;
+    let (jobs, client) = (bench.claim(3).await, &bench.client);
+    let exits = vec![Exit { receipt: jobs[0].receipt, ending: Ending::Completed }];
+    client.run(CloseAttempts { exits }).await.unwrap().unwrap();
+    client.run(CompleteCompact { receipts: vec![jobs[1].receipt] }).await.unwrap().unwrap();
+    client.run(HandBack { receipts: vec![jobs[2].receipt] }).await.unwrap().unwrap();
+    let counts = client.counts("q").await.unwrap();
+    assert_eq!((counts.completed, counts.available, counts.running), (2, 1, 0));
 }
 
 /// R026-02: a job that failed, and one that succeeded on the general path, leave identity and order alone;

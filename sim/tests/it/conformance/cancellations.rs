@@ -58,6 +58,11 @@ impl Driver for Cancelling {
     fn connect(&self, _: Duration) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
         Box::pin(async {
             let client = Connector::from_text(&self.url)?.connect().await?.into_client();
+            // At this level, `WriteSteps` must store nothing without BEGIN.
+            client
+                .batch_execute("set default_transaction_isolation = 'repeatable read'")
+                .await
+                .unwrap();
             let (prepared, calls_functions) = (Prepared::default(), self.calls_functions);
             Ok(Box::new(Session { client, prepared, calls_functions }) as _)
         })
@@ -70,10 +75,8 @@ impl Connection for Session {
             let functions = flush.sql().through_functions();
             let flush = if self.calls_functions { flush.rendered_by(&functions) } else { flush };
             // These may be stored without BEGIN, and would then get another reply than the model's.
-            let is_idempotent = matches!(
-                flush.steps(),
-                [Step::Beat { .. } | Step::WriteSteps { .. } | Step::PromoteDue { .. }, ..]
-            );
+            let is_idempotent =
+                matches!(flush.steps(), [Step::Beat { .. } | Step::PromoteDue { .. }, ..]);
             if flush.begins() && !flush.steps().is_empty() && !is_idempotent {
                 let cancelling =
                     Replacing { executor: &self.client, prefix: "begin", script: CANCELLED };
@@ -109,7 +112,7 @@ async fn a_cancelled_begin_changes_no_history() {
 #[ignore = "slow tier"]
 fn pipelined_writes_do_nothing_after_a_cancelled_begin() {
     let lines = "beat 1; enqueue 5 a/2; claim a/2 1; complete all; claim a/2 2; complete all; \
-        work rows=20; record kind=Step suspends=false; fail any 0; hand back all";
+        work rows=20; record kind=Step suspends=false; steps; fail any 0; hand back all";
     let ops = Vec::from_iter(lines.split("; ").map(|line| line.parse().unwrap()));
     for calls_functions in [false, true] {
         let (_, played) = conform(Mutation::None, suite(calls_functions).on_postgres(), &ops);
