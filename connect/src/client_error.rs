@@ -13,6 +13,8 @@ pub struct ClientError {
     is_lost: bool,
     /// Whether the last statement of the flush, the only one that can commit, was never sent.
     is_before_commit: bool,
+    /// Whether it is the response to a COMMIT statement.
+    is_of_commit: bool,
     source: Box<dyn Error + Send + Sync>,
 }
 
@@ -40,19 +42,38 @@ impl ClientError {
             server: Some(Box::new(server)),
             is_lost: false,
             is_before_commit: false,
+            is_of_commit: false,
             source: source.into(),
         }
     }
 
     /// An error that the server doesn't know of. `is_lost`: the connection can't be used any more.
     pub fn of_client(is_lost: bool, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { server: None, is_lost, is_before_commit: false, source: source.into() }
+        Self {
+            server: None,
+            is_lost,
+            is_before_commit: false,
+            is_of_commit: false,
+            source: source.into(),
+        }
     }
 
     /// Records that the last statement of the batch was never sent, so nothing can have committed.
     /// Otherwise a lost connection leaves the outcome unknown.
     pub fn set_before_commit(&mut self) {
         self.is_before_commit = true;
+    }
+
+    /// Records that this is the response to a COMMIT statement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_commit(self) -> Self {
+        Self { is_of_commit: true, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn is_of_commit(&self) -> bool {
+        self.is_of_commit
     }
 
     #[doc(hidden)]
@@ -152,8 +173,10 @@ impl ClientError {
         let class = server.code.code().get(..2).unwrap_or_default();
         // A pooler lost its server, whatever that had done by then: PgBouncer says 08, pgcat 58, Supavisor XX.
         let lost = class == "08" || (server.ends_session && ["58", "XX"].contains(&class));
+        // Logging a slow COMMIT delivers any pending cancellation, after the commit. A lone bound statement is logged before it commits.
+        let is_cancelled = self.is_of_commit && server.code == SqlState::QUERY_CANCELED;
         // A session may be ended while a COMMIT that is on the disk waits for a standby.
-        lost || server.code.code() == "40003" || (of_commit && server.ends_session)
+        lost || is_cancelled || server.code.code() == "40003" || (of_commit && server.ends_session)
     }
 
     /// Whether PostgreSQL refused a statement, and the reason may lie in what it was sent: in its data, or in what a

@@ -41,7 +41,7 @@ pub trait Begun: Send + Sized {
     /// Sends COMMIT.
     ///
     /// # Errors
-    /// [`Error::is_outcome_unknown`] if the connection was lost meanwhile. After any other error nothing is stored.
+    /// [`Error::is_outcome_unknown`] if it was cancelled, or the connection was lost meanwhile. After any other error nothing is stored.
     fn commit(self) -> impl Future<Output = Result<(), Error>> + Send;
 
     /// Sends ROLLBACK.

@@ -24,7 +24,7 @@ pub struct Error(Arc<Kind>);
 enum Kind {
     /// PostgreSQL returned an error, or the connection broke before a COMMIT was sent.
     Postgres { doing: String, source: ClientError },
-    /// The connection broke while a COMMIT was on its way.
+    /// The connection broke while a COMMIT was on its way, or the COMMIT was cancelled.
     Unknown { doing: String, source: ClientError },
     /// Nothing was done, because a connection or the server's answer to another question was needed first, and did not come
     /// in time.
@@ -70,7 +70,7 @@ impl Error {
 
     /// Wraps a failed or unacknowledged `COMMIT`.
     pub fn of_commit(source: impl Into<ClientError>) -> Self {
-        let source = source.into();
+        let source = source.into().of_commit();
         if source.hides_a_commit(true) {
             Self::unknown("commit", source)
         } else {
@@ -135,14 +135,15 @@ impl Error {
         Self(Arc::new(Kind::Isolation { doing: doing.into(), level }))
     }
 
-    /// Whether the connection was lost after `COMMIT` was sent, so the operation may or may not
+    /// Whether `COMMIT` was cancelled, or the connection was lost after it was sent, so the operation may or may not
     /// have taken effect. Check before retrying; only completions are safe to retry unchecked.
     #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(&*self.0, Kind::Unknown { .. })
     }
 
-    /// Whether the connection failed or was lost. Reconnect and retry.
+    /// Whether the connection failed or was lost. Reconnect and retry. This includes every
+    /// [unknown outcome](Self::is_outcome_unknown).
     #[must_use]
     pub fn is_connection(&self) -> bool {
         match &*self.0 {
@@ -358,6 +359,9 @@ impl Kind {
                 )
             }
             Self::Postgres { doing, .. } => write!(f, "{doing} failed"),
+            Self::Unknown { doing, source } if source.code() == Some(&SqlState::QUERY_CANCELED) => {
+                write!(f, "{doing} was cancelled, so the change may or may not be stored")
+            }
             Self::Unknown { doing, .. } => write!(
                 f,
                 "{doing}: the connection was lost before the server answered, so the change may or may not be stored"

@@ -175,7 +175,10 @@ pub(crate) fn read_answers<R: Row>(
     if lacks_open_slot(&source) {
         return Err(Broken::NoOpenSlot);
     }
-    // If PostgreSQL answered a statement with an error, COMMIT rolled everything back.
+    let follows_steps = at == begun + steps.len();
+    let source = if committing.is_some() && follows_steps { source.of_commit() } else { source };
+    // If PostgreSQL answered a statement with an error, COMMIT rolled everything back. An executor may send a COMMIT of its own.
+    let committing = if source.is_of_commit() { Some(at) } else { committing };
     let is_unknown = committing.is_some_and(|last| source.hides_a_commit(at == last));
     let step = match at.checked_sub(begun) {
         Some(at) => steps.get(at),
@@ -266,7 +269,8 @@ mod tests {
             let read = read_answers(&[Step::ReadCursor], answers, true, Some(2));
             matches!(read, Err(Broken::Unknown { .. }))
         };
-        let hide = [("08P01", 1), ("08006", 2), ("XX000", 1), ("58000", 1), ("57P01", 2)];
+        let hide =
+            [("08P01", 1), ("08006", 2), ("XX000", 1), ("58000", 1), ("57P01", 2), ("57014", 2)];
         let tell = [("57P01", 1), ("23514", 2), ("57014", 1)];
         assert!(hide.iter().all(|(code, at)| is_unknown(code, *at)));
         assert!(!tell.iter().any(|(code, at)| is_unknown(code, *at)));

@@ -63,7 +63,7 @@ pub async fn migrate_within(
         transaction.batch_execute(migrations::patience()).await.map_err(doing)?;
         let has_turn = unless_locked(&mut transaction, schema, take_turn).await?.is_some();
         if has_turn && let Some(done) = unless_locked(&mut transaction, schema, bring_up).await? {
-            transaction.commit().await.map_err(doing)?;
+            transaction.commit().await.map_err(Error::of_commit)?;
             return Ok(done);
         }
         let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };

@@ -94,16 +94,17 @@ macro_rules! adapter {
                 async fn send(
                     &mut self,
                     statement: Statement,
-                ) -> Result<Answer<SqlxRow<PgRow>>, Error> {
+                ) -> Result<Answer<SqlxRow<PgRow>>, ClientError> {
                     let is_at_risk = self.may_autocommit && self.needs_transaction(&statement);
-                    if !is_at_risk || keeps_backend(self.connection).await? {
-                        return send(self.connection, statement).await;
+                    if !is_at_risk || keeps_backend(self.connection).await.map_err(client_error)? {
+                        return send(self.connection, statement).await.map_err(client_error);
                     }
-                    let mut transaction = on_connection(self.connection).await?;
-                    let answer = send(&mut transaction, statement).await;
+                    let mut transaction =
+                        on_connection(self.connection).await.map_err(client_error)?;
+                    let answer = send(&mut transaction, statement).await.map_err(client_error);
                     // After an error this rolls back. A drop would only queue the rollback, and
                     // keep the pooler's backend until the connection is next used.
-                    let ended = transaction.commit().await;
+                    let ended = transaction.commit().await.map_err(|e| client_error(e).of_commit());
                     answer.and_then(|answer| ended.map(|()| answer))
                 }
             }
@@ -117,8 +118,7 @@ macro_rules! adapter {
                     for (at, statement) in statements.into_iter().enumerate() {
                         match self.send(statement).await {
                             Ok(answer) => given.push(answer),
-                            Err(error) => {
-                                let mut error = client_error(error);
+                            Err(mut error) => {
                                 if at + 1 < count {
                                     error.set_before_commit();
                                 }

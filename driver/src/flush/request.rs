@@ -80,9 +80,9 @@ impl<'a> Flush<'a> {
     pub async fn send(self, mut executor: impl Executor) -> Result<Flushed, Error> {
         if self.steps.is_empty() && self.close != Close::Later {
             let ended = executor.execute(vec![Statement::script(self.name())]).await;
-            return match ended.failed {
-                Some((_, error)) if error.hides_a_commit(true) => Err(self.lost(error)),
-                Some((_, error)) => Err(Error::postgres(self.name(), error)),
+            return match ended.failed.map(|(_, error)| error.of_commit()) {
+                Some(error) if error.hides_a_commit(true) => Err(self.lost(error)),
+                Some(error) => Err(Error::postgres(self.name(), error)),
                 None => Ok(Flushed::new(Vec::new(), false)),
             };
         }
