@@ -40,6 +40,7 @@ pub struct Connector {
     password: Option<Arc<dyn Fn() -> Asking + Send + Sync>>,
     behind_pooler: bool,
     prepared_statements: bool,
+    is_for_engine: bool,
     history: History,
     reach: Reach,
     /// Notified when the server refuses a required connection for a connection limit.
@@ -71,7 +72,16 @@ impl Connector {
     fn of(source: Source, behind_pooler: bool) -> Self {
         let (history, reach) = (History::default(), Reach::default());
         let (prepared_statements, room) = (false, Arc::default());
-        Self { source, password: None, behind_pooler, prepared_statements, history, reach, room }
+        Self {
+            is_for_engine: false,
+            source,
+            password: None,
+            behind_pooler,
+            prepared_statements,
+            history,
+            reach,
+            room,
+        }
     }
 
     /// Connects like `psql`, given a URL (`postgresql://..`), `key=value` pairs, or a database
@@ -172,6 +182,19 @@ impl Connector {
             }
             error
         })
+    }
+
+    /// Declares that the connections run only Awa's statements, so that they may be stricter than an application expects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_engine(self) -> Self {
+        Self { is_for_engine: true, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_for_engine(&self) -> bool {
+        self.is_for_engine
     }
 
     /// Whether the last connection attempt reached no server. An outage is logged once, not for
@@ -293,6 +316,9 @@ impl Connector {
             Err(_) => return Err(Reason::Queued(plan.limit)),
         };
         unfinished.0 = None;
+        if self.is_for_engine {
+            opened.require_replication();
+        }
         Ok(opened.admitted(backend))
     }
 

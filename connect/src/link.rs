@@ -86,6 +86,7 @@ pub(crate) struct Opened {
     pub(crate) client: Client,
     notified: Notified,
     pub(crate) closer: Closer,
+    requires_replication: Arc<AtomicBool>,
 }
 
 impl Opened {
@@ -104,11 +105,13 @@ impl Opened {
         let missed = Arc::clone(&notified.missed);
         let (hang_up, (runs, running)) = (Arc::new(Notify::new()), watch::channel(()));
         let (hung_up, socket) = (Arc::clone(&hang_up), Arc::clone(&traffic));
+        let requires_replication = Arc::<AtomicBool>::default();
+        let driving = drive(connection, sender, missed, Arc::clone(&requires_replication));
         let task = tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = hung_up.notified() => {}
-                () = drive(connection, sender, missed) => {}
+                () = driving => {}
             }
             if let Err(error) = socket.close_kept().await {
                 tracing::debug!(%error, "a retired connection ended with an error");
@@ -116,23 +119,32 @@ impl Opened {
             drop(runs);
         });
         let closer = Closer { task: task.abort_handle(), traffic, hang_up, running };
-        Self { client, notified, closer }
+        Self { client, notified, closer, requires_replication }
+    }
+
+    /// If a commit's wait for the synchronous standby is cancelled, PostgreSQL warns and then reports success. This closes the
+    /// connection between the two, so that the caller sees an unknown outcome.
+    pub(crate) fn require_replication(&self) {
+        self.requires_replication.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn admitted(self, backend: Backend) -> Link {
-        let Self { client, notified, closer } = self;
+        let Self { client, notified, closer, .. } = self;
         Link { client, notified, closer, backend }
     }
 }
 
 /// The SQLSTATE of the notice that a transaction activates its installation.
 const ACTIVATES: &str = "AWA11";
+/// The server's function that warns of an unreplicated commit. The warning has no SQLSTATE of its own, and its text is translated.
+const AWAITS_STANDBY: &str = "SyncRepWaitForLSN";
 
 /// Moves data between the client and the socket, until the client is gone or the connection lost.
 async fn drive<S, T>(
     mut connection: Connection<S, T>,
     notify: Sender<Notification>,
     missed: Arc<AtomicBool>,
+    requires_replication: Arc<AtomicBool>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
     T: AsyncRead + AsyncWrite + Unpin,
@@ -147,6 +159,16 @@ async fn drive<S, T>(
             }
             Ok(AsyncMessage::Notice(notice)) if notice.code().code() == ACTIVATES => {
                 tracing::warn!("{}", notice.message());
+            }
+            Ok(AsyncMessage::Notice(notice))
+                if notice.routine() == Some(AWAITS_STANDBY)
+                    && requires_replication.load(Ordering::Relaxed) =>
+            {
+                tracing::warn!(
+                    reason = notice.message(),
+                    "a commit may not have reached the synchronous standby; closing its connection"
+                );
+                return;
             }
             Ok(AsyncMessage::Notice(notice)) => tracing::debug!(%notice, "PostgreSQL says"),
             Ok(_) => {}

@@ -64,6 +64,14 @@ impl Connector {
         Self(self.0.with_prepared_statements())
     }
 
+    /// Declares that the connections run only Awa's statements. They then confirm no commit whose wait for a standby was
+    /// cancelled, and a pool empties the search path of its direct sessions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_engine(self) -> Self {
+        Self(self.0.for_engine())
+    }
+
     pub(crate) fn prepared_statements(&self) -> bool {
         self.0.prepared_statements()
     }

@@ -101,9 +101,14 @@ impl Session {
         let is_direct = link.backend().is_direct && !options.behind_pooler;
         let statements = if is_direct { Statements::Named } else { Statements::Unnamed };
         let may_name = connector.prepared_statements();
+        let clears_path = connector.0.is_for_engine();
         let watch = link.watch(connector, options.answer_within);
         let session = Self { watch: Some(watch), ..Self::new(link, sql, statements) };
         if is_direct {
+            if clears_path {
+                let cleared = session.ask(Sql::clear_session_path()).await;
+                cleared.map_err(|error| Error::postgres("clear the search path", error))?;
+            }
             return Ok(session);
         }
         let adapted = Box::pin(session.adapt_to_pooler(may_name)).await;

@@ -179,6 +179,13 @@ impl Sql {
         stores_nothing || checks_its_lock || is_idempotent
     }
 
+    /// Empties the search path for the rest of the session.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn clear_session_path() -> &'static str {
+        include_str!("../sql/session/ClearSessionPath.sql")
+    }
+
     /// Applies the idle timeout of [`Sql::begin`] to a transaction that is already open.
     #[must_use]
     pub fn limit_idle_time(upload_bytes: usize) -> String {

@@ -123,7 +123,7 @@ impl Client {
         let behind_pooler = options.behind_pooler || connector.behind_pooler();
         let (sql, ClientOptions { connections, answer_within, .. }) = (Sql::new(schema), options);
         let sessions = SessionOptions { connections, behind_pooler, answer_within };
-        let sessions = Sessions::new(connector, sql.clone(), sessions)?;
+        let sessions = Sessions::new(connector.for_engine(), sql.clone(), sessions)?;
         Ok(Self::new(Arc::new(sessions), sql, options))
     }
 

@@ -46,7 +46,8 @@ pub(super) async fn reserve(
     client: &Client,
     direct: Option<Result<Connector, Error>>,
 ) -> Result<Bypass, Error> {
-    let (mut driver, direct) = (Arc::clone(client.driver()), direct.transpose()?);
+    let mut driver = Arc::clone(client.driver());
+    let direct = direct.transpose()?.map(Connector::for_engine);
     if let Some(direct) = &direct {
         let (sql, answer_within) = (client.sql(), client.options().answer_within);
         let pair = || Sessions::bypassing(&*driver, direct, sql, answer_within, client.seed());

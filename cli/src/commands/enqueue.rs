@@ -57,7 +57,8 @@ pub(super) async fn enqueue(place: &Place, input: &Input, token: Option<&str>) -
             let bar = place.progress.bar("Enqueuing", Some(valid.jobs as u64), Unit::Jobs);
             let import = Import { client: &client, source: &source, bytes, valid, bar };
             let store = async |connection: &mut _| Ok(import.store(connection, &mut report).await);
-            notify(&client, Connector::from_text(&place.url())?.with(store).await??).await;
+            let connector = Connector::from_text(&place.url())?.for_engine();
+            notify(&client, connector.with(store).await??).await;
         }
     }
     client.flush_notifications().await;

@@ -24,7 +24,7 @@ pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Do
     chunk.jobs = chunk.jobs.into_iter().map(|job| job.after(&parents)).collect();
     let store =
         async |connection: &mut _| Ok(store(place, connection, &client, &source, chunk).await);
-    let tracked = Connector::from_text(&place.url())?.with(store).await??;
+    let tracked = Connector::from_text(&place.url())?.for_engine().with(store).await??;
     client.flush_notifications().await;
     let handles: Vec<_> = tracked.iter().map(|job| job.handle().to_string()).collect();
     let ids: Vec<_> = tracked.iter().map(|job| job.id().0).collect();

@@ -1,0 +1,3 @@
+-- Keeps other roles' functions out of statements that follow a cancelled BEGIN (H85). It must wait until the connection is known
+-- to be direct, because a pooler would pass the setting on to other clients.
+set search_path = ''
