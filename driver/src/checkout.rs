@@ -167,8 +167,8 @@ struct Running<'a, 'c> {
     /// The last step that was sent.
     at: String,
     error: Option<Error>,
-    /// Whether an exchange was abandoned, so that nothing more can be sent.
-    is_silent: bool,
+    /// Whether an exchange was abandoned or a COPY failed, so that nothing more can be sent.
+    is_unusable: bool,
     /// Whether a lock was not granted in time.
     has_timed_out: bool,
 }
@@ -177,8 +177,17 @@ impl<'a, 'c> Running<'a, 'c> {
     fn new(checkout: &'a mut Checkout<'c>, is_read_only: bool) -> Result<Self, Error> {
         checkout.begin_call()?;
         let (traits, at) = (crate::flush::Traits::new(is_read_only), String::from("begin"));
-        let (has_begun, is_open, is_silent, has_timed_out) = (false, false, false, false);
-        Ok(Self { checkout, traits, has_begun, is_open, at, error: None, is_silent, has_timed_out })
+        let (has_begun, is_open, is_unusable, has_timed_out) = (false, false, false, false);
+        Ok(Self {
+            checkout,
+            traits,
+            has_begun,
+            is_open,
+            at,
+            error: None,
+            is_unusable,
+            has_timed_out,
+        })
     }
 
     async fn send(&mut self, steps: &[Step], close: Close) -> Result<Vec<Reply>, Error> {
@@ -190,7 +199,13 @@ impl<'a, 'c> Running<'a, 'c> {
         let flush = Flush { sql, steps, begins, close, traits: self.traits };
         self.is_open = true;
         let sent = within(limit, connection.flush(flush)).await;
-        self.is_silent = sent.is_err();
+        // After an early error in COPY, tokio-postgres gives each response to the wrong request.
+        let copies = steps.iter().any(|step| matches!(step, Step::CopyReady { .. }));
+        self.is_unusable = match &sent {
+            Ok(Ok(flushed)) => copies && matches!(flushed.replies.last(), Some(Reply::Refused(_))),
+            Ok(Err(_)) => copies,
+            Err(_) => true,
+        };
         let Flushed { replies, is_open } = sent.map_err(|silence| flush.lost(silence))??;
         self.is_open = is_open;
         self.has_timed_out |= replies.last() == Some(&Reply::Refused(Refusal::LockTimeout));
@@ -199,13 +214,13 @@ impl<'a, 'c> Running<'a, 'c> {
 
     /// Ends the transaction, and returns its last step.
     async fn close(mut self, commits: bool) -> Result<String, Error> {
-        if self.error.is_none() && self.is_open {
+        if self.error.is_none() && self.is_open && !self.is_unusable {
             let close = if commits { Close::Commit } else { Close::Rollback };
             self.error = self.send(&[], close).await.err();
         }
         // Outside a transaction this only causes a warning.
         if self.is_open
-            && !self.is_silent
+            && !self.is_unusable
             && let Err(error) = self.send(&[], Close::Rollback).await
         {
             tracing::debug!(%error, "no rollback after an error");
@@ -214,7 +229,7 @@ impl<'a, 'c> Running<'a, 'c> {
         let is_standby =
             self.error.as_ref().is_some_and(Error::is_read_only) && !self.traits.is_read_only;
         let is_watched = self.checkout.connection.is_watched();
-        self.checkout.is_busy = self.is_open || (is_standby && !is_watched);
+        self.checkout.is_busy = self.is_open || self.is_unusable || (is_standby && !is_watched);
         // A watched connection does this itself.
         if self.has_timed_out && self.traits.may_write && !is_watched && !self.checkout.is_busy {
             Box::pin(self.checkout.end_stalled(self.traits.refused())).await;
