@@ -214,6 +214,8 @@ struct Queue {
     served: u64,
     /// Whether the queue may have new jobs in lanes that are not known to hold any.
     woken: bool,
+    /// When its last poll was sent.
+    polled_at: Tick,
     /// Since when a claim has been held up for more places to free.
     lingers_since: Option<Tick>,
     /// Indexes into `Scheduler::lanes`.
@@ -393,6 +395,7 @@ impl Scheduler {
                 claims: 0,
                 served: 0,
                 woken: true,
+                polled_at: Tick::default(),
                 lingers_since: None,
                 lanes: Vec::new(),
             });

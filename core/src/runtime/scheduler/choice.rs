@@ -3,7 +3,9 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{Lane, Queue, QueueNo, RunTimes, Scheduler, SchedulerAction, Span, Tick, earlier};
+use super::{
+    Lane, Polling, Queue, QueueNo, RunTimes, Scheduler, SchedulerAction, Span, Tick, earlier,
+};
 use crate::claim::lane::LaneLock;
 
 impl Scheduler {
@@ -15,7 +17,8 @@ impl Scheduler {
         self.begin_checks(now);
         let placed = self.poll_pausing().or_else(|| self.poll_begin(now));
         let placed = placed.or_else(|| self.poll_patience(now));
-        placed.or_else(|| self.poll_claim(now)).or_else(|| self.poll_lanes(now))
+        // A claim may take all of a queue's room, so a due poll goes first.
+        placed.or_else(|| self.poll_lanes(now)).or_else(|| self.poll_claim(now))
     }
 
     /// When to poll again if nothing comes before.
@@ -225,45 +228,54 @@ impl Scheduler {
         first.map(|(place, _)| place)
     }
 
-    /// Whether a poll of the queue could bring anything. A shared queue gets places only once it knows of jobs.
-    fn is_pollable(&self, queue: usize) -> bool {
-        let Queue { lanes, is_limited, is_shared, .. } = &self.queues[queue];
-        !is_limited
-            && (*is_shared || self.rows(queue) > 0)
-            && lanes.iter().any(|&place| self.lanes[place].is_unknown())
+    /// When the queue is due for a poll, if one could bring anything.
+    fn poll_due_of(&self, no: usize) -> Option<Tick> {
+        let queue = &self.queues[no];
+        let lanes = || queue.lanes.iter().map(|&place| &self.lanes[place]);
+        if queue.is_limited || !lanes().any(Lane::is_unknown) {
+            return None;
+        }
+        // A shared queue gets places only once it knows of jobs.
+        if queue.is_shared || self.rows(no) > 0 {
+            let Polling { next_at, resumed_at, .. } = self.polling;
+            return if queue.woken {
+                Some(Tick::default())
+            } else {
+                earlier(resumed_at, Some(next_at))
+            };
+        }
+        // A backlog takes each free place at once, so jobs in other lanes must be found while the queue is full.
+        let has_backlog = queue.limit > 0 && lanes().any(|lane| lane.wanted);
+        has_backlog.then(|| queue.polled_at.after(self.config.poll_longest))
     }
 
     fn poll_due(&self) -> Option<Tick> {
         if self.polling.in_flight {
             return None;
         }
-        let pollable = (0..self.queues.len()).filter(|&queue| self.is_pollable(queue));
-        let due = |queue: usize| match self.queues[queue].woken {
-            true => Tick::default(),
-            false => {
-                self.polling.resumed_at.unwrap_or(self.polling.next_at).min(self.polling.next_at)
-            }
-        };
-        Some(pollable.map(due).min()?.max(self.polling.retry_at))
+        let due = (0..self.queues.len()).filter_map(|queue| self.poll_due_of(queue)).min()?;
+        Some(due.max(self.polling.retry_at))
     }
 
     fn poll_lanes(&mut self, now: Tick) -> Option<SchedulerAction> {
         if self.poll_due()? > now {
             return None;
         }
+        let is_due = |queue: &usize| self.poll_due_of(*queue).is_some_and(|due| due <= now);
+        let queues: Vec<usize> = (0..self.queues.len()).filter(is_due).collect();
         let is_resumed = self.polling.resumed_at.is_some_and(|at| at <= now);
         if is_resumed {
             self.polling.resumed_before = self.polling.resumed_at.take();
         }
         let all = self.polling.next_at <= now || is_resumed;
-        let queues: Vec<usize> = (0..self.queues.len())
-            .filter(|&queue| (all || self.queues[queue].woken) && self.is_pollable(queue))
-            .collect();
         for queue in 0..self.queues.len() {
             // A full queue misses this poll, and makes up for it as soon as it has room.
             self.queues[queue].woken |= all && self.rows(queue) == 0;
         }
-        queues.iter().for_each(|&queue| self.queues[queue].woken = false);
+        for &queue in &queues {
+            self.queues[queue].woken = false;
+            self.queues[queue].polled_at = now;
+        }
         self.polling.in_flight = true;
         self.polling.covers_all = all;
         Some(SchedulerAction::Poll { queues: queues.into_iter().map(QueueNo).collect() })
