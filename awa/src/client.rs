@@ -124,6 +124,7 @@ struct Shared {
     overflow: overflow::Overflow,
     /// Whether the last request to a borrowed pool got no connection, not even outside it.
     is_exhausted: AtomicBool,
+    found_read_only: tokio::sync::Notify,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
     schedule_changes: tokio::sync::watch::Sender<()>,
@@ -157,6 +158,7 @@ impl Client {
             large_counts: queues::LargeCounts::default(),
             overflow: overflow::Overflow::default(),
             is_exhausted: AtomicBool::new(false),
+            found_read_only: tokio::sync::Notify::new(),
             schedule_offset: Mutex::default(),
             schedule_changes: tokio::sync::watch::Sender::new(()),
         };
@@ -241,6 +243,11 @@ impl Client {
             client.shared.polls.wait(read, handle, timeout).await
         };
         self.process.aside(Box::pin(wait)).await
+    }
+
+    /// Notified when a background task fails because its server is read-only.
+    pub(crate) fn found_read_only(&self) -> &tokio::sync::Notify {
+        &self.shared.found_read_only
     }
 
     fn commits(&self) -> &commits::Commits {

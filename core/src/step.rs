@@ -151,7 +151,7 @@ steps! {
         "defer {} jobs", jobs.len();
     /// Move up to `limit` due jobs to new positions in their lanes, skipping rows that another promotion
     /// holds. Lanes share the limit equally; within a lane, the oldest `run_at` comes first.
-    PromoteDue { limit: i64 } -> Promoted: "promote up to {limit} due jobs";
+    PromoteDue { limit: i64 } -> Promoted [rejects_read_only]: "promote up to {limit} due jobs";
     /// When the next deferred job is due, and whether requests of callers wait.
     ReadNextDue -> NextDue [reads]: "read when the next job is due";
     /// Notify sleeping workers that these lanes have jobs.
@@ -205,7 +205,7 @@ steps! {
     /// nothing if the ring's state has changed since. The receipts name `worker`.
     ClaimReady {
         lane: LaneId, window: Window, limit: u16, bytes_max: i64, deadline: Option<Span>, worker: Option<WorkerId>
-    } -> Claimed:
+    } -> Claimed [rejects_read_only]:
         "claim up to {limit} jobs or {bytes_max} bytes of {lane} {window}{}{}",
         If(", due in ", deadline.as_ref()), If(" for ", worker.as_ref());
     /// Read the id of this transaction, if it has one.
@@ -238,12 +238,12 @@ steps! {
     WaitBriefly -> Marked [reads]: "wait briefly for locks";
     /// Close attempts as successes on the compact path; those whose proof fails, that are closed or
     /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
-    CompleteCompact { receipts: Vec<Receipt> } -> Closed:
+    CompleteCompact { receipts: Vec<Receipt> } -> Closed [rejects_read_only]:
         "complete {} attempts compactly", receipts.len();
     /// Close attempts on the general path: retryable history with its delta, or deferral; stale ones
     /// are left alone. Failures of queues that keep dead letters go to the ring of these. An attempt
     /// with a request to cancel it is not followed by another.
-    CloseAttempts { exits: Vec<Exit> } -> Closed: "close {} attempts", exits.len();
+    CloseAttempts { exits: Vec<Exit> } -> Closed [rejects_read_only]: "close {} attempts", exits.len();
     /// Close attempts that their worker stopped, and append their jobs to their lanes again in the open
     /// segment, the attempt not counted: due as before, with the same errors. Stale ones, those
     /// whose body is missing and those to be cancelled are left alone.
@@ -752,7 +752,7 @@ steps! {
     RegisterJob { job: JobId } -> Executed: "register job {job}";
     /// Store new steps of open attempts, skipping those whose locks are taken or whose receipts were carried. Returns the steps
     /// that it stored. Only for jobs that are registered.
-    WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead: "write {} steps", steps.len();
+    WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead [rejects_read_only]: "write {} steps", steps.len();
 
     // --- Pauses that handlers request ---
     /// Pause distinct queues, locked in this order, each for a time and with a reason. A pause that is in force keeps its
@@ -847,7 +847,7 @@ steps! {
     /// for a pause. Then read the position and the ring's state. If the position has reached `sample_from`, or the state is not
     /// `open`, take a transaction id after that.
     PollOpen { lanes: Vec<(LaneId, Option<LaneSeq>)>, open: Option<crate::Opening>, sample_from: LaneSeq }
-        -> OpenPolled [reads, self_contained]: "poll {} lanes in the open slot", lanes.len();
+        -> OpenPolled [reads, self_contained, rejects_read_only]: "poll {} lanes in the open slot", lanes.len();
     /// As `ReadNextDue`, in a statement that needs no transaction block.
     CheckDue -> NextDue [reads, self_contained]: "check when the next deferred job is due";
     /// Check whether `FindSilent`, `FindDueCancels` or `FindOverdue` may find anything.

@@ -28,13 +28,20 @@ pub struct Checkout<'a> {
     pub(crate) answer_within: Duration,
     /// Whether a statement may be running, or a transaction be open.
     is_busy: bool,
+    needs_writable: bool,
 }
 
 impl<'a> Checkout<'a> {
     /// Uses `connection` for the installation of `sql`. Timeouts are multiples of `answer_within`.
     #[must_use]
     pub fn new(connection: Box<dyn Connection + 'a>, sql: &Sql, answer_within: Duration) -> Self {
-        Self { connection, sql: sql.clone(), answer_within, is_busy: false }
+        Self { connection, sql: sql.clone(), answer_within, is_busy: false, needs_writable: false }
+    }
+
+    /// Makes even operations that write nothing fail on a read-only server, for callers that act on what they read.
+    #[doc(hidden)]
+    pub const fn require_writable(&mut self) {
+        self.needs_writable = true;
     }
 
     /// The installation's statements.
@@ -176,7 +183,9 @@ struct Running<'a, 'c> {
 impl<'a, 'c> Running<'a, 'c> {
     fn new(checkout: &'a mut Checkout<'c>, is_read_only: bool) -> Result<Self, Error> {
         checkout.begin_call()?;
-        let (traits, at) = (crate::flush::Traits::new(is_read_only), String::from("begin"));
+        let mut traits = crate::flush::Traits::new(is_read_only);
+        traits.needs_writable = checkout.needs_writable;
+        let at = String::from("begin");
         let (has_begun, is_open, is_unusable, has_timed_out) = (false, false, false, false);
         Ok(Self {
             checkout,

@@ -2,6 +2,8 @@
 
 mod request;
 
+use std::borrow::Cow;
+
 use awa_core::{Refusal, Reply, Step};
 use awa_sqlgen::{Answer, Misshapen, Mode, Row, Sql, Statement, read};
 use tokio_postgres::error::SqlState;
@@ -15,8 +17,8 @@ pub use request::{Flush, Flushed};
 /// The transaction that a flush is a part of.
 #[derive(Clone, Copy)]
 pub(crate) enum Within {
-    /// One of the engine's own. The flush sends BEGIN and COMMIT if asked to.
-    Own { begin: bool, commit: bool },
+    /// One of the engine's own. The flush sends BEGIN and COMMIT if asked to. With `needs_writable`, it fails on a read-only server.
+    Own { begin: bool, commit: bool, needs_writable: bool },
     /// Likewise, and the flush begins it as READ ONLY.
     Reading { commit: bool },
     /// None: a self-contained step is a transaction by itself, at the session's default isolation level.
@@ -92,9 +94,9 @@ pub(crate) async fn flush<E: Executor>(
     let (mut opening, closing) = match within {
         // A lone statement is a transaction by itself, at the default isolation level. If any level
         // will do, BEGIN and COMMIT are omitted: one message instead of three for a single enqueue.
-        Within::Own { begin: true, commit: true } if fits_any && stands_alone => (None, None),
-        Within::Own { begin, commit } => {
-            (begin.then(|| Sql::begin_for(steps)), commit.then_some("commit"))
+        Within::Own { begin: true, commit: true, .. } if fits_any && stands_alone => (None, None),
+        Within::Own { begin, commit, needs_writable } => {
+            (begin.then(|| begin_script(sql, steps, needs_writable)), commit.then_some("commit"))
         }
         Within::Reading { commit } => {
             (Some(Sql::begin_read_only().into()), commit.then_some("commit"))
@@ -126,6 +128,14 @@ pub(crate) async fn flush<E: Executor>(
     let last = statements.len().saturating_sub(1);
     let answers = executor.execute(statements).await;
     read_answers(steps, answers, begins, commits.then_some(last))
+}
+
+fn begin_script(sql: &Sql, steps: &[Step], needs_writable: bool) -> Cow<'static, str> {
+    let begin = Sql::begin_for(steps);
+    if needs_writable && !steps.iter().any(Step::rejects_read_only) {
+        return format!("{}; {}", begin.trim_end(), sql.check_writable()).into();
+    }
+    begin
 }
 
 /// Renders a step. Enqueues usually run with sequential scans enabled, so one that joins a transaction

@@ -179,6 +179,13 @@ impl Sql {
         stores_nothing || checks_its_lock || is_idempotent
     }
 
+    /// Fails on a read-only server. It needs an empty search path, as after [`Sql::begin`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_writable(&self) -> String {
+        template!("session/CheckWritable").spell_with(self.schema(), &[])
+    }
+
     /// Empties the search path for the rest of the session.
     #[doc(hidden)]
     #[must_use]

@@ -75,6 +75,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("fence_key", include_str!("../sql/leaf/fence_key.sql")),
     ("unproved", include_str!("../sql/leaf/unproved.sql")),
     ("sequences", include_str!("../sql/leaf/sequences.sql")),
+    ("is_writable", include_str!("../sql/leaf/is_writable.sql")),
     ("batch_of_receipt", include_str!("../sql/leaf/batch_of_receipt.sql")),
     ("polled_lanes", include_str!("../sql/leaf/polled_lanes.sql")),
     ("holding_lanes", include_str!("../sql/leaf/holding_lanes.sql")),

@@ -12,6 +12,7 @@ use awa_driver::{
 };
 use tokio::time::{Instant, timeout};
 
+use super::overflow::Caller;
 use super::traces::Traces;
 use super::{Client, ClientOptions, connector};
 use crate::process::{Host, Process};
@@ -187,7 +188,12 @@ impl Client {
             self.shared.is_exhausted.store(connection.is_err(), Ordering::Relaxed);
             connection
         };
-        Ok(Checkout::new(connection?, self.sql(), self.options().answer_within))
+        let mut checkout = Checkout::new(connection?, self.sql(), self.options().answer_within);
+        match self.caller {
+            Caller::Worker(_) | Caller::Maintenance(_) => checkout.require_writable(),
+            Caller::Application => {}
+        }
+        Ok(checkout)
     }
 
     /// Whether the pool had no connection to give when it was last asked.
@@ -253,7 +259,9 @@ impl Dedicated {
             }
             match self.driver.connect(self.answer_within).await {
                 Ok(own) => {
-                    self.own = Some(Checkout::new(own, &self.sql, self.answer_within));
+                    self.own
+                        .insert(Checkout::new(own, &self.sql, self.answer_within))
+                        .require_writable();
                     self.retry_at = None;
                 }
                 Err(error) if self.driver.is_postgres() && error.is_connection_refused() => {

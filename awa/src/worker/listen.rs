@@ -78,6 +78,11 @@ pub(crate) async fn listen(
             Ok(Some(listener)) => tokio::select! {
                 biased;
                 () = room_requested() => None,
+                // An idle listener would stay on the old server, and notifications now come from another.
+                () = client.found_read_only().notified() => {
+                    tokio::time::sleep(RETRY).await;
+                    continue;
+                }
                 ended = forward(&client, listener, is_own, &wakes, (&cancels, &wake_ups)) => match ended {
                     Ok(()) => return,
                     Err(error) => Some(error),

@@ -14,6 +14,7 @@ pub(super) struct Properties {
     pub(super) waits: bool,
     pub(super) self_contained: bool,
     pub(super) reads: bool,
+    pub(super) rejects_read_only: bool,
 }
 
 pub(super) const PLAIN: Properties = Properties {
@@ -23,6 +24,7 @@ pub(super) const PLAIN: Properties = Properties {
     waits: false,
     self_contained: false,
     reads: false,
+    rejects_read_only: false,
 };
 
 impl Step {
@@ -31,6 +33,14 @@ impl Step {
     #[must_use]
     pub const fn is_read(&self) -> bool {
         self.properties().reads || matches!(self, Self::ReadHistory { creates: false })
+    }
+
+    /// Whether the step is known to fail on a read-only server, even if it has nothing to write. Frequent steps are marked, to
+    /// spare them a separate check.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rejects_read_only(&self) -> bool {
+        self.properties().rejects_read_only
     }
 
     /// Whether the step is correct in a transaction whose snapshot is older than the step (law 16).

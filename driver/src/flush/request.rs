@@ -30,6 +30,7 @@ pub(crate) enum Close {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Traits {
     pub(crate) is_read_only: bool,
+    pub(crate) needs_writable: bool,
     pub(crate) may_write: bool,
     pub(crate) is_long: bool,
     locks_tables: bool,
@@ -37,7 +38,13 @@ pub(crate) struct Traits {
 
 impl Traits {
     pub(crate) const fn new(is_read_only: bool) -> Self {
-        Self { is_read_only, may_write: false, is_long: false, locks_tables: false }
+        Self {
+            is_read_only,
+            needs_writable: false,
+            may_write: false,
+            is_long: false,
+            locks_tables: false,
+        }
     }
 
     /// What a lock timeout was about.
@@ -160,7 +167,7 @@ impl<'a> Flush<'a> {
         if begin && self.is_read_only() {
             Within::Reading { commit }
         } else {
-            Within::Own { begin, commit }
+            Within::Own { begin, commit, needs_writable: self.traits.needs_writable }
         }
     }
 

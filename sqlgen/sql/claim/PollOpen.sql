@@ -4,6 +4,8 @@
 -- If a sample is due, the transaction takes an id after it has read the sequences. Losing that commit in a crash does no harm, so
 -- it waits for neither the disk nor a standby.
 --
+-- It is sent without BEGIN, so it rejects a read-only server itself.
+--
 -- A lane without new rows costs one index probe. Rows are locked before evidence, as in a prune.
 --
 -- $lanes bigint[], and their $floors bigint[]; a lane whose floor is NULL is not searched. $segment bigint and $strays bigint:
@@ -35,7 +37,6 @@ select pg_current_snapshot()::text as seen,
               order by l.lane_id) as holding,
        s.paused, s.position, (s.segment % 1024)::int as slot, s.segment / 1024 as generation, s.strays,
        case when s.position < $sample_from::bigint and s.segment = $segment::bigint and s.strays = $strays::bigint then null
-            when pg_is_in_recovery() then null
             when set_config('synchronous_commit', 'off', true) is not null then pg_current_xact_id()::text::bigint end as xid
   from (select {last_position} as position,
                coalesce(pg_sequence_last_value({open_segment_seq}),
@@ -49,4 +50,4 @@ select pg_current_snapshot()::text as seen,
                                           offset 0) as l
                       order by l.lane_id) as paused
         offset 0) as s
- where {is_read_committed}
+ where {is_read_committed} and {is_writable}

@@ -15,7 +15,7 @@ declare
   settled bigint;
   first   bigint;
 begin
-  if not ({is_read_committed}) then
+  if not ({is_read_committed} and {is_writable}) then
     return;
   end if;
   locked := pg_try_advisory_xact_lock(($class::bigint << 32) | ($lane & 4294967295));

@@ -1,0 +1,2 @@
+-- Fails on a read-only server. Returns no row.
+select where not {is_writable}
