@@ -306,6 +306,11 @@ begin
     )
     select array(select unnest(pending) except select c.key from created c) into pending;
     exit when cardinality(pending) = 0;
+    -- A holder can be visible before the synchronous standby has it, as after a crash, and a commit waits for the standby only if
+    -- its transaction has written WAL. Rewriting this sequence does that without a lock or a dead row; its value is only a hint.
+    if current_setting('synchronous_standby_names') <> '' then
+      perform setval({notify_seq}, coalesce(pg_sequence_last_value({notify_seq}), 1));
+    end if;
     if lock_keys.shares then
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share);

@@ -125,6 +125,8 @@ impl Import<'_> {
         if let Some(token) = &self.valid.token
             && token.is_repeated(self.client, &transaction, report).await?
         {
+            // Only a commit waits until the synchronous standby has the earlier import.
+            commit(transaction).await?;
             self.bar.finish_and_clear();
             return Ok(BTreeSet::new());
         }
