@@ -130,8 +130,8 @@ impl Client {
     ///
     /// # In your own transaction
     /// If your `COMMIT` is not acknowledged, repeat the whole transaction with this call first.
-    /// [`EnqueueOutcome::Repeated`] means that the original transaction committed, so roll the new
-    /// one back.
+    /// [`EnqueueOutcome::Repeated`] means that the original transaction committed, so skip your other
+    /// writes and commit. Unlike a rollback, that waits until a synchronous standby has the original.
     pub fn enqueue_once<J: Into<Job>>(
         &self,
         token: &str,

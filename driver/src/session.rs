@@ -101,13 +101,13 @@ impl Session {
         let is_direct = link.backend().is_direct && !options.behind_pooler;
         let statements = if is_direct { Statements::Named } else { Statements::Unnamed };
         let may_name = connector.prepared_statements();
-        let clears_path = connector.0.is_for_engine();
+        let is_for_engine = connector.0.is_for_engine();
         let watch = link.watch(connector, options.answer_within);
         let session = Self { watch: Some(watch), ..Self::new(link, sql, statements) };
         if is_direct {
-            if clears_path {
-                let cleared = session.ask(Sql::clear_session_path()).await;
-                cleared.map_err(|error| Error::postgres("clear the search path", error))?;
+            if is_for_engine {
+                let prepared = session.ask(Sql::prepare_session()).await;
+                prepared.map_err(|error| Error::postgres("set up a session", error))?;
             }
             return Ok(session);
         }

@@ -652,6 +652,10 @@ begin
   waits := current_setting('lock_timeout');
   perform set_config('lock_timeout', case when write_promise.kind = 'signal' then '{LOCK_TIMEOUT_MS}ms' else waits end, true);
   is_new := not exists (select from {schema}.promises p where p.job_id = job and p.name = write_promise.name);
+  if not is_new and current_setting('synchronous_standby_names') <> '' then
+    -- The lock writes WAL, so the commit of a repeated write waits until the standby has the first.
+    perform from {schema}.promises p where p.job_id = job and p.name = write_promise.name for key share;
+  end if;
   if is_marker then
     -- A retry updates these rows and then looks for the marker, so it either sees the marker or is seen here.
     perform from {schema}.promises t

@@ -186,11 +186,11 @@ impl Sql {
         template!("session/CheckWritable").spell_with(self.schema(), &[])
     }
 
-    /// Empties the search path for the rest of the session.
+    /// Applies the settings of a direct session that runs only Awa's statements.
     #[doc(hidden)]
     #[must_use]
-    pub const fn clear_session_path() -> &'static str {
-        include_str!("../sql/session/ClearSessionPath.sql")
+    pub const fn prepare_session() -> &'static str {
+        include_str!("../sql/session/PrepareSession.sql")
     }
 
     /// Applies the idle timeout of [`Sql::begin`] to a transaction that is already open.

@@ -1,3 +1,3 @@
 -- As ReadNextDue.sql, for a leader that checks whether it needs to begin a promotion.
 {next_due}
- where {is_read_committed}
+ where {is_read_committed} and (select {is_writable})

@@ -26,4 +26,4 @@ select statement_timestamp() as now,
                        from unnest(r.tables) as t (name))
                from rings r
               order by r.place) as open_bytes
- where {is_read_committed}
+ where {is_read_committed} and (select {is_writable})

@@ -10,4 +10,4 @@ select exists (select from {schema}.workers w
        or exists (select from {schema}.lease_claim_batches b where b.deadline_at between '-infinity' and statement_timestamp())
        or exists (select from {schema}.lease_claims c where c.deadline_at between '-infinity' and statement_timestamp())
          as may_be_due
- where {is_read_committed}
+ where {is_read_committed} and (select {is_writable})
