@@ -10,3 +10,6 @@ pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
 pub use crate::workflow::downstream::{FindGivenUp, has_given_up};
 pub use crate::workflow::tries::{RetractTry, TryPart};
+
+/// What each truncation adds to their stored count: a large prime, so that a margin on its sequence doesn't look like a truncation.
+pub const TRUNCATION_STEP: i64 = 1_299_709;

@@ -95,6 +95,14 @@ pub struct Opening {
     pub strays: i64,
 }
 
+impl Opening {
+    /// Whether its slot exists. After a move has added a margin to the sequence, it may name any segment. A wrong segment in an
+    /// existing slot is safe to search, because every new row then counts as a stray.
+    pub(crate) const fn is_searchable(&self) -> bool {
+        self.segment.slot.0 < crate::limits::QUEUE_SLOTS
+    }
+}
+
 words! {
     /// The state of a slot in its cycle. `Pruned` is written only by a prune that held all children of
     /// the slot exclusively, and a slot opens only from `Pruned` (law 6 of docs/internals/invariants.md).

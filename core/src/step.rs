@@ -854,4 +854,9 @@ steps! {
     CheckRescues { silent_after: Span } -> RescuesChecked [reads, self_contained]: "check whether a rescue may be due";
     /// Measure the open slot of each ring, and compute a digest of all slots' states and of the stored retention.
     CheckRings -> RingsChecked [reads, self_contained]: "check whether the rings have changed";
+
+    // --- Sequences that are ahead ---
+    /// As `RestoreOpenSegment`, and advance the sequence of receipts to a valid claim id if it is at none. Locks the queue ring
+    /// only if either is necessary.
+    RealignSequences -> Executed [waits]: "realign the sequences";
 }

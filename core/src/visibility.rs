@@ -145,7 +145,7 @@ impl Window {
     #[must_use]
     pub fn only(&self) -> Option<Opening> {
         let newest = self.samples.last()?.open;
-        self.since.filter(|since| *since == newest)
+        self.since.filter(|since| *since == newest && since.is_searchable())
     }
 
     /// Whether the next claim can only reach back over few positions, whichever transactions end before it: then it

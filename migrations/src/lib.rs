@@ -202,13 +202,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v058.sql"),
     },
+    Migration {
+        version: 59,
+        name: "functions for moves and read-only servers",
+        oldest: 35,
+        template: include_str!("../sql/v059.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 20;
+pub const FUNCTIONS: u32 = 21;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;

@@ -136,6 +136,9 @@ pub trait Storage {
 
     /// Inserts a pending delta that counts `by` failures that don't exist (H75).
     fn miscount_failures(&mut self, at: awa_core::Segment, lane: awa_core::LaneId, by: i64);
+
+    /// Adds a margin to the sequences of positions, receipts, strays and the open segment. The default adds none.
+    fn add_sequence_margin(&mut self, _margin: i64) {}
 }
 
 /// A dump with pending deltas summed by key: one statement may write one or several.

@@ -69,6 +69,7 @@ fn installation() -> Vec<Step> {
         Step::PrepareRepair,
         Step::FindBehind,
         Step::RestoreOpenSegment,
+        Step::RealignSequences,
         Step::AdvanceSequences,
         Step::DrawWitness,
         Step::CheckWitness { witness: Witness::new(awa_core::Xid(9)) },

@@ -411,6 +411,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ExpectCopies => sql.plan_and_bind(sql!(installation, "ExpectCopies"), values![]),
         Step::PrepareRepair => sql.script(sql!(installation, "PrepareRepair"), &[]),
         Step::FindBehind => sql.plan_and_bind(sql!(installation, "FindBehind"), values![]),
+        Step::RealignSequences => {
+            sql.plan_and_bind(sql!(installation, "RealignSequences"), values![])
+        }
         Step::RestoreOpenSegment => {
             sql.plan_and_bind(sql!(installation, "RestoreOpenSegment"), values![])
         }

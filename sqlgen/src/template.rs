@@ -76,6 +76,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("unproved", include_str!("../sql/leaf/unproved.sql")),
     ("sequences", include_str!("../sql/leaf/sequences.sql")),
     ("is_writable", include_str!("../sql/leaf/is_writable.sql")),
+    ("next_batch", include_str!("../sql/leaf/next_batch.sql")),
     ("batch_of_receipt", include_str!("../sql/leaf/batch_of_receipt.sql")),
     ("polled_lanes", include_str!("../sql/leaf/polled_lanes.sql")),
     ("holding_lanes", include_str!("../sql/leaf/holding_lanes.sql")),
@@ -279,6 +280,7 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
             sequence(name, word)
         }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
+        "truncation_step" => awa_core::internal::TRUNCATION_STEP.to_string(),
         "protocol" => awa_core::limits::PROTOCOL.to_string(),
         "schema_version" => awa_core::limits::SCHEMA_VERSION.to_string(),
         "own_tables" => {

@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ops::{CompareSequences, PassedOver, PruneOutcome, RepairSequences};
+use awa_driver::core::ask::{FindBehind, PrepareRepair, RealignSequences};
+use awa_driver::core::ops::{PassedOver, PruneOutcome, RepairSequences};
 use awa_driver::core::runtime::sequence_repair::{
     SequenceAction, SequenceRepair, SequencesRepaired,
 };
@@ -18,14 +19,15 @@ impl Shared {
         self.sequences.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Compares sequences with their rows if it is time to, and repairs those that are behind.
+    /// Compares sequences with their rows if it is time to, and repairs those that are behind or misaligned.
     pub(super) async fn tend_sequences(&self) -> Result<(), Error> {
         loop {
             let action = self.sequences().poll(self.clock.now());
             match action {
                 None => return Ok(()),
                 Some(SequenceAction::Compare) => {
-                    let behind = self.client.run_settled(CompareSequences).await?;
+                    let look = (PrepareRepair, RealignSequences, FindBehind);
+                    let (_, _, behind) = self.client.run_settled(look).await?;
                     self.sequences().handle_compared(!behind.is_empty());
                 }
                 Some(SequenceAction::Repair(witness)) => {

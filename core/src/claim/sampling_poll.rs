@@ -103,6 +103,7 @@ impl Operation for SamplingPoll {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Option<Findings>> {
         let newest = self.lanes.iter().filter_map(|(_, window)| window.samples.last());
         let expected = newest.max_by_key(|sample| sample.xid).map(|sample| sample.open);
+        let expected = expected.filter(Opening::is_searchable);
         let (quick, general) = self.steps(expected);
         let verify = self.history.map(|_| ReadHistory { creates: false });
         // `PollOpen` limits its own waits, and is cheapest as the only statement.

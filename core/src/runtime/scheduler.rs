@@ -415,6 +415,13 @@ impl Scheduler {
         u64::from(self.config.aging_every.get()) * self.queues[queue.0].lanes.len() as u64
     }
 
+    /// The lanes of `queue` that a poll must search. The others are claimed anyway, and searching a backlog is expensive.
+    #[doc(hidden)]
+    pub fn unknown_lanes(&self, queue: QueueNo) -> impl Iterator<Item = LaneId> {
+        let lanes = self.queues[queue.0].lanes.iter().map(|&place| &self.lanes[place]);
+        lanes.filter(|lane| lane.is_unknown()).map(|lane| lane.spec.lane)
+    }
+
     /// Jobs that were claimed and have not finished, of all queues.
     #[must_use]
     pub fn in_hand(&self) -> u32 {

@@ -81,6 +81,12 @@ impl<Era: Copy + PartialEq> Windows<Era> {
         self.claiming.remove(&lane);
     }
 
+    /// Discards the windows after a poll's error. If a window caused it, every later poll would fail too.
+    #[doc(hidden)]
+    pub fn handle_poll_failed(&mut self) {
+        self.learned.clear();
+    }
+
     /// The windows for a poll of `lanes`, except those with a claim under way.
     #[must_use]
     pub fn begin_poll(&self, lanes: impl Iterator<Item = LaneId>) -> Vec<(LaneId, Learned<Era>)> {

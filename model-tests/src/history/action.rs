@@ -198,4 +198,8 @@ actions! {
     Find "find" {}
     /// Polls all lanes as a worker does, and makes the leader's checks.
     Poll "poll" {}
+    /// Adds a margin to the sequences, as after a move.
+    Margin "margin" { by: i64 = [1_000, 1, 1_024, 4_095, 10_000_000_000_i64] }
+    /// Realigns the sequences, as the leader does.
+    Realign "realign" {}
 }

@@ -154,10 +154,17 @@ impl<S: Storage> Player<S> {
             | Verb::AddShard {}
             | Verb::Maintain { .. } => return self.perform_on_settings(verb, acts),
             Verb::Inspect {} => return self.inspect(acts),
+            Verb::Margin { by } => return self.add_margin(by),
+            Verb::Realign {} => Step::RealignSequences,
             Verb::Poll {} => return self.poll(acts),
             Verb::Find {} => return self.find(acts),
         };
         self.send(vec![step], acts)
+    }
+
+    fn add_margin(&mut self, margin: i64) -> Said {
+        self.storage.add_sequence_margin(margin);
+        Ok(Ok("added".to_owned()))
     }
 
     fn answer(

@@ -138,6 +138,10 @@ impl Storage for OnWorld {
         self.world.plant_failure(at, lane, LaneSeq(seq), JobId(job));
     }
 
+    fn add_sequence_margin(&mut self, margin: i64) {
+        self.world.add_sequence_margin(margin);
+    }
+
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {
         self.world.miscount_failures(at, lane, by);
     }

@@ -223,6 +223,7 @@ impl World {
             Step::AcceptCopy => Ok(self.accept_copy(s)),
             Step::ExpectCopies => Ok(self.expect_copies(s)),
             Step::FindBehind => self.find_behind(s, false),
+            Step::RealignSequences => self.realign_sequences(s),
             Step::RestoreOpenSegment => Ok(self.restore_open_segment(s)),
             Step::AdvanceSequences => self.find_behind(s, true),
             Step::DrawWitness => Ok(self.draw_witness(s)),

@@ -8,9 +8,9 @@ use awa_core::flow::PARKED_AT;
 use awa_core::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
 use awa_core::reply::{Claimed, Polled};
 use awa_core::{
-    Attempt, BatchId, ClaimedJob, DueTime, Instant, JobId, JobState, LaneId, LaneSeq, NewJob,
-    Priority, QueueName, Receipt, Reply, Ring, RunLease, Segment, Shard, Slot, SlotState, Span,
-    Window, WorkerId, Xid,
+    Attempt, ClaimedJob, DueTime, Instant, JobId, JobState, LaneId, LaneSeq, NewJob, Priority,
+    QueueName, Receipt, Reply, Ring, RunLease, Segment, Shard, Slot, SlotState, Span, Window,
+    WorkerId, Xid,
 };
 
 use super::json::{Json, traits};
@@ -427,8 +427,7 @@ impl World {
         let mut receipts = BTreeMap::new();
         for (at, group) in groups {
             let by = self.xid(s);
-            self.last_batch += 4096;
-            let batch = BatchId(self.last_batch);
+            let batch = self.next_batch();
             let jobs: Vec<Taken> = group.iter().map(taken).collect();
             let (n, ranges) = (jobs.len() as i32, covered(&group, low, settled));
             let evidence = Evidence { at, lane, n, batch: Some(batch), ranges, spent_to };

@@ -1,15 +1,19 @@
-//! Sequences that went back, and their repair (H73).
+//! Sequences that went back or ahead, and their repair (H73).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use awa_core::sequences::{Behind, Requeued, Witness};
-use awa_core::{Generation, JobId, LaneId, LaneSeq, Reply, Ring, Segment, Slot};
+use awa_core::{BatchId, Generation, JobId, LaneId, LaneSeq, Reply, Ring, Segment, Slot};
 
 use super::lock::{Mode, Rel, SessionId};
 use super::rows::{Body, Evidence, KeyRow, Ready};
 use super::table::View;
 use super::{Done, World};
+
+const fn rounded_up(value: i64, step: i64) -> i64 {
+    (value + step - 1) / step * step
+}
 
 impl World {
     /// Switches over to a server that has all rows but unused sequences, as logical replication
@@ -23,6 +27,36 @@ impl World {
         (self.open_segment, self.strays) =
             (Segment { slot: Slot(0), generation: Generation(0) }, 0);
         self.change_server();
+    }
+
+    /// Adds a margin to the sequences that claims use, as tools for logical replication do.
+    pub(crate) fn add_sequence_margin(&mut self, margin: i64) {
+        let Segment { slot, generation } = self.open_segment;
+        let open = generation.0 * 1024 + i64::from(slot.0) + margin;
+        self.open_segment =
+            Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
+        self.strays += margin;
+        self.last_position += margin;
+        self.last_batch = self.last_batch.max(4096) + margin;
+    }
+
+    pub(super) fn next_batch(&mut self) -> BatchId {
+        self.last_batch += 4096;
+        BatchId(rounded_up(self.last_batch, 4096))
+    }
+
+    pub(super) fn realign_sequences(&mut self, s: SessionId) -> Done<Reply> {
+        let open = self.open(&self.view(s), Ring::Queue);
+        let offset = self.last_batch % 4096;
+        if self.open_segment != open || offset != 0 {
+            self.lock_ring(s, Ring::Queue)?;
+            self.open_segment = open;
+            self.strays += 1;
+        }
+        if offset != 0 {
+            self.last_batch += (1 << 30) - offset;
+        }
+        Ok(Reply::Executed)
     }
 
     /// Finds the sequences that are behind their rows, and advances them if asked to.
@@ -42,15 +76,16 @@ impl World {
         let requests = requests.chain(t.settled.seen(&view).map(|r| r.id.0));
         // Each margin is a multiple of its sequence's increment.
         let sequences = [
-            ("position_seq", &mut self.last_position, positions.max(), 1 << 20),
-            ("lease_claim_receipt_id_seq", &mut self.last_batch, batches.max(), 1 << 22),
-            ("queue_lanes_lane_id_seq", &mut self.last_lane, lanes.max(), 0),
-            ("requests_request_id_seq", &mut self.last_request, requests.max(), 1 << 20),
+            ("position_seq", &mut self.last_position, positions.max(), 1, 1 << 20),
+            ("lease_claim_receipt_id_seq", &mut self.last_batch, batches.max(), 4096, 1 << 22),
+            ("queue_lanes_lane_id_seq", &mut self.last_lane, lanes.max(), 1, 0),
+            ("requests_request_id_seq", &mut self.last_request, requests.max(), 1, 1 << 20),
         ];
         let mut behind = Vec::new();
-        for (name, last, needed, margin) in sequences {
-            let Some(needed) = needed.filter(|needed| *last < *needed) else { continue };
-            behind.push(Behind::new(name.to_owned(), *last, needed));
+        for (name, last, needed, step, margin) in sequences {
+            let drawn = rounded_up(*last, step);
+            let Some(needed) = needed.filter(|needed| drawn < *needed) else { continue };
+            behind.push(Behind::new(name.to_owned(), drawn, needed));
             if advances {
                 *last = needed + margin;
             }

@@ -263,6 +263,16 @@ impl Storage for OnPostgres {
         ));
     }
 
+    fn add_sequence_margin(&mut self, margin: i64) {
+        let schema = self.sql.schema().as_str();
+        self.execute(&format!(
+            "select setval(s.id, coalesce(pg_sequence_last_value(s.id), n.unused) + {margin})
+               from (values ('position_seq', 0), ('lease_claim_receipt_id_seq', 4096), ('strays_seq', 0),
+                            ('open_segment_seq', 0)) as n (name, unused),
+                    to_regclass(format('%I.%I', '{schema}', n.name)) as s (id)"
+        ));
+    }
+
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {
         let (slot, generation, lane) = (at.slot.0, at.generation.0, lane.0);
         let schema = format!("\"{}\"", self.sql.schema().as_str());

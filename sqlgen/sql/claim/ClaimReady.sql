@@ -67,7 +67,7 @@ parts as materialized (
                   -- below a low bound don't count: an open producer may still commit them.
                   case when b.low = 0 and $slot::int is null
                        then (select lower(int8multirange(int8range(1, null)) - positions) - 1 from spent) end) as spent_to,
-         (select current_slot from {schema}.claim_ring_state) as claim_slot, nextval({receipt_seq}) as batch_id
+         (select current_slot from {schema}.claim_ring_state) as claim_slot, {next_batch} as batch_id
     from (
       select ready_slot, ready_generation, {claim_batch}
         from (select * from taken order by ready_slot, ready_generation, lane_seq) as f

@@ -27,7 +27,7 @@ parts as materialized (
          b.instant, b.ends_at,
          case when p.bounded then least(p.last_seq, b.settled) else b.settled end as spent_to,
          (select current_slot from {schema}.claim_ring_state) as claim_slot,
-         case when p.n > 0 then nextval({receipt_seq}) end as batch_id
+         case when p.n > 0 then {next_batch} end as batch_id
     from (select {claim_batch}, count(*) = $limit::bigint or exists (select from cut) as bounded
             from (select * from found limit (select n from cut)) as f) as p
    cross join bounds b

@@ -12,7 +12,7 @@ with taken as materialized (
                         where r.ready_slot = a.slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r
 ),
 parts as materialized (
-  select p.*, (select current_slot from {schema}.claim_ring_state where {heap_scan}) as claim_slot, nextval({receipt_seq}) as batch_id
+  select p.*, (select current_slot from {schema}.claim_ring_state where {heap_scan}) as claim_slot, {next_batch} as batch_id
     from (select ready_slot, ready_generation, lane_id, {claim_batch}, range_agg(int8range(lane_seq, lane_seq, '[]')) as ranges
             from (select ready_slot, ready_generation, lane_id, lane_seq, job_id, run_lease, attempt
                     from taken

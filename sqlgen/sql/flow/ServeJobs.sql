@@ -37,7 +37,7 @@ served as materialized (
 ),
 parts as materialized (
   select p.*, s.current_slot as ready_slot, s.generation as ready_generation,
-         (select current_slot from {schema}.claim_ring_state where {heap_scan}) as claim_slot, nextval({receipt_seq}) as batch_id
+         (select current_slot from {schema}.claim_ring_state where {heap_scan}) as claim_slot, {next_batch} as batch_id
     from (select lane_id, {claim_batch}, range_agg(int8range(lane_seq, lane_seq, '[]')) as ranges
             from (select lane_id, lane_seq, job_id, run_lease, attempt from served order by lane_id, lane_seq) as f
            group by lane_id

@@ -1,7 +1,7 @@
 -- Compares sequences with the rows that depend on them: `measured (name, last, needed, target)`.
 -- `last` is the last value drawn, `needed` the largest in any row, `target` the value to continue
 -- from if `last` is behind. It has a margin, because producers go on drawing, and positions whose
--- rows are gone may still count as spent. Receipts are 4096 apart.
+-- rows are gone may still count as spent. Receipts are 4096 apart, and `last` is rounded up as in next_batch.sql.
 --
 -- The index gives the last row of a lane. Of its evidence the newest eight are read, since a few have no
 -- `spent_to`. While a subscription is still copying tables there is no result: the rows are not complete yet.
@@ -10,7 +10,8 @@
 -- currval then raises the permission error that older versions raise.
 measured as materialized (
   select s.name, coalesce(s.needed, 0) as needed,
-         coalesce(pg_sequence_last_value(q.id), case when has_sequence_privilege(q.id, 'select, usage') then 0 else currval(q.id) end) as last,
+         (coalesce(pg_sequence_last_value(q.id), case when has_sequence_privilege(q.id, 'select, usage') then 0 else currval(q.id) end)
+          + s.step - 1) / s.step * s.step as last,
          (coalesce(s.needed, 0) + s.margin + s.step - 1) / s.step * s.step as target
     from (select 'position_seq' as name, 1 as step, 1048576 as margin,
                  greatest((select max(greatest(r.lane_seq, e.lane_seq))

@@ -70,7 +70,7 @@ begin
     first := case when taken <= settled then $low + 1 else taken end;
     insert into {schema}.ready_claim_attempt_batches{in_slot} as e
            (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
-    values ({slot}, $segment / 1024, $lane, first, taken, 1, nextval({receipt_seq}), attempted_at,
+    values ({slot}, $segment / 1024, $lane, first, taken, 1, {next_batch}, attempted_at,
             case when bounded then least(taken, settled) else settled end, int8multirange(int8range(first, taken, '[]')))
     returning array[e.batch_id], pg_current_xact_id()::text::bigint into batch_ids, xid;
     insert into {schema}.lease_claim_batches as b

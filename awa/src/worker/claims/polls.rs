@@ -4,6 +4,7 @@ use awa_driver::Error;
 use awa_driver::core::internal::{Findings, SamplingPoll};
 use awa_driver::core::runtime::scheduler::{QueueNo, Wake};
 use awa_driver::core::{LaneId, Refusal, Window};
+use awa_driver::tokio_postgres::error::SqlState;
 
 use super::eras::Era;
 use super::{Claimer, Done, tell_fault};
@@ -18,7 +19,7 @@ pub(super) struct PollDone {
 
 impl Claimer {
     pub(super) fn poll(&mut self, queues: &[QueueNo]) {
-        let lanes = queues.iter().filter_map(|q| self.lanes_of.get(q.0)).flatten().copied();
+        let lanes = queues.iter().flat_map(|queue| self.scheduler.unknown_lanes(*queue));
         let (learned, history) = (self.windows.begin_poll(lanes), self.history.clone());
         let client = self.plan.client.patient();
         let paused = self.paused.clone();
@@ -65,6 +66,10 @@ impl Claimer {
             }
             Err(error) => {
                 self.history.forget();
+                // After a timeout, searching every slot would only add to the load.
+                if !error.is_connection() && error.sqlstate() != Some(&SqlState::QUERY_CANCELED) {
+                    self.windows.handle_poll_failed();
+                }
                 self.plan.client.log_failed("looking for jobs", &error);
                 self.scheduler.handle_poll_failed(now)
             }

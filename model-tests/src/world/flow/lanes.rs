@@ -6,8 +6,8 @@ use awa_core::flow::{Arrival, Arrivals, DUE_AHEAD_US, Limits, PAGE, Rate};
 use awa_core::limits::ATTEMPTS_MAX;
 use awa_core::reply::Polled;
 use awa_core::{
-    BatchId, ClaimedJob, Instant, LaneId, LaneSeq, Priority, QueueName, ReadyRef, Reply, Ring,
-    Segment, Span, Window, WorkerId,
+    ClaimedJob, Instant, LaneId, LaneSeq, Priority, QueueName, ReadyRef, Reply, Ring, Segment,
+    Span, Window, WorkerId,
 };
 
 use super::parking::keys_of;
@@ -116,8 +116,7 @@ impl World {
     ) -> Vec<ClaimedJob> {
         let Some(&Ready { at, lane, .. }) = rows.first() else { return Vec::new() };
         let slot = self.open(&self.view(s), Ring::Claim).slot;
-        self.last_batch += 4096;
-        let (by, batch, n) = (self.xid(s), BatchId(self.last_batch), rows.len() as i32);
+        let (by, batch, n) = (self.xid(s), self.next_batch(), rows.len() as i32);
         let ranges = Ranges::of(rows.iter().map(|row| (row.seq.0, row.seq.0 + 1)));
         self.tables
             .evidence
