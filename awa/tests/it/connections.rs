@@ -1,5 +1,6 @@
 //! Connections: pooling, timeouts, failover, poolers and server settings.
 
+mod commits;
 mod durability;
 mod limits;
 mod lost_clients;
@@ -7,6 +8,7 @@ mod lost_servers;
 mod outcomes;
 mod pgbouncer;
 mod pooled_windows;
+mod read_only;
 mod refusals;
 mod sessions;
 mod settings;

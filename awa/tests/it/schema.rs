@@ -6,6 +6,7 @@ mod damage;
 mod declare;
 mod functions;
 mod migrate;
+mod moves;
 mod publications;
 mod removal;
 mod scripts;

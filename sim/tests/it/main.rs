@@ -7,6 +7,7 @@ mod conformance;
 mod fleet;
 mod installation;
 mod lost_heartbeats;
+mod progress;
 mod schedules;
 mod sequences;
 mod timing;

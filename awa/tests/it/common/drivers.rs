@@ -1,21 +1,37 @@
 //! Connects clients through the driver that `$AWA_TEST_DRIVER` names.
 
-use awa::Client;
 use awa::tokio_postgres::{Config, config::Host};
+use awa::{Client, ClientOptions};
+
+/// Each driver, with prepared statements and as behind a pooler.
+pub const DRIVERS: [&str; 4] = ["own", "own-unprepared", "sqlx-0.9", "sqlx-0.8-unprepared"];
 
 /// A client on the built-in driver, or on a pool of `sqlx-0.8` or `sqlx-0.9`.
 pub async fn client(url: &str, schema: &str) -> Client {
-    let client = match std::env::var("AWA_TEST_DRIVER").ok().as_deref() {
-        None => Client::connect(url, schema).await,
-        Some("sqlx-0.8") => {
+    client_on(std::env::var("AWA_TEST_DRIVER").as_deref().unwrap_or("own"), url, schema).await
+}
+
+pub async fn client_on(driver: &str, url: &str, schema: &str) -> Client {
+    let client = match driver {
+        "own" => Client::connect(url, schema).await,
+        "own-unprepared" => {
+            let options = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
+            Client::connect_with(url, schema, options).await
+        }
+        "sqlx-0.8-unprepared" => {
+            let url = sqlx_url(url) + "&statement-cache-capacity=0";
+            let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&url).unwrap();
+            Client::with_driver(awa_sqlx::driver(pool), schema).await
+        }
+        "sqlx-0.8" => {
             let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&sqlx_url(url)).unwrap();
             Client::with_driver(awa_sqlx::driver(pool), schema).await
         }
-        Some("sqlx-0.9") => {
+        "sqlx-0.9" => {
             let pool = sqlx_postgres_0_9::PgPool::connect_lazy(&sqlx_url(url)).unwrap();
             Client::with_driver(awa_sqlx::driver(pool), schema).await
         }
-        Some(other) => panic!("AWA_TEST_DRIVER={other}: sqlx-0.8 or sqlx-0.9"),
+        other => panic!("AWA_TEST_DRIVER={other}: sqlx-0.8 or sqlx-0.9"),
     };
     client.unwrap()
 }

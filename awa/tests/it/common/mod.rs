@@ -35,7 +35,7 @@ pub const SCHEMA: &str = "tested_schema";
 const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
-pub const LATEST: u32 = 58;
+pub const LATEST: u32 = 59;
 
 /// The migrations that `awa::migrate` applies to a schema of this version; 0: to none.
 pub fn migrations_after(version: u32) -> Vec<u32> {

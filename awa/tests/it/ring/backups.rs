@@ -89,7 +89,10 @@ async fn every_truncation_yields_to_a_dump_even_without_statistics_privileges() 
         assert_eq!(prune(&client, ring).await, None);
     }
     assert_eq!(bench.rows("prune_yields").await, 0);
-    assert_eq!(bench.number("select count from S.truncations").await, 4);
+    assert_eq!(
+        bench.number("select count from S.truncations").await,
+        4 * awa_driver::core::internal::TRUNCATION_STEP
+    );
 }
 
 #[tokio::test]

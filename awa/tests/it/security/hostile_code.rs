@@ -212,3 +212,20 @@ async fn functions_search_the_temporary_schema_last() {
     );
     assert_eq!(bench.number(&state).await, 1);
 }
+
+/// Statements that follow a cancelled BEGIN run with the session's search path, as a single enqueue does.
+#[tokio::test]
+async fn only_the_clients_own_direct_sessions_have_an_empty_search_path() {
+    let bench = Bench::new().await;
+    let record = "alter table S.ready_entries add path text default current_setting('search_path')";
+    bench.execute(record).await;
+    Client::connect(&bench.url, &bench.schema).await.unwrap().enqueue(job(0)).await.unwrap();
+    assert_eq!(bench.texts("select path from S.ready_entries").await, ["\"\""]);
+
+    // A pooler would pass the setting on to other clients. Only a single job is enqueued through a function there.
+    let pooled = common::drivers::client_on("own-unprepared", &bench.url, &bench.schema).await;
+    pooled.enqueue_many([job(1), job(1)]).await.unwrap();
+    let users = awa::connect(&bench.url).await.unwrap();
+    bench.client.enqueue_many([job(1), job(1)]).tx(&users).await.unwrap();
+    assert_eq!(bench.rows("ready_entries where path like '%public'").await, 4);
+}

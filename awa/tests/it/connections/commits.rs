@@ -1,0 +1,171 @@
+//! Awa reports no more about a commit than it knows.
+
+use std::time::Duration;
+
+use awa::{Attempt, Client, Error, Failure, Job, Until, Worker};
+use futures_util::future::join_all;
+
+use crate::common::drivers::{self, DRIVERS};
+use crate::common::faults::{private, soon, until};
+use crate::common::{Bench, SCHEMA, connect_to, job, pause, with_settings};
+
+const HOUR: Duration = Duration::from_secs(3600);
+const WAYS: i64 = 7;
+
+/// Enqueues the job with this number, which also selects the call.
+async fn enqueue(client: &Client, number: i64) -> Result<(), Error> {
+    let name = number.to_string();
+    match number % WAYS {
+        0 => client.enqueue_many([job(number), job(-1).run_in(HOUR)]).await.map(drop),
+        1 => client.copy(vec![job(number)]).await.map(drop),
+        2 => client.enqueue_keyed([job(number).key(&name)]).await.map(drop),
+        3 => client.enqueue_once(&name, [job(number)]).await.map(drop),
+        _ => client.enqueue(job(number)).await.map(drop),
+    }
+}
+
+/// PostgreSQL handles a pending cancellation when it logs a slow COMMIT, after the transaction has committed.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_cancelled_enqueue_is_stored_at_most_once_and_never_after_a_certain_failure() {
+    let server = private(&[("fsync", "on"), ("synchronous_commit", "on")]);
+    let bench = Bench::on(&server).await;
+    let slow = ["commit_delay=100000", "commit_siblings=0", "log_min_duration_statement=20"];
+    let cancel = "select pg_cancel_backend(pid) from pg_stat_activity
+                   where datname = current_database() and backend_xid is not null
+                     and query_start < clock_timestamp() - interval '30 ms'";
+    let mut numbers = 0..;
+    for driver in DRIVERS {
+        let client = drivers::client_on(driver, &with_settings(&bench.url, &slow), SCHEMA).await;
+        let watchdog = async {
+            loop {
+                bench.execute(cancel).await;
+                pause().await;
+            }
+        };
+        let producers = until("a cancellation follows a commit", async || {
+            let round = Vec::from_iter(numbers.by_ref().take(3 * WAYS as usize));
+            let results = join_all(round.iter().map(|number| enqueue(&client, *number))).await;
+            let mut was_late = false;
+            for (number, result) in round.into_iter().zip(results) {
+                let stored = bench.rows(&format!("ready_entries where args = '{number}'")).await;
+                let allowed = match &result {
+                    Ok(()) => 1..=1,
+                    Err(error) if error.is_outcome_unknown() => 0..=1,
+                    Err(_) => 0..=0,
+                };
+                assert!(allowed.contains(&stored), "{driver}: {stored} of {number}: {result:?}");
+                was_late |= result.is_err() && stored == 1;
+            }
+            was_late
+        });
+        tokio::select! { () = producers => {}, () = watchdog => {} }
+    }
+}
+
+const AWAITS_STANDBY: &str = "from pg_stat_activity where wait_event = 'SyncRep'";
+
+/// An installation whose synchronous standby is down, and the connection string of sessions that wait for it.
+async fn without_standby() -> (awa_devpg::Server, Bench, String) {
+    let server = private(&[("synchronous_standby_names", "down"), ("synchronous_commit", "local")]);
+    let bench = Bench::on(&server).await;
+    let url = with_settings(&bench.url, &["synchronous_commit=on", "client_min_messages=error"]);
+    (server, bench, url)
+}
+
+/// Checks that `call` waits for the standby, cancels that wait, and returns the call's result.
+async fn cancel_wait<T>(bench: &Bench, what: &str, call: impl IntoFuture<Output = T>) -> T {
+    let mut call = Box::pin(call.into_future());
+    let waiting = format!("select count(*) {AWAITS_STANDBY}");
+    tokio::select! {
+        _ = &mut call => panic!("{what} was confirmed without the standby"),
+        _ = bench.until(&waiting, |sessions| sessions > 0) => {}
+    }
+    bench.execute(&format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}")).await;
+    soon(what, call).await
+}
+
+async fn await_payment(attempt: Attempt) -> Result<(), Failure> {
+    Ok(attempt.signal("paid").await?.wait::<u32>(HOUR).await.map(drop)?)
+}
+
+/// The first call's commit is visible although the standby lacks it, as after a crash of the primary.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_repeated_call_waits_for_the_synchronous_standby() {
+    let (_server, bench, url) = without_standby().await;
+    let order = bench.client.track(Job::new("order", &()).queue("q")).await.unwrap();
+    let worker = Worker::new(bench.client.clone()).queue("q", 1).fallback(await_payment);
+    awa::testing::drain(worker).await.unwrap();
+    let awaited = bench.client.workflow(order.id()).await.unwrap().awaited.unwrap();
+    let signal = format!("signal('{}')", awaited.handle.unwrap());
+
+    let sql = connect_to(&bench).await;
+    sql.batch_execute("set synchronous_commit = on").await.unwrap();
+    for call in [
+        "enqueue_once('sql', 'q', 'k')",
+        "enqueue_keyed('q', 'k', 'sql')",
+        r#"track('{"queue": "q", "kind": "k", "key": "tracked"}')"#,
+        "signal_at('order/1')",
+        &signal,
+    ] {
+        let call = bench.spelled(&format!("select S.{call}"));
+        bench.execute(&call).await;
+        cancel_wait(&bench, &call, sql.batch_execute(&call)).await.unwrap();
+    }
+    for driver in DRIVERS {
+        let client = drivers::client_on(driver, &url, SCHEMA).await;
+        bench.client.enqueue_once(driver, [job(0)]).await.unwrap();
+        drop(cancel_wait(&bench, "a token", client.enqueue_once(driver, [job(0)])).await);
+        for (until, jobs) in [(Until::Done, 1), (Until::Forever, 2), (Until::Started, 1)] {
+            let keyed = |n| job(n).key(&format!("{until:?} {n}")).unique(until);
+            bench.client.enqueue_keyed((0..jobs).map(keyed)).await.unwrap();
+            drop(cancel_wait(&bench, "a key", client.enqueue_keyed((0..jobs).map(keyed))).await);
+        }
+    }
+}
+
+/// PostgreSQL confirms such a commit, and only adds a warning.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
+    let (_server, bench, url) = without_standby().await;
+    let client = Client::connect(&url, SCHEMA).await.unwrap();
+    for number in 0..WAYS {
+        let result = cancel_wait(&bench, "an enqueue", enqueue(&client, number)).await;
+        assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{number}: {result:?}");
+    }
+}
+
+/// After an early error in COPY, tokio-postgres gives each response to the wrong request.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_connection_is_closed_after_a_failed_copy() {
+    let bench = Bench::new().await;
+    bench
+        .execute(
+            "create sequence S.rejected;
+             create function S.reject() returns trigger language plpgsql as $$
+               begin perform setval('S.rejected', pg_backend_pid()); raise 'no'; end $$;
+             create trigger reject before insert on S.ready_entries
+               for each row when (new.args = '1') execute function S.reject()",
+        )
+        .await;
+    for driver in DRIVERS {
+        let client = drivers::client_on(driver, &bench.url, SCHEMA).await;
+        let error = client.copy(vec![job(1)]).await.unwrap_err();
+        assert!(!error.is_connection(), "{error:#}");
+        let open = "select count(*) from pg_stat_activity, S.rejected where pid = last_value";
+        bench.until(open, |sessions| sessions == 0).await;
+
+        // A lock timeout precedes the data.
+        let url = with_settings(&bench.url, &["lock_timeout=20ms"]);
+        let client = drivers::client_on(driver, &url, SCHEMA).await;
+        bench.execute("begin; lock S.ready_entries in share mode").await;
+        let error = client.copy(vec![job(2)]).await.unwrap_err();
+        assert!(error.as_refusal().is_some(), "{driver}: {error:#}");
+        bench.execute("rollback").await;
+        assert_eq!(client.copy(vec![job(3)]).await.unwrap(), 1);
+    }
+    assert_eq!(bench.rows("ready_entries").await, DRIVERS.len() as i64);
+}
