@@ -74,7 +74,7 @@ async fn sequences_behind_their_rows_are_reported_on_connecting() {
     }
 }
 
-/// H72: whatever shows pauses shows that a database counts as a copy, here after what `docs/operations/upgrades.md` runs on a copied disk, with the command that ends it.
+/// H72: whatever shows pauses shows that a database counts as a copy, here after what `docs/operations/moves.md` runs on a copied disk, with the command that ends it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_copy_is_accepted_by_the_command_that_is_named() {
