@@ -21,9 +21,10 @@ use crate::failure::{Problem, Reason, Tried};
 use crate::link::{Closer, Link};
 use crate::plan::{Dial, Plan, Target, dial};
 use crate::reach::Reach;
-use crate::settings::{Settings, Wanted};
+use crate::settings::{Server, Settings, Wanted};
 use crate::stream::Stream;
 use crate::text::Unusable;
+use crate::warning::warn;
 
 type Asking = Pin<Box<dyn Future<Output = Result<String, Problem>> + Send>>;
 
@@ -249,7 +250,7 @@ impl Connector {
                 }
             };
             for target in targets {
-                match self.attempt(plan, &target, wanted).await {
+                match self.attempt(plan, server, &target, wanted).await {
                     Ok(link) => {
                         self.reach.handle_connected(server.to_string(), &target.name);
                         return Ok(link);
@@ -278,15 +279,30 @@ impl Connector {
 
     /// Tries one address, in each mode of TLS that `sslmode` allows. If all fail, returns the error
     /// of the attempt with TLS.
-    async fn attempt(&self, plan: &Plan, target: &Target, wanted: Wanted) -> Result<Link, Reason> {
+    async fn attempt(
+        &self,
+        plan: &Plan,
+        server: &Server,
+        target: &Target,
+        wanted: Wanted,
+    ) -> Result<Link, Reason> {
         let mut told = Reason::Silent(plan.limit);
         for (at, mode) in target.modes.iter().enumerate() {
             let mut config = target.config.clone();
             config.ssl_mode(*mode);
-            let reason = match self.attempt_once(plan, config, wanted).await {
-                Ok(link) => return Ok(link),
+            let reason = match self.log_in(plan, server, config, wanted).await {
+                Ok(link) => {
+                    if *mode == SslMode::Disable {
+                        warn_of_plain_text(plan, target, (at > 0).then_some(&told));
+                    }
+                    return Ok(link);
+                }
                 Err(reason) => reason,
             };
+            #[cfg(feature = "tls")]
+            if matches!(self.source, Source::Text(_)) {
+                crate::tls::explain_failure(&target.name, &reason);
+            }
             let is_over = !depends_on_tls(&reason);
             if at == 0 || *mode != SslMode::Disable {
                 told = reason;
@@ -296,6 +312,27 @@ impl Connector {
             }
         }
         Err(told)
+    }
+
+    /// Tries the given password, or else the password file's while the server rejects them.
+    async fn log_in(
+        &self,
+        plan: &Plan,
+        server: &Server,
+        mut config: Config,
+        wanted: Wanted,
+    ) -> Result<Link, Reason> {
+        let passwords = if config.get_password().is_none() { &server.passwords[..] } else { &[] };
+        let mut passwords = passwords.iter().peekable();
+        loop {
+            if let Some(password) = passwords.next() {
+                config.password(password);
+            }
+            match self.attempt_once(plan, config.clone(), wanted).await {
+                Err(reason) if passwords.peek().is_some() && is_rejected_login(&reason) => {}
+                result => return result,
+            }
+        }
     }
 
     async fn attempt_once(
@@ -363,6 +400,29 @@ impl Drop for CloseOnDrop {
             closer.close();
         }
     }
+}
+
+fn is_rejected_login(reason: &Reason) -> bool {
+    reason.client_error().is_some_and(|error| {
+        error.is_rejected_login() || error.code().is_some_and(|code| code.code().starts_with("28"))
+    })
+}
+
+/// Reports an unencrypted connection that `psql` might have encrypted.
+fn warn_of_plain_text(plan: &Plan, target: &Target, tls_failure: Option<&Reason>) {
+    let is_remote = target.config.get_hostaddrs().iter().any(|address| !address.is_loopback());
+    let why = match tls_failure {
+        Some(reason) => format!("the attempt with TLS failed: {}", reason.in_full()),
+        None if plan.lacks_preferred_tls && is_remote => {
+            "this program was built without Awa's Cargo feature `tls`".to_owned()
+        }
+        None => return,
+    };
+    warn(&format!(
+        "connected to {} without TLS, because {why}; set `sslmode=require` to forbid this, or \
+         `sslmode=disable` to accept it",
+        target.name
+    ));
 }
 
 /// Whether an attempt with TLS may succeed after one without failed, or the other way round: the

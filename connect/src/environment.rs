@@ -1,9 +1,10 @@
-//! Reads environment variables and files with connection settings: `.pgpass` and service files.
+//! Reads environment variables and files with connection settings, such as service files.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::text::{Unusable, unusable};
+use crate::warning::warn;
 
 /// The process's environment and files, which a test replaces.
 pub(crate) trait Environment {
@@ -12,6 +13,12 @@ pub(crate) trait Environment {
     fn user(&self) -> Option<String>;
     fn home(&self) -> Option<PathBuf>;
     fn file(&self, path: &Path) -> io::Result<File>;
+    /// Whether something is visible at `path`, even if it can't be read.
+    #[cfg(feature = "tls")]
+    fn exists(&self, path: &Path) -> bool;
+    /// The paths of a directory's entries.
+    #[cfg(feature = "tls")]
+    fn directory(&self, path: &Path) -> io::Result<Vec<PathBuf>>;
     /// Whether libpq's conventions for Windows apply.
     fn is_windows(&self) -> bool;
 }
@@ -25,19 +32,13 @@ pub(crate) struct File {
     pub(crate) is_owned_by_root: bool,
 }
 
-impl File {
-    /// Whether others than the owner have access: libpq ignores such a password file.
-    fn is_open_to_others(&self) -> bool {
-        self.mode & 0o077 != 0
-    }
-}
-
 /// The real environment.
 pub(crate) struct Process;
 
 impl Environment for Process {
     fn variable(&self, name: &str) -> Option<String> {
-        std::env::var(name).ok()
+        let value = std::env::var_os(name)?.into_string();
+        value.inspect_err(|_| warn(&format!("{name} is ignored: it is not UTF-8"))).ok()
     }
 
     fn user(&self) -> Option<String> {
@@ -60,6 +61,16 @@ impl Environment for Process {
         #[cfg(not(unix))]
         let (mode, is_owned_by_root) = (0o600, false);
         Ok(File { content, mode, is_owned_by_root })
+    }
+
+    #[cfg(feature = "tls")]
+    fn exists(&self, path: &Path) -> bool {
+        path.exists()
+    }
+
+    #[cfg(feature = "tls")]
+    fn directory(&self, path: &Path) -> io::Result<Vec<PathBuf>> {
+        std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect()
     }
 
     fn is_windows(&self) -> bool {
@@ -101,79 +112,6 @@ pub(crate) fn optional(
     }
 }
 
-/// Lines of a password file.
-pub(crate) struct Passwords(String);
-
-/// A login that a password is looked up for.
-pub(crate) struct Login<'a> {
-    pub(crate) host: &'a str,
-    pub(crate) port: u16,
-    pub(crate) dbname: &'a str,
-    pub(crate) user: &'a str,
-}
-
-impl Passwords {
-    /// Reads the password file at `path`, or else the user's. As in libpq, a file that others may
-    /// read is ignored with a warning, and a missing one without.
-    pub(crate) fn read(environment: &dyn Environment, path: Option<&str>) -> Self {
-        let none = Self(String::new());
-        let default = || user_file(environment, ".pgpass", "pgpass.conf");
-        let Some(path) = path.map(PathBuf::from).or_else(default) else { return none };
-        match environment.file(&path) {
-            Ok(file) if file.is_open_to_others() => {
-                tracing::warn!(
-                    path = %path.display(),
-                    "the password file is ignored: others have access to it; chmod 0600 it"
-                );
-                none
-            }
-            Ok(file) => Self(String::from_utf8_lossy(&file.content).into_owned()),
-            Err(error) => {
-                tracing::debug!(path = %path.display(), %error, "no password file");
-                none
-            }
-        }
-    }
-
-    /// The password of the first matching line.
-    pub(crate) fn find(&self, login: &Login<'_>) -> Option<String> {
-        let port = login.port.to_string();
-        let wanted = [login.host, &port, login.dbname, login.user];
-        self.0.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
-            let mut fields = fields(line).into_iter();
-            let fits = wanted
-                .iter()
-                .all(|wanted| fields.next().is_some_and(|field| field == "*" || field == *wanted));
-            // A colon in the password may stand without its backslash.
-            if fits {
-                Some(fields.collect::<Vec<_>>().join(":")).filter(|p| !p.is_empty())
-            } else {
-                None
-            }
-        })
-    }
-}
-
-/// The fields of a line, with `\:` and `\\` resolved.
-fn fields(line: &str) -> Vec<String> {
-    let mut fields = vec![String::new()];
-    let mut characters = line.chars();
-    while let Some(character) = characters.next() {
-        let text = match character {
-            ':' => {
-                fields.push(String::new());
-                continue;
-            }
-            '\\' => characters.next(),
-            other => Some(other),
-        };
-        if let Some(last) = fields.last_mut() {
-            last.extend(text);
-        }
-    }
-    fields
-}
-
 /// Reads the parameters of a service: from the file at `$PGSERVICEFILE` or the user's, or
 /// else from `pg_service.conf` in `$PGSYSCONFDIR` or, except on Windows, in Debian's directory.
 pub(crate) fn service(
@@ -198,7 +136,7 @@ pub(crate) fn service(
     unusable(format!("no service file defines the service {name:?}"))
 }
 
-/// The lines `key=value` below `[name]`.
+/// The lines `key=value` below `[name]`. As in libpq, the first line for a key counts.
 fn section(text: &str, name: &str, path: &Path) -> Result<Option<Vec<(String, String)>>, Unusable> {
     let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
     let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -210,7 +148,16 @@ fn section(text: &str, name: &str, path: &Path) -> Result<Option<Vec<(String, St
     let mut pairs = Vec::new();
     for (number, line) in lines.take_while(|(_, line)| !line.starts_with('[')) {
         match line.split_once('=') {
+            Some((key, _)) if pairs.iter().any(|(known, _)| known == key) => {
+                warn(&format!(
+                    "{}, line {number} is ignored: `{key}` is already set",
+                    path.display()
+                ));
+            }
             Some((key, value)) if key != "service" && key != "servicefile" => {
+                if value.contains(char::REPLACEMENT_CHARACTER) {
+                    warn(&format!("{}, line {number} is misread: it is not UTF-8", path.display()));
+                }
                 pairs.push((key.to_owned(), value.to_owned()));
             }
             Some(_) | None => {
@@ -225,17 +172,6 @@ fn section(text: &str, name: &str, path: &Path) -> Result<Option<Vec<(String, St
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_first_line_of_the_password_file_that_fits_counts() {
-        let lines = "#a:1:d:u:no\nshort:1\na:1:d:u:one\n*:*:*:we\\:ird:t\\\\w:o\na:*:d:*:three\n";
-        let passwords = Passwords(lines.to_owned());
-        let find = |host, port, user| passwords.find(&Login { host, port, dbname: "d", user });
-        assert_eq!(find("a", 1, "u").as_deref(), Some("one"));
-        assert_eq!(find("b", 2, "we:ird").as_deref(), Some(r"t\w:o"));
-        assert_eq!(find("a", 2, "u").as_deref(), Some("three"));
-        assert_eq!(find("short", 1, "u"), None);
-    }
 
     #[test]
     fn a_service_ends_where_the_next_begins() {

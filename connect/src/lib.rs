@@ -10,6 +10,7 @@ mod failure;
 mod link;
 mod lock_holder;
 mod parameters;
+mod passwords;
 mod plan;
 mod reach;
 mod repeats;
@@ -20,6 +21,7 @@ mod stream;
 mod text;
 #[cfg(feature = "tls")]
 mod tls;
+mod warning;
 mod watch;
 
 pub use backend::Backend;

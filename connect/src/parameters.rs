@@ -40,6 +40,8 @@ const PARAMETERS: &[(&str, &str, Treatment)] = &[
     ("sslcert", "PGSSLCERT", Used),
     ("sslkey", "PGSSLKEY", Used),
     ("sslrootcert", "PGSSLROOTCERT", Used),
+    ("sslcrl", "PGSSLCRL", Used),
+    ("sslcrldir", "PGSSLCRLDIR", Used),
     ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", Used),
     ("target_session_attrs", "PGTARGETSESSIONATTRS", Used),
     ("load_balance_hosts", "PGLOADBALANCEHOSTS", Used),
@@ -61,8 +63,6 @@ const PARAMETERS: &[(&str, &str, Treatment)] = &[
     ("require_auth", "PGREQUIREAUTH", Refused),
     ("requirepeer", "PGREQUIREPEER", Refused),
     ("sslcertmode", "PGSSLCERTMODE", Refused),
-    ("sslcrl", "PGSSLCRL", Refused),
-    ("sslcrldir", "PGSSLCRLDIR", Refused),
 ];
 
 /// Values without any effect: a parameter that is otherwise ignored or refused is accepted with them.
@@ -106,6 +106,8 @@ pub(crate) struct Values {
     values: Vec<(&'static str, String)>,
     /// Names of parameters that were ignored.
     pub(crate) ignored: Vec<String>,
+    /// Whether `requiressl=1` has precedence over `sslmode`: libpq takes them for one parameter.
+    pub(crate) requires_tls: bool,
 }
 
 impl Values {
@@ -114,7 +116,8 @@ impl Values {
         self.of(name).filter(|value| !value.is_empty())
     }
 
-    fn of(&self, name: &str) -> Option<&str> {
+    /// The value of a parameter, even if it is empty.
+    pub(crate) fn of(&self, name: &str) -> Option<&str> {
         self.values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
     }
 
@@ -123,6 +126,11 @@ impl Values {
         let mut added = Self::default();
         for (name, value) in given.pairs {
             let (name, value) = translated(name, value);
+            added.requires_tls = match name.as_str() {
+                "requiressl" => value.starts_with('1') && self.of("sslmode").is_none(),
+                "sslmode" => false,
+                _ => added.requires_tls,
+            };
             let known = PARAMETERS.iter().find(|(known, _, _)| *known == name);
             match known {
                 Some((known, _, treatment)) => added.treat(known, value, *treatment)?,
@@ -181,6 +189,7 @@ impl Values {
             }
         }
         self.ignored.extend(added.ignored);
+        self.requires_tls |= added.requires_tls;
     }
 }
 

@@ -70,6 +70,8 @@ pub(crate) struct Plan {
     /// Limit of one attempt on one address.
     pub(crate) limit: Duration,
     pub(crate) dial: Dial,
+    /// Whether `sslmode` prefers TLS, which this build lacks.
+    pub(crate) lacks_preferred_tls: bool,
     is_balanced: bool,
     /// TLS modes, tried in turn over TCP while the server refuses.
     modes: Vec<SslMode>,
@@ -98,7 +100,9 @@ impl Plan {
             encrypted(&encryption, environment)?
         };
         let (common, limit) = without_servers(&common);
-        Ok(Self { common, servers, wanted, limit, dial, is_balanced, modes })
+        let lacks_preferred_tls =
+            cfg!(not(feature = "tls")) && encryption.mode == settings::SslMode::Prefer;
+        Ok(Self { common, servers, wanted, limit, dial, lacks_preferred_tls, is_balanced, modes })
     }
 
     /// Uses a caller's own configuration and TLS.
@@ -126,7 +130,7 @@ impl Plan {
                 (None, None) => Place::Default,
             };
             let port = ports.get(at).or(ports.first()).copied();
-            Server { place, port: port.unwrap_or(settings::DEFAULT_PORT), password: None }
+            Server { place, port: port.unwrap_or(settings::DEFAULT_PORT), passwords: Vec::new() }
         };
         let servers: Vec<_> = (0..count).map(server).collect();
         let wanted = match config.get_target_session_attrs() {
@@ -140,7 +144,16 @@ impl Plan {
             config.get_load_balance_hosts() == tokio_postgres::config::LoadBalanceHosts::Random;
         let (common, limit) = without_servers(config);
         let modes = vec![config.get_ssl_mode()];
-        Ok(Self { common, servers, wanted, limit, dial, is_balanced, modes })
+        Ok(Self {
+            common,
+            servers,
+            wanted,
+            limit,
+            dial,
+            lacks_preferred_tls: false,
+            is_balanced,
+            modes,
+        })
     }
 
     /// The error of a failed password callback.
@@ -173,10 +186,6 @@ impl Plan {
         let port = server.port;
         let mut config = self.common.clone();
         config.port(port);
-        if let Some(password) = server.password.as_ref().filter(|_| config.get_password().is_none())
-        {
-            config.password(password);
-        }
         let (name, address) = match &server.place {
             Place::Socket(directory) => return Ok(vec![self.socket(config, directory, port)]),
             Place::Default => {
@@ -252,7 +261,7 @@ fn encrypted(
     };
     match crate::tls::connector(encryption, environment) {
         Ok(tls) => Ok((modes, dial(tls))),
-        Err(Unusable(problem)) if encryption.mode < settings::SslMode::Require => {
+        Err(Unusable(problem)) if encryption.is_optional() => {
             tracing::warn!(problem, "connecting without TLS, which `sslmode` allows");
             Ok((vec![SslMode::Disable], dial(NoTls)))
         }
@@ -266,17 +275,14 @@ fn encrypted(
     encryption: &settings::Encryption,
     _environment: &dyn Environment,
 ) -> Result<(Vec<SslMode>, Dial), Unusable> {
-    match encryption.mode {
-        settings::SslMode::Disable | settings::SslMode::Allow | settings::SslMode::Prefer => {
-            Ok((vec![SslMode::Disable], dial(NoTls)))
-        }
-        settings::SslMode::Require
-        | settings::SslMode::VerifyCa
-        | settings::SslMode::VerifyFull => unusable(
-            "`sslmode` asks for TLS, which this program was built without: build it with Awa's Cargo \
-             feature `tls`",
-        ),
+    if encryption.is_optional() {
+        return Ok((vec![SslMode::Disable], dial(NoTls)));
     }
+    let setting = if encryption.names_revocations() { "a revocation list" } else { "`sslmode`" };
+    unusable(format!(
+        "{setting} asks for TLS, which this program was built without: build it with Awa's Cargo \
+         feature `tls`"
+    ))
 }
 
 /// Copies a configuration without hosts, addresses and ports, which can't be removed from a

@@ -9,9 +9,11 @@ use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 
-use crate::environment::{Environment, Login, Passwords, service};
+use crate::environment::{Environment, service};
 use crate::parameters::Values;
+use crate::passwords::{Login, Passwords};
 use crate::text::{Parameters, Unusable, parameters, unusable};
+use crate::warning::warn;
 
 pub(crate) const DEFAULT_PORT: u16 = 5432;
 
@@ -35,8 +37,8 @@ pub(crate) struct Settings {
 pub(crate) struct Server {
     pub(crate) place: Place,
     pub(crate) port: u16,
-    /// The password for this server alone.
-    pub(crate) password: Option<Vec<u8>>,
+    /// The passwords to try on this server, from the password file.
+    pub(crate) passwords: Vec<Vec<u8>>,
 }
 
 #[derive(Hash)]
@@ -82,6 +84,21 @@ pub(crate) struct Encryption {
     pub(crate) root_certificates: Option<String>,
     pub(crate) certificate: Option<String>,
     pub(crate) key: Option<String>,
+    pub(crate) revocation_file: Option<String>,
+    pub(crate) revocation_directory: Option<String>,
+    pub(crate) wants_channel_binding: bool,
+}
+
+impl Encryption {
+    /// Whether `sslcrl` or `sslcrldir` is set.
+    pub(crate) fn names_revocations(&self) -> bool {
+        self.revocation_file.is_some() || self.revocation_directory.is_some()
+    }
+
+    /// Whether to connect without TLS if it can't be set up.
+    pub(crate) fn is_optional(&self) -> bool {
+        self.mode == SslMode::Disable || (self.mode < SslMode::Require && !self.names_revocations())
+    }
 }
 
 impl Settings {
@@ -239,7 +256,7 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
                 Err(_) => return unusable("a `hostaddr` is no IP address"),
             },
         };
-        Ok(Server { place, port, password: None })
+        Ok(Server { place, port, passwords: Vec::new() })
     };
     (0..count).map(server).collect()
 }
@@ -255,18 +272,20 @@ fn find_passwords(
     let dbname = common.get_dbname().unwrap_or_default();
     let user = common.get_user().unwrap_or_default();
     for server in servers {
-        let host = match &server.place {
-            Place::Default => "localhost".into(),
-            Place::Socket(directory)
-                if SOCKET_DIRECTORIES.iter().any(|known| directory == Path::new(known)) =>
-            {
-                "localhost".into()
+        let hosts = match &server.place {
+            Place::Default => vec!["localhost"],
+            Place::Socket(directory) => {
+                let mut hosts = Vec::from_iter(directory.to_str());
+                // Each build of libpq calls one of these directories `localhost`.
+                if SOCKET_DIRECTORIES.iter().any(|known| directory == Path::new(known)) {
+                    hosts.push("localhost");
+                }
+                hosts
             }
-            Place::Socket(directory) => directory.to_string_lossy(),
-            Place::Tcp { name, .. } => name.into(),
+            Place::Tcp { name, .. } => vec![name.as_str()],
         };
-        let login = Login { host: &host, port: server.port, dbname, user };
-        server.password = passwords.find(&login).map(String::into_bytes);
+        server.passwords =
+            passwords.find(&Login { hosts: &hosts, port: server.port, dbname, user });
     }
 }
 
@@ -292,7 +311,7 @@ fn encryption(values: &Values) -> Result<Encryption, Unusable> {
     let trusts_system = values.get("sslrootcert") == Some("system");
     let default = if trusts_system {
         SslMode::VerifyFull
-    } else if values.get("requiressl") == Some("1") {
+    } else if values.get("requiressl").is_some_and(|value| value.starts_with('1')) {
         SslMode::Require
     } else {
         SslMode::Prefer
@@ -305,7 +324,16 @@ fn encryption(values: &Values) -> Result<Encryption, Unusable> {
         ("verify-ca", SslMode::VerifyCa),
         ("verify-full", SslMode::VerifyFull),
     ];
-    let mode = one_of(values, "sslmode", default, &modes)?;
+    let mut mode = one_of(values, "sslmode", default, &modes)?;
+    if values.requires_tls {
+        mode = mode.max(SslMode::Require);
+    }
+    // libpq rejects an empty value, which often comes from an unset variable in a template.
+    for name in ["sslmode", "channel_binding"] {
+        if values.of(name) == Some("") {
+            warn(&format!("`{name}` is empty, so its default applies"));
+        }
+    }
     if trusts_system && mode != SslMode::VerifyFull {
         return unusable("`sslrootcert=system` needs `sslmode=verify-full`");
     }
@@ -324,6 +352,9 @@ fn encryption(values: &Values) -> Result<Encryption, Unusable> {
         root_certificates: file("sslrootcert"),
         certificate: file("sslcert"),
         key: file("sslkey"),
+        revocation_file: file("sslcrl"),
+        revocation_directory: file("sslcrldir"),
+        wants_channel_binding: values.get("channel_binding") != Some("disable"),
     })
 }
 

@@ -154,6 +154,9 @@ async fn an_attempt_that_is_given_up_closes_its_socket() {
 fn without_tls_a_mode_that_needs_it_names_the_feature() {
     let error = Connector::from_text("host=a sslmode=require").unwrap_err();
     assert!(format!("{error:#}").contains("Cargo feature `tls`"), "{error:#}");
+    Connector::from_text("host=a sslcrl=/x").unwrap_err();
+    assert!(connector("host=a").plan().unwrap().lacks_preferred_tls);
+    assert!(!connector("host=a sslmode=disable").plan().unwrap().lacks_preferred_tls);
     for text in ["host=a sslmode=prefer", "host=/run/pg sslmode=require"] {
         Connector::from_text(text).unwrap();
     }

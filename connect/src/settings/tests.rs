@@ -37,6 +37,16 @@ impl Environment for Made {
         }
     }
 
+    #[cfg(feature = "tls")]
+    fn exists(&self, path: &Path) -> bool {
+        self.file(path).is_ok()
+    }
+
+    #[cfg(feature = "tls")]
+    fn directory(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+
     fn is_windows(&self) -> bool {
         self.is_windows
     }
@@ -70,7 +80,11 @@ fn summary(text: &str, environment: &Made) -> String {
                 Place::Tcp { name, address: None } => name.clone(),
                 Place::Tcp { name, address: Some(address) } => format!("{name}={address}"),
             };
-            format!("{place}:{}{}", server.port, password(server.password.as_deref()))
+            format!(
+                "{place}:{}{}",
+                server.port,
+                password(server.passwords.first().map(Vec::as_slice))
+            )
         })
         .collect();
     let user = common.get_user().unwrap();
@@ -123,6 +137,8 @@ fn a_password_file_is_heeded_unless_others_may_read_it() {
     assert_eq!(summary("", &made), "ada@default:5432:two/ada");
     assert_eq!(summary("host=/srv", &made), "ada@/srv:5432/ada");
     assert_eq!(summary("host=db dbname=app password=x", &made), "ada:x@db:5432/app");
+    let by_path = files([(path, (0o600, "/tmp:*:*:ada:three"))]);
+    assert_eq!(summary("host=/tmp", &by_path), "ada@/tmp:5432:three/ada");
     let open = files([(path, (0o640, lines))]);
     assert_eq!(summary("host=db dbname=app", &open), "ada@db:5432/app");
     let mut elsewhere = files([("/etc/pass", (0o600, lines))]);
@@ -182,7 +198,7 @@ fn urls_of_vendors_are_read() {
 fn a_setting_that_would_be_less_safe_if_ignored_is_refused() {
     let none = Made::default();
     for text in [
-        "sslcrl=/x",
+        "sslcertmode=require",
         "requirepeer=postgres",
         "require_auth=scram-sha-256",
         "gssencmode=require",

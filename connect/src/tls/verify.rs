@@ -2,8 +2,10 @@
 //! of PostgreSQL's manual, which rustls refuses for their form (version 1, a root used by the
 //! server itself, a name in the subject alone).
 
+use std::time::Duration;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{
     WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
     verify_tls13_signature_with_raw_key,
@@ -11,17 +13,32 @@ use rustls::crypto::{
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use x509_cert::Certificate;
-use x509_cert::der::{Decode as _, Encode as _};
-use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
-use x509_cert::spki::SubjectPublicKeyInfoOwned;
+use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::der::oid::db::rfc5912 as oid;
+use x509_cert::ext::pkix::BasicConstraints;
+
+use super::certificate::Certificate;
+use super::{chain, names, revocation};
+use crate::warning::warn;
+
+/// The certificate signatures for which `tokio-postgres-rustls` provides channel binding.
+const BINDABLE: &[ObjectIdentifier] = &[
+    oid::ECDSA_WITH_SHA_256,
+    oid::ECDSA_WITH_SHA_384,
+    oid::SHA_1_WITH_RSA_ENCRYPTION,
+    oid::SHA_256_WITH_RSA_ENCRYPTION,
+    oid::SHA_384_WITH_RSA_ENCRYPTION,
+    oid::SHA_512_WITH_RSA_ENCRYPTION,
+];
 
 /// Trusted certificates: the server's must be one of them or be signed by one.
 #[derive(Debug)]
 pub(super) struct Trust {
     pub(super) roots: RootCertStore,
-    /// The same certificates, undecoded.
-    pub(super) certificates: Vec<CertificateDer<'static>>,
+    /// The same certificates, with the fields that rustls discards.
+    pub(super) certificates: Vec<Certificate>,
+    /// `None`: revocation is not checked.
+    pub(super) revocations: Option<Vec<revocation::List>>,
 }
 
 #[derive(Debug)]
@@ -30,6 +47,7 @@ pub(super) struct Verifier {
     /// `None`: every certificate is accepted.
     pub(super) trust: Option<Trust>,
     pub(super) is_name_checked: bool,
+    pub(super) wants_channel_binding: bool,
 }
 
 impl ServerCertVerifier for Verifier {
@@ -42,19 +60,19 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trust) = &self.trust {
-            let all = self.algorithms.all;
-            let is_led_to = ParsedCertificate::try_from(end_entity).and_then(|parsed| {
-                let roots = &trust.roots;
-                verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)
-            });
-            if let Err(error) = is_led_to
-                && !self.is_simple_and_trusted(end_entity, trust, now)
-            {
-                return Err(error);
-            }
+            self.check_trust(end_entity, intermediates, trust, now)?;
         }
+        let server = Certificate::decode(end_entity);
+        let is_bindable = server.as_ref().is_ok_and(|s| BINDABLE.contains(&s.signed.algorithm.oid));
         if self.is_name_checked {
-            check_name(end_entity, server_name)?;
+            names::check_host(&server?, server_name)?;
+        }
+        if self.wants_channel_binding && !is_bindable {
+            warn(&format!(
+                "channel binding is not available with the certificate of {}: have it signed with \
+                 SHA-256 and ECDSA or RSA PKCS #1, or set `channel_binding=disable`",
+                server_name.to_str()
+            ));
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -68,10 +86,10 @@ impl ServerCertVerifier for Verifier {
         if ParsedCertificate::try_from(cert).is_ok() {
             return verify_tls12_signature(message, cert, signed, &self.algorithms);
         }
-        let key = parsed(cert)?.tbs_certificate.subject_public_key_info;
+        let server = Certificate::decode(cert)?;
         let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        if algorithms.any(|algorithm| is_signed(&key, *algorithm, message, signed.signature())) {
+        if algorithms.any(|algorithm| server.has_signed(*algorithm, message, signed.signature())) {
             Ok(HandshakeSignatureValid::assertion())
         } else {
             Err(CertificateError::BadSignature.into())
@@ -87,8 +105,7 @@ impl ServerCertVerifier for Verifier {
         if ParsedCertificate::try_from(cert).is_ok() {
             return verify_tls13_signature(message, cert, signed, &self.algorithms);
         }
-        let key = parsed(cert)?.tbs_certificate.subject_public_key_info;
-        let key = SubjectPublicKeyInfoDer::from(key.to_der().map_err(|_| malformed())?);
+        let key = SubjectPublicKeyInfoDer::from(Certificate::decode(cert)?.public_key()?);
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
     }
 
@@ -97,124 +114,76 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-fn malformed() -> Error {
-    CertificateError::BadEncoding.into()
-}
-
-fn parsed(certificate: &CertificateDer<'_>) -> Result<Certificate, Error> {
-    Certificate::from_der(certificate).map_err(|_| malformed())
-}
-
-/// An algorithm's identifier without the tag and length of its sequence, as rustls has it.
-fn identifier(encoded: &impl x509_cert::der::Encode) -> Vec<u8> {
-    encoded.to_der().map(|der| der.get(2..).unwrap_or_default().to_vec()).unwrap_or_default()
-}
-
-fn is_signed(
-    key: &SubjectPublicKeyInfoOwned,
-    algorithm: &dyn rustls::pki_types::SignatureVerificationAlgorithm,
-    message: &[u8],
-    signature: &[u8],
-) -> bool {
-    identifier(&key.algorithm) == algorithm.public_key_alg_id().as_ref()
-        && algorithm
-            .verify_signature(key.subject_public_key.raw_bytes(), message, signature)
-            .is_ok()
-}
-
-/// Whether the certificate may sign others: it is an authority's, or of version 1, which has no field for that.
-fn is_authority(certificate: &Certificate) -> bool {
-    let tbs = &certificate.tbs_certificate;
-    match tbs.get::<BasicConstraints>() {
-        Ok(Some((_, constraints))) => constraints.ca,
-        Ok(None) => tbs.extensions.is_none(),
-        Err(_) => false,
-    }
-}
-
-fn is_valid(certificate: &Certificate, now: UnixTime) -> bool {
-    let validity = &certificate.tbs_certificate.validity;
-    let now = std::time::Duration::from_secs(now.as_secs());
-    validity.not_before.to_unix_duration() <= now && now <= validity.not_after.to_unix_duration()
-}
-
 impl Verifier {
-    /// Whether a certificate that rustls refuses for its form is trusted itself, or signed by one that is.
-    fn is_simple_and_trusted(
+    /// Requires a chain that passes OpenSSL's rules. rustls must accept the certificate too, unless
+    /// it is a simple certificate.
+    fn check_trust(
         &self,
-        certificate: &CertificateDer<'_>,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         trust: &Trust,
         now: UnixTime,
-    ) -> bool {
-        let Ok(server) = Certificate::from_der(certificate) else { return false };
-        if !is_authority(&server) || !is_valid(&server, now) {
-            return false;
+    ) -> Result<(), Error> {
+        let all = self.algorithms.all;
+        let by_rustls = ParsedCertificate::try_from(end_entity).and_then(|parsed| {
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &trust.roots,
+                intermediates,
+                now,
+                all,
+            )
+        });
+        let server = Certificate::decode(end_entity);
+        if by_rustls.is_err() && !server.as_ref().is_ok_and(is_simple) {
+            return by_rustls;
         }
-        trust.certificates.iter().any(|trusted| {
-            trusted.as_ref() == certificate.as_ref()
-                || Certificate::from_der(trusted).is_ok_and(|issuer| {
-                    is_authority(&issuer)
-                        && is_valid(&issuer, now)
-                        && self.is_issued(&server, &issuer)
-                })
-        })
-    }
-
-    fn is_issued(&self, certificate: &Certificate, issuer: &Certificate) -> bool {
-        let tbs = &certificate.tbs_certificate;
-        let (Ok(message), Some(signature)) = (tbs.to_der(), certificate.signature.as_bytes())
-        else {
-            return false;
+        let sent = Certificate::decode_issuers(intermediates);
+        let chains = match &server {
+            Ok(server) => chain::find(server, &sent, &trust.certificates, all)?,
+            Err(_) => Vec::new(),
         };
-        let key = &issuer.tbs_certificate.subject_public_key_info;
-        let signed_by = identifier(&certificate.signature_algorithm);
-        tbs.issuer == issuer.tbs_certificate.subject
-            && self.algorithms.all.iter().any(|algorithm| {
-                algorithm.signature_alg_id().as_ref() == signed_by
-                    && is_signed(key, *algorithm, &message, signature)
-            })
-    }
-}
-
-/// Checks the name by the certificate's alternative names, or by its subject if it has none.
-fn check_name(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
-    let server = parsed(certificate)?;
-    let tbs = &server.tbs_certificate;
-    if tbs.get::<SubjectAltName>().map_err(|_| malformed())?.is_some() {
-        return verify_server_name(&ParsedCertificate::try_from(certificate)?, name);
-    }
-    let common_name = tbs.subject.0.iter().flat_map(|part| part.0.iter()).find_map(|part| {
-        let is_common_name = part.oid == x509_cert::der::oid::db::rfc4519::CN;
-        is_common_name.then(|| String::from_utf8_lossy(part.value.value()).into_owned())
-    });
-    if common_name.as_ref().is_some_and(|common_name| is_named(common_name, &name.to_str())) {
-        return Ok(());
-    }
-    let presented = common_name.into_iter().collect();
-    Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
-}
-
-/// Whether `name` matches `pattern`, in which `*.` stands for one label.
-fn is_named(pattern: &str, name: &str) -> bool {
-    let name = name.trim_end_matches('.');
-    match pattern.strip_prefix("*.") {
-        Some(domain) => name
-            .split_once('.')
-            .is_some_and(|(label, rest)| !label.is_empty() && rest.eq_ignore_ascii_case(domain)),
-        None => pattern.eq_ignore_ascii_case(name),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_named;
-
-    #[test]
-    fn a_wildcard_is_one_label() {
-        assert!(is_named("db.example.org", "DB.example.org."));
-        assert!(is_named("*.example.org", "db.example.org"));
-        for other in ["a.db.example.org", "example.org", ".example.org", "db.example.com"] {
-            assert!(!is_named("*.example.org", other), "{other}");
+        // rustls reads some certificates that `x509-cert` rejects, such as for a long serial number.
+        if chains.is_empty() && by_rustls.is_ok() {
+            if trust.revocations.is_some() {
+                return Err(CertificateError::BadEncoding.into());
+            }
+            warn(
+                "the server's chain has a malformed certificate, so the dates and constraints of \
+                 its root are not fully checked",
+            );
+            return Ok(());
         }
+        let mut result = Err(CertificateError::UnknownIssuer.into());
+        for chain in &chains {
+            result = result.or_else(|_| self.check_chain(chain, trust, now));
+        }
+        result
     }
+
+    fn check_chain(
+        &self,
+        chain: &[&Certificate],
+        trust: &Trust,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let now = Duration::from_secs(now.as_secs());
+        chain::check(chain, now)?;
+        if let Some(lists) = &trust.revocations {
+            revocation::check(chain, lists, self.algorithms.all, now)?;
+        }
+        if let Some(last) = chain.last().filter(|last| !last.is_self_issued()) {
+            warn(&format!(
+                "{last} is trusted without its root, which psql would require: add the root to \
+                 `sslrootcert`"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the certificate has no extensions, or is an authority's.
+fn is_simple(certificate: &Certificate) -> bool {
+    certificate.fields.extensions.is_none()
+        || matches!(certificate.extension(), Ok(Some(BasicConstraints { ca: true, .. })))
 }
