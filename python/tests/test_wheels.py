@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
+from datetime import date
 from pathlib import Path
 
 import pytest
@@ -59,6 +60,8 @@ def test_the_django_project(path, connection, tmp_path):
         database = {**DJANGO_DATABASE, "NAME": "new_project"}
         file.write(f"{settings}DATABASES['default'] = {database!r}\nINSTALLED_APPS += ['django_tasks']\n")
     tasks = tasks.replace("django.tasks", "django_tasks")
+    # The README's schedule could come due while the worker runs.
+    tasks = tasks.replace("0 6 * * MON", f"0 6 15 {(date.today().month + 5) % 12 + 1} *")
     (tmp_path / "shop/tasks.py").write_text(tasks)
     (tmp_path / "shop/tests.py").write_text(tests)
     output = shell(f"{deploy.strip()} --drain; python -m awa schedules", tmp_path, PATH=path)

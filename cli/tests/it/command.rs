@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::common::calendar::distant_cron;
 use crate::common::{Bench, Ended, awa, run};
 
 /// A number that no float can hold comes out as it went in, in args and in metadata, for a person and
@@ -502,11 +503,17 @@ async fn schedules_are_listed_and_changed() {
         awa::Worker::new(awa::Client::connect(bench.url.as_str(), &bench.schema).await.unwrap())
             .queue("q", 1)
             .fallback(|_| async { Ok(()) })
-            .cron("nightly", "30 2 * * *", "Europe/London", awa::Job::new("report", &1).queue("q"));
+            .cron(
+                "nightly",
+                distant_cron(),
+                "Europe/London",
+                awa::Job::new("report", &1).queue("q"),
+            );
     worker.start().await.unwrap().shutdown(std::time::Duration::from_secs(5)).await.unwrap();
 
     let listed = bench.run(&["schedules"]).done().out;
-    assert!(listed.starts_with("nightly: 30 2 * * * in Europe/London; next "), "{listed}");
+    let start = format!("nightly: {} in Europe/London; next ", distant_cron());
+    assert!(listed.starts_with(&start), "{listed}");
     bench.run(&["schedule", "pause", "nightly", "--by", "ada"]).done();
     let listed = bench.run(&["schedules", "--json"]).done().json();
     assert_eq!(listed[0]["paused_by"], "ada");

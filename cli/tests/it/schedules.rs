@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::common::calendar::distant_cron;
 use crate::common::{Bench, signal, until};
 
 const SET: [&str; 7] = ["schedule", "set", "nightly", "--queue", "q", "--job", r#"{"kind":"k"}"#];
@@ -15,7 +16,7 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
     set(&["--cron", "61 * * * *"]).fails(65, &["expression"]);
     set(&["--cron", "@daily", "--zone", "Mars"]).fails(65, &["Mars"]);
     bench.run(&["schedule", "run", "s", "--cron", "@daily", "--job", "{}"]).fails(2, &["set"]);
-    let stored = set(&["--cron", "0 3 1 1 *", "--skip-overlap", "--json"]).done().json();
+    let stored = set(&["--cron", distant_cron(), "--skip-overlap", "--json"]).done().json();
     let listed = bench.run(&["schedules", "--json"]).done().json();
     assert_eq!(listed[0]["next_at"], stored["next_at"]);
     assert_eq!((&listed[0]["state"], &listed[0]["skip_overlap"]), (&json!("active"), &json!(true)));
@@ -33,9 +34,10 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
 #[ignore = "slow tier"]
 async fn awa_work_validates_and_fires_schedules_from_sql() {
     let bench = Bench::new();
-    let script = r#"select S.set_schedule('good', '0 3 1 1 *', '{"queue": "q", "kind": "k"}'),
+    let script = r#"select S.set_schedule('good', 'YEARLY', '{"queue": "q", "kind": "k"}'),
                            S.set_schedule('bad', 'daily', '{"queue": "q", "kind": "k"}');
                     update S.schedules set declared_at = now() - interval '1 year'"#;
+    let script = script.replace("YEARLY", distant_cron());
     let sql = awa::connect(bench.url.as_str()).await.unwrap();
     sql.batch_execute(&script.replace("S.", &format!("{}.", bench.schema))).await.unwrap();
     assert!(bench.run(&["schedules"]).done().out.contains("pending until a worker validates it"));

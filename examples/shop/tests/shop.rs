@@ -9,7 +9,7 @@ mod webhooks;
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{CancelOutcome, Client, JobId, JobState, SignalOutcome};
+use awa::{CancelOutcome, Client, Job, JobId, JobState, NewSchedule, SignalOutcome};
 use awa_devpg::Server;
 use shop::{ChargeCard, CollectTransfer, Export, Order, SendReceipt, Shop, worker};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
@@ -17,6 +17,10 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 async fn open() -> (Database, Shop) {
     let database = Database::new(&Server::shared().unwrap().uri()).await.unwrap();
     let shop = Shop::open(database.url()).await.unwrap();
+    // Otherwise a test that runs at 02:30 would see one more job. A worker replaces the definition, but keeps the pause.
+    let nightly = NewSchedule::new("@daily", "UTC", Job::new("report", &()));
+    shop.jobs.set_schedule("nightly", nightly).await.unwrap();
+    shop.jobs.pause_schedule("nightly", "tests").await.unwrap();
     (database, shop)
 }
 

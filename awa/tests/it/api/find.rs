@@ -176,7 +176,7 @@ async fn jobs_are_found_by_id_handle_key_and_tag() {
             Until::Started,
             Until::InTurn,
             Until::Replaced,
-            Until::For(HOUR),
+            Until::For(awa::engine::limits::DELAY_MAX),
             Until::Forever,
         ];
         let mut keyed = Vec::new();

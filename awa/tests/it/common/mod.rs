@@ -1,6 +1,8 @@
 //! Gives each test its own server and installation, and helpers to drive them.
 
 pub mod asserts;
+#[path = "../../../../devpg/tests/it/common/calendar.rs"]
+pub mod calendar;
 pub mod drivers;
 pub mod faults;
 pub mod log;

@@ -10,6 +10,7 @@ use awa::{Attempt, Batch, Client, ClientOptions, JobId, Until, Worker, testing};
 
 use super::harness::{Cut, Effect, Observer, Subject, drop_everywhere};
 use super::transactions::Attempts;
+use crate::common::calendar::distant_cron;
 use crate::common::{Bench, job, pause};
 
 pub const HOUR: Duration = Duration::from_secs(3600);
@@ -157,7 +158,7 @@ impl Stage {
             Needs::Paused => drop(client.pause(Some("q"), "ops", "test", None).await.unwrap()),
             Needs::Schedule { is_paused } => {
                 bench.execute("delete from S.schedules").await;
-                let worker = idle_worker(client).cron("yearly", "0 3 1 1 *", "UTC", job(1));
+                let worker = idle_worker(client).cron("yearly", distant_cron(), "UTC", job(1));
                 testing::drain(worker).await.unwrap();
                 if is_paused {
                     client.pause_schedule("yearly", "ops").await.unwrap();

@@ -9,6 +9,7 @@ use awa::{Client, Job, RunningWorker, Worker};
 use tracing::level_filters::LevelFilter;
 
 use crate::common;
+use crate::common::calendar::distant_cron;
 use crate::common::faults::soon;
 use crate::common::log::Log;
 use crate::common::{Bench, fresh_schema, job, of_database};
@@ -17,7 +18,7 @@ use crate::common::{Bench, fresh_schema, job, of_database};
 async fn work(client: &Client) -> RunningWorker {
     let worker = Worker::new(client.clone()).queue("q", 4).fallback(|_| async { Ok(()) });
     let yearly = Job::new("k", &0).queue("q");
-    worker.maintenance(None).cron("yearly", "0 3 1 1 *", "UTC", yearly).start().await.unwrap()
+    worker.maintenance(None).cron("yearly", distant_cron(), "UTC", yearly).start().await.unwrap()
 }
 
 async fn completed(worker: &RunningWorker, n: u64) {

@@ -324,11 +324,14 @@ async fn sql_and_library_agree() {
     assert_eq!(told("'q', 'k', 'ä', until => 'forever'").await, Ok((job, false)));
     bench.complete(1).await;
     assert_eq!(bench.client.find_by_key("k", "ä").await.unwrap(), None);
-    let (daily, _) = told("'q', 'k', 'ä', until => 'period', period => '1 day'").await.unwrap();
-    let left = "select extract(epoch from free_at - now()) from S.job_keys where until = 'time'";
-    assert!((0..=86_400).contains(&bench.number(left).await));
+    let (holder, _) =
+        told("'q', 'k', 'ä', until => 'period', period => '36500 days'").await.unwrap();
+    let period_s = 36_500 * 86_400;
+    let periods = bench.now().await.unix_us() / 1_000_000 / period_s;
+    let end = "select extract(epoch from free_at) from S.job_keys where until = 'time'";
+    assert_eq!(bench.number(end).await, (periods + 1) * period_s);
     bench.complete(1).await;
-    assert_eq!(enqueue(&bench, keyed("ä")).await, EnqueueOutcome::Exists(daily));
+    assert_eq!(enqueue(&bench, keyed("ä")).await, EnqueueOutcome::Exists(holder));
     for (call, wrong) in [
         ("'q', 'k', null", "key must not be null"),
         ("'q', 'k', ''", "key must not be empty"),

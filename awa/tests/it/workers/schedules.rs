@@ -9,6 +9,7 @@ use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, UserError, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use crate::common::calendar::distant_cron;
 use crate::common::faults::{soon, until};
 use crate::common::{Bench, job};
 
@@ -17,8 +18,6 @@ use crate::common::{Bench, job};
 struct Report {
     of: String,
 }
-
-const YEARLY: &str = "0 3 1 1 *";
 
 /// A worker that has nothing to run but the schedules that `set` gives it.
 async fn start(bench: &Bench, set: impl FnOnce(Worker) -> Worker) -> RunningWorker {
@@ -38,7 +37,7 @@ async fn only(bench: &Bench) -> Schedule {
 }
 
 fn yearly(worker: Worker) -> Worker {
-    worker.cron("yearly", YEARLY, "Europe/London", Report { of: "all".into() })
+    worker.cron("yearly", distant_cron(), "Europe/London", Report { of: "all".into() })
 }
 
 /// H82: a schedule is stored when a worker starts, and due at its next time. Another start, as of a deploy, leaves that time as it is;
@@ -193,7 +192,7 @@ async fn the_schedule_of_a_worker_that_ended_gives_way() {
     let earlier = start(&bench, earlier).await;
     assert_eq!(only(&bench).await.expression, "@monthly");
     stop(earlier).await;
-    until("the schedule", || async { only(&bench).await.expression == YEARLY }).await;
+    until("the schedule", || async { only(&bench).await.expression == distant_cron() }).await;
     stop(later).await;
 }
 

@@ -9,10 +9,10 @@ use awa::{
     Severity, UserError, Worker, testing,
 };
 
+use crate::common::calendar::distant_cron;
 use crate::common::{self, Bench, job};
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k", "args": 1}'"#;
-const YEARLY: &str = "0 3 1 1 *";
 /// Makes the schedule `s` due, with two missed occurrences besides.
 const MAKE_DUE: &str = "update S.schedules set next_at = now() - interval '2 years', revision = revision + 1 where name = 's'";
 
@@ -49,12 +49,13 @@ async fn findings(bench: &Bench) -> Vec<(Problem, Severity, String)> {
 }
 
 fn skipping() -> NewSchedule {
-    NewSchedule::new(YEARLY, "UTC", job(1)).catch_up(5).skip_overlap()
+    NewSchedule::new(distant_cron(), "UTC", job(1)).catch_up(5).skip_overlap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_validate_schedules_from_sql_and_fire_each_once() {
     let bench = Bench::new().await;
+    let yearly = distant_cron();
     let invalid = [
         ("minute", "61 * * * *", "UTC"),
         ("never", "0 0 30 2 *", "UTC"),
@@ -65,7 +66,7 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
         assert_eq!(state.unwrap(), "pending");
     }
     for number in 0..20 {
-        set(&bench, &format!("'s{number}', '{YEARLY}', {JOB}")).await.unwrap();
+        set(&bench, &format!("'s{number}', '{yearly}', {JOB}")).await.unwrap();
     }
     // What a worker of release v044 reads: nothing is due.
     let unaware = bench.client.schedules().await.unwrap();
@@ -89,9 +90,9 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
     assert_eq!(invalid.collect::<Vec<_>>(), [Problem::ScheduleInvalid; 3]);
 
     // The same expression keeps its state, and a correction is validated again.
-    assert_eq!(set(&bench, &format!("'s0', '{YEARLY}', {JOB}")).await.unwrap(), "active");
+    assert_eq!(set(&bench, &format!("'s0', '{yearly}', {JOB}")).await.unwrap(), "active");
     assert_eq!(set(&bench, &format!("'zone', '@daily', {JOB}, 'Mars'")).await.unwrap(), "invalid");
-    assert_eq!(set(&bench, &format!("'zone', '{YEARLY}', {JOB}")).await.unwrap(), "pending");
+    assert_eq!(set(&bench, &format!("'zone', '{yearly}', {JOB}")).await.unwrap(), "pending");
     bench
         .until("select count(*) from S.list_schedules() where state = 'active'", |n| n == 21)
         .await;
@@ -108,7 +109,8 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
 #[ignore = "slow tier"]
 async fn a_worker_that_knows_the_zone_accepts_a_rejected_schedule() {
     let bench = Bench::new().await;
-    set(&bench, &format!("'s', '{YEARLY}', {JOB}, 'Europe/London'")).await.unwrap();
+    let yearly = distant_cron();
+    set(&bench, &format!("'s', '{yearly}', {JOB}, 'Europe/London'")).await.unwrap();
     bench.execute("update S.schedules set error = 'no time zone database'").await;
     testing::drain(idle(&bench).await).await.unwrap();
     assert_eq!(status(&bench, "s").await.state(), ScheduleState::Active);
@@ -147,7 +149,7 @@ async fn invalid_definitions_change_nothing() {
     assert_eq!((bench.rows("schedules").await, bench.rows("deferred_jobs").await), (0, 0));
 
     // The worker would silently restore its own definition.
-    let worker = idle(&bench).await.cron("s", YEARLY, "UTC", job(1)).start().await.unwrap();
+    let worker = idle(&bench).await.cron("s", distant_cron(), "UTC", job(1)).start().await.unwrap();
     let error = bench.client.set_schedule("s", skipping()).await.unwrap_err().to_string();
     assert!(error.contains("a running worker declares it"), "{error}");
     assert_eq!(set(&bench, &format!("'s', '@daily', {JOB}")).await, Err(error));
@@ -180,6 +182,7 @@ async fn only_workers_may_change_schedules_from_sql() {
 #[tokio::test]
 async fn a_run_is_skipped_while_the_previous_job_is_live() {
     let bench = Bench::new().await;
+    let yearly = distant_cron();
     let client = &bench.client;
     client.set_schedule("s", skipping()).await.unwrap();
     let fire = async || {
@@ -205,13 +208,13 @@ async fn a_run_is_skipped_while_the_previous_job_is_live() {
     // Pauses and new definitions keep the previous job.
     client.pause_schedule("s", "ada").await.unwrap();
     client.resume_schedule("s").await.unwrap();
-    set(&bench, &format!("'s', '{YEARLY}', {JOB}, skip_overlap => true")).await.unwrap();
+    set(&bench, &format!("'s', '{yearly}', {JOB}, skip_overlap => true")).await.unwrap();
     client.set_schedule("s", skipping()).await.unwrap();
     client.run_schedule("s").await.unwrap_err();
     client.cancel(&[second], Duration::ZERO).await.unwrap();
     let third = client.run_schedule("s").await.unwrap();
     assert_eq!(status(&bench, "s").await.schedule.last_job, Some(third));
-    client.set_schedule("s", NewSchedule::new(YEARLY, "UTC", job(1))).await.unwrap();
+    client.set_schedule("s", NewSchedule::new(yearly, "UTC", job(1))).await.unwrap();
     client.run_schedule("s").await.unwrap();
 }
 
@@ -242,7 +245,7 @@ async fn skipping_excludes_older_programs() {
              values (1, now(), 'web', 1, '0.1.0', '{q}', '{k}')",
         )
         .await;
-    let declares = idle(&bench).await.cron("s", YEARLY, "UTC", job(1)).skip_overlap("s");
+    let declares = idle(&bench).await.cron("s", distant_cron(), "UTC", job(1)).skip_overlap("s");
     let started = declares.start().await.map(drop);
     for error in [started, client.set_schedule("s", skipping()).await.map(drop)] {
         assert!(matches!(
@@ -265,7 +268,7 @@ async fn skipping_excludes_older_programs() {
     assert!(error.contains("skip_overlap_needs_a_newer_release"), "{error}");
     assert_eq!(client.counts("q").await.unwrap().available, 0);
 
-    testing::drain(idle(&bench).await.cron("s", YEARLY, "UTC", job(1))).await.unwrap();
+    testing::drain(idle(&bench).await.cron("s", distant_cron(), "UTC", job(1))).await.unwrap();
     assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
 }
 
@@ -274,7 +277,11 @@ async fn skipping_excludes_older_programs() {
 async fn a_locked_schedule_does_not_stall_the_others() {
     let bench = Bench::new().await;
     for name in ["a", "s"] {
-        bench.client.set_schedule(name, NewSchedule::new(YEARLY, "UTC", job(1))).await.unwrap();
+        bench
+            .client
+            .set_schedule(name, NewSchedule::new(distant_cron(), "UTC", job(1)))
+            .await
+            .unwrap();
     }
     bench.execute("update S.schedules set next_at = now()").await;
     let open = common::connect_to(&bench).await;
@@ -290,7 +297,7 @@ async fn a_locked_schedule_does_not_stall_the_others() {
 async fn the_doctor_reports_schedules_that_no_worker_can_fire() {
     let bench = Bench::new().await;
     let unfired = |severity, name: &str| (Problem::ScheduleNotFired, severity, name.to_owned());
-    bench.client.set_schedule("s", NewSchedule::new(YEARLY, "UTC", job(1))).await.unwrap();
+    bench.client.set_schedule("s", NewSchedule::new(distant_cron(), "UTC", job(1))).await.unwrap();
     // A current worker without the `cron` feature.
     bench
         .execute(

@@ -1,5 +1,7 @@
 //! The built command against a private server, with an installation of its own for each test.
 
+#[path = "../../../../devpg/tests/it/common/calendar.rs"]
+pub mod calendar;
 pub mod commands;
 pub mod dashboard;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]

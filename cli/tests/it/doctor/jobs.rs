@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::clinic::{Checked, Clinic};
 use crate::common::WAIT_MAX;
+use crate::common::calendar::distant_cron;
 use crate::common::wait::{soon, until};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -225,7 +226,7 @@ pub async fn an_invalid_schedule(c: Clinic) -> Checked {
 }
 
 pub async fn an_unfired_schedule(c: Clinic) -> Checked {
-    c.client.set_schedule("s", awa::NewSchedule::new("0 3 1 1 *", "UTC", job())).await.unwrap();
+    c.client.set_schedule("s", awa::NewSchedule::new(distant_cron(), "UTC", job())).await.unwrap();
     c.shows("warning", "no live worker", &["No workers are running"]).await;
     c.execute("update S.schedules set next_at = '2020-01-01T03:00Z'").await;
     c.shows("urgent", "has been due", &["next 2020-01-01T03:00"]).await;

@@ -83,9 +83,22 @@ async fn a_program_prints_what_its_page_says() {
     }
 }
 
+const NIGHTLY: &str = "nightly-sales";
+
+/// Keeps `schedule.rs` from printing a second report at 02:30. Its worker replaces the definition, but keeps the pause.
+async fn pause_nightly(url: &str) {
+    let client = awa::Client::connect(url, "awa").await.unwrap();
+    let schedule = awa::NewSchedule::new("@daily", "UTC", awa::Job::new("report", &()));
+    client.set_schedule(NIGHTLY, schedule).await.unwrap();
+    client.pause_schedule(NIGHTLY, "tests").await.unwrap();
+}
+
 /// Runs a program on a database of its own. A line `^C` in `said` means that Ctrl-C is pressed.
 async fn run(program: &str, said: &str) {
     let database = Database::new(&Server::shared().unwrap().uri()).await.unwrap();
+    if said.contains(NIGHTLY) {
+        pause_nightly(database.url()).await;
+    }
     let mut command = Command::new(program);
     command.env("DATABASE_URL", database.url()).stdout(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().unwrap();
