@@ -83,6 +83,8 @@ enum Command {
         /// Serves the queue of `soak --limits`.
         #[arg(long)]
         limits: bool,
+        #[arg(long, default_value = "built-in", conflicts_with = "limits")]
+        driver: soak::Driver,
         /// How it connects.
         url: String,
     },
@@ -181,7 +183,9 @@ async fn main() -> Result<ExitCode> {
             return Ok(if soak.run().await? { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
         Some(Command::Tables { report }) => tables::publish(report.as_deref())?,
-        Some(Command::SoakWorker { url, limits }) => soak::work(&url, limits).await?,
+        Some(Command::SoakWorker { url, driver, limits }) => {
+            soak::work(&url, driver, limits).await?
+        }
         Some(Command::WorkerProcess(work)) => work.run().await?,
         None => measure(options).await?,
     }

@@ -11,6 +11,8 @@ mod change;
 mod clock;
 mod crew;
 mod drain;
+mod driver;
+mod enqueues;
 mod events;
 mod faults;
 mod features;
@@ -23,6 +25,7 @@ mod pgoutput;
 mod plan;
 mod reads;
 mod slot;
+mod storm;
 mod witness;
 mod worker;
 mod workflows;
@@ -54,6 +57,7 @@ use reads::Reads;
 use slot::Slot;
 use witness::Witness;
 
+pub(crate) use driver::Driver;
 pub(crate) use worker::run as work;
 
 /// The schema that Awa is installed in.
@@ -67,7 +71,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 const FAILED_RETENTION: Duration = Duration::from_secs(20);
 const COMPLETED_RETENTION: Duration = Duration::from_secs(5);
 
-const WORKERS: usize = 3;
+const WORKERS: u64 = 3;
 const PRODUCERS: u64 = 4;
 /// Longest time that the queue may take to drain after faults and load have ended.
 const DRAIN_WITHIN: Duration = Duration::from_secs(30 * 60);
@@ -89,6 +93,9 @@ pub(crate) struct Soak {
     /// PostgreSQL's major version; any that is there unless told.
     #[arg(long)]
     postgres: Option<u32>,
+    /// The driver of workers, producers and operators. With `built-in,sqlx`, some of them use each.
+    #[arg(long, default_value = "built-in", value_delimiter = ',', conflicts_with_all = ["patroni", "limits"])]
+    driver: Vec<Driver>,
     /// Instead of random faults: a switchover and a killed primary, on Patroni and etcd in synchronous mode.
     #[arg(long)]
     patroni: bool,
@@ -120,9 +127,12 @@ impl Soak {
         for planned in &plan {
             println!("  {planned}");
         }
-        let (server, spare) = (self.server("on")?, self.server("off")?);
+        let server = storm::server(self.server_options("on")).await?;
+        let spare = self.server("off")?;
         let (url, proxy) = (server.url(), Proxy::to(&server)?);
-        let (slot, proxied) = (install(url).await?, proxy.url());
+        let slot = install(url).await?;
+        let direct = storm::exposed(url);
+        let proxied = storm::exposed(&proxy.url());
         let admin = Admin::new(url, spare.url(), self.beside_journal(".dump")).await?;
         let mut run = Run::start(&self, slot, url, &proxied).await?;
         let ground = Arc::new(Ground { url: url.to_owned(), proxy, crew: Arc::clone(&run.crew) });
@@ -133,7 +143,7 @@ impl Soak {
             Ok(())
         };
         let (stop, stopped) = watch::channel(false);
-        let load = self.load([url, &proxied], Arc::clone(&run.events), stop, faults);
+        let load = self.load([&direct, &proxied], Arc::clone(&run.events), stop, faults);
         let all = async { tokio::try_join!(load, admin.work(stopped), admin.compare_reads()) };
         let (told, backups, reads) = run.during(all).await?;
         let mut audit = run.finish(&told, !lasts.is_zero()).await?;
@@ -147,17 +157,21 @@ impl Soak {
         path.into()
     }
 
+    /// The driver of the client with this number.
+    fn driver_of(&self, number: u64) -> Driver {
+        self.driver[number as usize % self.driver.len()]
+    }
+
     fn server(&self, autovacuum: &str) -> Result<Server> {
+        Ok(Server::acquire(&self.server_options(autovacuum))?)
+    }
+
+    fn server_options(&self, autovacuum: &str) -> Options {
         let settings =
             [("wal_level", "logical"), ("log_min_messages", "fatal"), ("autovacuum", autovacuum)];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
         let version = self.postgres;
-        Ok(Server::acquire(&Options {
-            version,
-            settings,
-            ignore_database_url: true,
-            ..Options::default()
-        })?)
+        Options { version, settings, ignore_database_url: true, ..Options::default() }
     }
 
     /// Runs producers and operators until `faults` have ended, and waits for the queue to drain. Only producers use the
@@ -173,16 +187,20 @@ impl Soak {
         let mut busy = JoinSet::new();
         for number in 1..=PRODUCERS {
             let url = proxied.to_owned();
-            busy.spawn(load::produce(url, seed, number, Arc::clone(&told), stopped.clone()));
+            let told = Arc::clone(&told);
+            let driver = self.driver_of(number);
+            busy.spawn(load::produce(url, driver, seed, number, told, stopped.clone()));
         }
-        Producers::new(proxied.to_owned(), Arc::clone(&told), events)
-            .spawn(&mut busy, seed, &stopped);
+        let producers = Producers::new(proxied.to_owned(), Arc::clone(&told), events);
+        producers.spawn(&mut busy, seed, |number| self.driver_of(number), &stopped);
         for sequence in 200..200 + PRODUCERS {
             let (url, chance) = (proxied.to_owned(), Chance::new(seed, sequence));
-            busy.spawn(workflows::produce(url, chance, Arc::clone(&told), stopped.clone()));
+            let driver = self.driver_of(sequence);
+            busy.spawn(workflows::produce(url, driver, chance, Arc::clone(&told), stopped.clone()));
         }
-        busy.spawn(load::operate(url.to_owned(), seed, Arc::clone(&told), stopped.clone()));
-        busy.spawn(load::turn(url.to_owned(), seed, Arc::clone(&told), stopped));
+        let driver = self.driver_of(1);
+        busy.spawn(load::operate(url.to_owned(), driver, seed, Arc::clone(&told), stopped.clone()));
+        busy.spawn(load::turn(url.to_owned(), self.driver_of(0), seed, Arc::clone(&told), stopped));
         faults.await?;
         stop.send_replace(true);
         while let Some(ended) = busy.join_next().await {
@@ -214,6 +232,7 @@ impl Run {
             witness: Witness::default(),
             workflows: workflows::audit::Audit::default(),
             limits: limits::Audit::default(),
+            enqueues: enqueues::Audit::default(),
             register: Register::default(),
             events: Arc::clone(&events),
             journal,
@@ -227,7 +246,8 @@ impl Run {
             client.declare_queue(queue, load::SHARDS).await?;
         }
         limits::install(&client).await?;
-        let crew = Arc::new(Crew::start(&[workers_url], WORKERS, events.file.try_clone()?)?);
+        let args = (0..WORKERS).map(|n| ["--driver", soak.driver_of(n).name(), workers_url]);
+        let crew = Arc::new(Crew::start(&Vec::from_iter(args), events.file.try_clone()?)?);
         Ok(Self { url: url.to_owned(), events, crew, audit, ended })
     }
 
@@ -269,6 +289,7 @@ struct Audit {
     witness: Witness,
     workflows: workflows::audit::Audit,
     limits: limits::Audit,
+    enqueues: enqueues::Audit,
     register: Register,
     events: Arc<Events>,
     journal: Journal,
@@ -287,6 +308,7 @@ impl Audit {
                 audited.violations.extend(self.witness.commit(commit));
                 audited.violations.extend(self.workflows.commit(commit));
                 audited.violations.extend(self.limits.commit(commit));
+                audited.violations.extend(self.enqueues.commit(commit));
                 self.register.note(*xid, commit, &audited);
                 self.journal.note(commit, &audited)?;
                 for violation in &audited.violations {
@@ -307,6 +329,9 @@ impl Audit {
     async fn compare(&mut self, client: &Client, told: &Told) -> Result<()> {
         let wrong = |wrong| Violation { job: None, wrong };
         self.violations.extend(self.auditor.finish(&told.enqueued()));
+        let calls = told.calls();
+        println!("observed enqueues: {}", enqueues::summary(&calls));
+        self.violations.extend(calls.iter().filter_map(|call| self.enqueues.judge(call)));
         self.violations
             .extend(told.reported().into_iter().map(|text| wrong(Wrong::Reported(text))));
         for queue in QUEUES {

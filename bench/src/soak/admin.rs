@@ -170,7 +170,10 @@ async fn insist(url: &str, statement: &str) -> Result<()> {
     retry(statement, || async { Ok(connect(url).await?.batch_execute(statement).await?) }).await
 }
 
-async fn retry<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
+pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(
+    what: &str,
+    attempt: impl Fn() -> F,
+) -> Result<T> {
     let began = Instant::now();
     loop {
         match attempt().await {

@@ -180,6 +180,7 @@ impl Auditor {
             Change::Undeferred { .. }
             | Change::Parked { .. }
             | Change::Keyed { .. }
+            | Change::Originated { .. }
             | Change::Claimed { .. }
             | Change::Carried { .. }
             | Change::Closed { .. }
@@ -283,6 +284,7 @@ impl Auditor {
             | Change::Deferred { .. }
             | Change::Parked { .. }
             | Change::Keyed { .. }
+            | Change::Originated { .. }
             | Change::Ended { .. }
             | Change::Emptied { .. }
             | Change::Pruned { .. }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use awa::tokio_postgres::types::{FromSql, Type};
 
 use crate::soak::clock::At;
+use crate::soak::enqueues::Origin;
 use crate::soak::limits::Keys;
 use crate::soak::pgoutput::{Raw, Row, Table};
 use crate::soak::workflows::audit::Event;
@@ -42,6 +43,8 @@ pub(crate) enum Change {
     Parked { job: i64 },
     /// The args of this job's ready row have these keys. The audit does not rely on those that Awa derives.
     Keyed { job: i64, keys: Keys },
+    /// The args of this job name the call that enqueued it.
+    Originated { job: i64, origin: Origin },
     /// A job no longer waits for a time.
     Undeferred { job: i64 },
     /// An attempt began. Its receipt lies in slot `claim_slot` of the claim ring.
@@ -111,7 +114,8 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
             let Raw(args) = row.get("args")?;
             // Only the jobs of the limited queue have keys.
             let keys = serde_json::from_slice(args.get(1..).unwrap_or_default()).ok();
-            [ready].into_iter().chain(keys.map(|keys| Change::Keyed { job, keys })).collect()
+            let keyed = keys.map(|keys| Change::Keyed { job, keys });
+            [ready].into_iter().chain(keyed).chain(originated(job, row)?).collect()
         }
         "deferred_jobs" => deferred(row)?,
         "lease_claim_batches" => claimed(row)?,
@@ -218,7 +222,15 @@ fn deferred(row: &Row) -> Result<Vec<Change>> {
     if row.get::<Option<&str>>("flow_queue")?.is_some() {
         changes.push(Change::Parked { job });
     }
+    changes.extend(originated(job, row)?);
     Ok(changes)
+}
+
+/// Only the jobs of [`super::load`] have an origin.
+fn originated(job: i64, row: &Row) -> Result<Option<Change>> {
+    let Raw(args) = row.get("args")?;
+    let origin = serde_json::from_slice(args.get(1..).unwrap_or_default()).ok();
+    Ok(origin.map(|origin| Change::Originated { job, origin }))
 }
 
 fn claimed(row: &Row) -> Result<Vec<Change>> {

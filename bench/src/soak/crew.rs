@@ -16,16 +16,17 @@ const STOP_WITHIN: Duration = Duration::from_secs(60);
 
 /// Worker processes. Each has one fault at a time.
 pub(crate) struct Crew {
-    args: Vec<String>,
+    /// The arguments of each worker.
+    args: Vec<Vec<String>>,
     output: File,
     workers: Vec<Mutex<Child>>,
 }
 
 impl Crew {
-    /// Starts `workers` workers, which get `args`, such as their URL, and append their events to `output`.
-    pub(crate) fn start(args: &[&str], workers: usize, output: File) -> Result<Self> {
-        let args = Vec::from_iter(args.iter().map(|arg| (*arg).to_owned()));
-        let workers = (0..workers).map(|_| Ok(Mutex::new(spawn(&args, &output)?)));
+    /// Starts a worker for each list of arguments. They append their events to `output`.
+    pub(crate) fn start<const N: usize>(args: &[[&str; N]], output: File) -> Result<Self> {
+        let args = Vec::from_iter(args.iter().map(|args| args.map(str::to_owned).to_vec()));
+        let workers = args.iter().map(|args| Ok(Mutex::new(spawn(args, &output)?)));
         let workers = workers.collect::<Result<_>>()?;
         Ok(Self { args, output, workers })
     }
@@ -35,13 +36,14 @@ impl Crew {
         loop {
             tokio::time::sleep(Duration::from_millis(200)).await;
             // A worker that a fault has locked gets its turn afterwards.
-            for mut worker in self.workers.iter().filter_map(|worker| worker.try_lock().ok()) {
+            for (worker, which) in self.workers.iter().zip(0..) {
+                let Ok(mut worker) = worker.try_lock() else { continue };
                 if let Some(status) = worker.try_wait()? {
                     ensure!(
                         status.signal() == Some(Signal::KILL.as_raw()),
                         "a worker ended: {status}"
                     );
-                    *worker = spawn(&self.args, &self.output)?;
+                    *worker = self.respawn(which)?;
                 }
             }
         }
@@ -51,11 +53,15 @@ impl Crew {
         &self.workers[which as usize % self.workers.len()]
     }
 
+    fn respawn(&self, which: u64) -> Result<Child> {
+        spawn(&self.args[which as usize % self.args.len()], &self.output)
+    }
+
     /// Kills a worker, and starts another in its place.
     pub(crate) async fn kill(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         worker.kill().await?;
-        *worker = spawn(&self.args, &self.output)?;
+        *worker = self.respawn(which)?;
         Ok(())
     }
 
@@ -71,7 +77,7 @@ impl Crew {
     pub(crate) async fn replace(&self, which: u64) -> Result<()> {
         let mut worker = self.worker(which).lock().await;
         end(&mut worker).await?;
-        *worker = spawn(&self.args, &self.output)?;
+        *worker = self.respawn(which)?;
         Ok(())
     }
 

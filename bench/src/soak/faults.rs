@@ -14,6 +14,7 @@ use crate::lab::connect;
 use crate::soak::clock::At;
 use crate::soak::crew::Crew;
 use crate::soak::plan::{Fault, Planned};
+use crate::soak::storm;
 
 /// Tables that faults lock: one of each part of the engine.
 const TABLES: [&str; 6] = [
@@ -56,6 +57,7 @@ impl Ground {
             Fault::KillWorker => self.crew.kill(which).await,
             Fault::FreezeWorker => self.crew.freeze(which, lasts).await,
             Fault::StopWorker => self.crew.replace(which).await,
+            Fault::CancelStatements => storm::run(&self.url, lasts).await,
             Fault::CutConnections => {
                 self.proxy.set(Connections::Open, Direction::ToClient, Flow::Reset);
                 Ok(())
@@ -123,6 +125,7 @@ impl Ground {
             Fault::KillWorker
             | Fault::FreezeWorker
             | Fault::StopWorker
+            | Fault::CancelStatements
             | Fault::CutConnections
             | Fault::SilenceServer => {}
         }

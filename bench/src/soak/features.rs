@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::chance::Chance;
 use crate::soak::clock::At;
+use crate::soak::driver::Driver;
 use crate::soak::events::{Event, Events};
+use crate::soak::limits;
 use crate::soak::load::Told;
-use crate::soak::{SCHEMA, limits};
 
 pub(crate) const KIND: &str = "feature";
 /// The kind of [`Task::Transact`], which the audit must recognise in the tables.
@@ -93,19 +94,26 @@ impl Producers {
         self: Arc<Self>,
         tasks: &mut JoinSet<Result<()>>,
         seed: u64,
+        driver_of: impl Fn(u64) -> Driver,
         stop: &watch::Receiver<bool>,
     ) {
         use Feature::{Cancellations, Extensions, Keys, Poison, Tokens, Transactions};
         let all = [Keys, Keys, Tokens, Tokens, Transactions, Cancellations, Cancellations, Poison];
         for (feature, sequence) in all.into_iter().chain([Extensions]).zip(100..) {
             let chance = Chance::new(seed, sequence);
-            tasks.spawn(Arc::clone(&self).produce(feature, chance, stop.clone()));
+            tasks.spawn(Arc::clone(&self).produce(
+                feature,
+                driver_of(sequence),
+                chance,
+                stop.clone(),
+            ));
         }
     }
 
     async fn produce(
         self: Arc<Self>,
         feature: Feature,
+        driver: Driver,
         mut chance: Chance,
         stop: watch::Receiver<bool>,
     ) -> Result<()> {
@@ -114,7 +122,7 @@ impl Producers {
             sleep(chance.ms(1, 300)).await;
             let client: &Client = match &client {
                 Some(client) => client,
-                None => match Client::connect(&self.url, SCHEMA).await {
+                None => match driver.connect(&self.url).await {
                     Ok(connected) => client.insert(connected),
                     Err(_) => continue,
                 },

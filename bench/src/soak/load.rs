@@ -12,8 +12,10 @@ use tokio::time::sleep;
 
 use crate::chance::Chance;
 use crate::soak::auditor::TRASH;
+use crate::soak::driver::Driver;
+use crate::soak::enqueues::{Call, Origin, Outcome};
 use crate::soak::worker::{Args, KINDS};
-use crate::soak::{DEADLINE, FAILED_RETENTION, OPERATED_QUEUES, SCHEMA};
+use crate::soak::{DEADLINE, FAILED_RETENTION, OPERATED_QUEUES};
 
 /// Shards of each queue.
 pub(crate) const SHARDS: i64 = 2;
@@ -24,6 +26,7 @@ const ATTEMPTS: i64 = 5;
 #[derive(Default)]
 pub(crate) struct Told {
     enqueued: Mutex<Vec<i64>>,
+    calls: Mutex<Vec<Call>>,
     reported: Mutex<Vec<String>>,
 }
 
@@ -36,6 +39,15 @@ impl Told {
     /// Bugs and faults that Awa reported.
     pub(crate) fn reported(&self) -> Vec<String> {
         self.reported.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The enqueues whose outcome Awa reported.
+    pub(crate) fn calls(&self) -> Vec<Call> {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn note_call(&self, call: Call) {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
     }
 
     fn note(&self, jobs: impl IntoIterator<Item = JobId>) {
@@ -74,6 +86,7 @@ fn lacks_replica_identity(error: &Error) -> bool {
 /// Enqueues until `stop` turns true.
 pub(crate) async fn produce(
     url: String,
+    driver: Driver,
     seed: u64,
     number: u64,
     told: Arc<Told>,
@@ -85,50 +98,57 @@ pub(crate) async fn produce(
         sleep(chance.ms(1, 150)).await;
         let client = match &client {
             Some(client) => client,
-            None => match Client::connect(&url, SCHEMA).await {
+            None => match driver.connect(&url).await {
                 Ok(connected) => client.insert(connected),
                 Err(_) => continue,
             },
         };
-        match chance.below(7) {
-            0 | 1 => {
-                let job = job(&mut chance)?;
-                told.note(told.hear(client.enqueue(job).await));
-            }
+        let call = chance.draw();
+        let first = Origin { call, index: 0 };
+        let (jobs, result) = match chance.below(7) {
+            0 | 1 => (1, client.enqueue(job(&mut chance, first)).await.map(|id| vec![id])),
             2 => {
-                let jobs = jobs(&mut chance, 40)?;
-                told.note(told.hear(client.enqueue_many(jobs).await).into_iter().flatten());
+                let jobs = jobs(&mut chance, call, 40);
+                (jobs.len(), client.enqueue_many(jobs).await)
             }
             3 => {
-                let jobs = jobs(&mut chance, 80)?;
-                told.hear(client.copy(jobs).await);
+                let jobs = jobs(&mut chance, call, 80);
+                (jobs.len(), client.copy(jobs).await.map(|_| Vec::new()))
             }
             4 => {
-                let job = job(&mut chance)?.run_in(chance.ms(1, 5000));
-                told.note(told.hear(client.enqueue(job).await));
+                let job = job(&mut chance, first).run_in(chance.ms(1, 5000));
+                (1, client.enqueue(job).await.map(|id| vec![id]))
             }
             // The server or the connection may be lost in the middle of the call.
-            5 => drop(within_own_transaction(&url, client, &told, &mut chance).await),
-            _ => drop(by_function(&url, &told, &mut chance).await),
-        }
+            5 => {
+                drop(within_own_transaction(&url, client, &told, call, &mut chance).await);
+                continue;
+            }
+            _ => {
+                drop(by_function(&url, &told, &mut chance).await);
+                continue;
+            }
+        };
+        told.note_call(Call { id: call, driver, jobs, outcome: Outcome::of(&result) });
+        told.note(told.hear(result).into_iter().flatten());
     }
     Ok(())
 }
 
-fn job(chance: &mut Chance) -> Result<Job> {
+fn job(chance: &mut Chance, origin: Origin) -> Job {
     let kind = chance.of(&KINDS);
     let ms = match kind {
         // Some jobs run longer than an attempt may take.
         "slow" => chance.below(DEADLINE.as_millis() as u64 * 5 / 4),
         _ => chance.below(20),
     };
-    let job =
-        Job::new(kind, &Args { ms }).queue(chance.of(&OPERATED_QUEUES)).max_attempts(ATTEMPTS);
-    Ok(job.priority(chance.of(&[1, 2])).shard(chance.below(SHARDS as u64) as i64))
+    let args = Args { ms, origin: Some(origin) };
+    let job = Job::new(kind, &args).queue(chance.of(&OPERATED_QUEUES)).max_attempts(ATTEMPTS);
+    job.priority(chance.of(&[1, 2])).shard(chance.below(SHARDS as u64) as i64)
 }
 
-fn jobs(chance: &mut Chance, most: u64) -> Result<Vec<Job>> {
-    (0..=chance.below(most)).map(|_| job(chance)).collect()
+fn jobs(chance: &mut Chance, call: u64, most: u64) -> Vec<Job> {
+    (0..=chance.below(most) as usize).map(|index| job(chance, Origin { call, index })).collect()
 }
 
 /// Enqueues in a transaction that also writes a row of the caller's, and commits or rolls back, now or seconds later.
@@ -136,12 +156,13 @@ async fn within_own_transaction(
     url: &str,
     client: &Client,
     told: &Told,
+    call: u64,
     chance: &mut Chance,
 ) -> Result<()> {
     let mut sql = awa::connect(url).await?;
     let transaction = sql.transaction().await?;
-    let mut jobs = jobs(chance, 10)?;
-    jobs.push(job(chance)?.run_in(chance.ms(1, 3000)));
+    let mut jobs = jobs(chance, call, 10);
+    jobs.push(job(chance, Origin { call, index: jobs.len() }).run_in(chance.ms(1, 3000)));
     let ids = told.hear(client.enqueue_many(jobs).tx(&transaction).await).unwrap_or_default();
     for id in &ids {
         transaction.execute("insert into soak.ordered (job) values ($1)", &[&id.0]).await?;
@@ -171,6 +192,7 @@ async fn by_function(url: &str, told: &Told, chance: &mut Chance) -> Result<()> 
 /// Runs all commands that operators have for jobs and counts, until `stop` turns true.
 pub(crate) async fn operate(
     url: String,
+    driver: Driver,
     seed: u64,
     told: Arc<Told>,
     stop: watch::Receiver<bool>,
@@ -182,7 +204,7 @@ pub(crate) async fn operate(
         sleep(chance.ms(10, 400)).await;
         let client: &Client = match &client {
             Some(client) => client,
-            None => match Client::connect(&url, SCHEMA).await {
+            None => match driver.connect(&url).await {
                 Ok(connected) => client.insert(connected),
                 Err(_) => continue,
             },
@@ -208,6 +230,7 @@ pub(crate) async fn operate(
 /// Turns the rings until `stop` turns true: opens another slot every few seconds, and prunes any that can be pruned.
 pub(crate) async fn turn(
     url: String,
+    driver: Driver,
     seed: u64,
     told: Arc<Told>,
     stop: watch::Receiver<bool>,
@@ -218,7 +241,7 @@ pub(crate) async fn turn(
         sleep(chance.ms(200, 2000)).await;
         let client: &Client = match &client {
             Some(client) => client,
-            None => match Client::connect(&url, SCHEMA).await {
+            None => match driver.connect(&url).await {
                 Ok(connected) => client.insert(connected),
                 Err(_) => continue,
             },

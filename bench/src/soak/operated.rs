@@ -106,7 +106,7 @@ impl Soak {
         std::fs::create_dir_all(self.journal.parent().context("the journal has no directory")?)?;
         let Events { path, file } = Events::create(&self.beside_journal(".events"))?;
         let mut operator = Operator::new(&client, &file, Chance::new(self.seed, 1)).await?;
-        let crew = Crew::start(&["--limits", &url], WORKERS, file.try_clone()?)?;
+        let crew = Crew::start(&[["--limits", &url]; WORKERS], file.try_clone()?)?;
 
         let end = Instant::now() + lasts;
         let run = async {

@@ -30,10 +30,12 @@ pub(crate) enum Fault {
     CrashServer,
     /// A reader keeps an old snapshot.
     PinSnapshot,
+    /// Statements and slow commits are cancelled, while the server logs slow statements.
+    CancelStatements,
 }
 
 impl Fault {
-    const EACH: [Self; 11] = [
+    const EACH: [Self; 12] = [
         Self::KillWorker,
         Self::FreezeWorker,
         Self::StopWorker,
@@ -45,6 +47,7 @@ impl Fault {
         Self::LockTable,
         Self::CrashServer,
         Self::PinSnapshot,
+        Self::CancelStatements,
     ];
 }
 
@@ -94,8 +97,9 @@ mod tests {
         assert_eq!(plan, draw(7, minutes(2)));
         assert_eq!(plan[..], draw(7, minutes(10))[..plan.len()], "a longer run begins alike");
         assert_ne!(plan, draw(8, minutes(2)));
+        let of_ci = draw(7, minutes(1));
         for fault in Fault::EACH {
-            assert!(plan.iter().any(|planned| planned.fault == fault), "{fault:?}");
+            assert!(of_ci.iter().any(|planned| planned.fault == fault), "{fault:?}");
         }
         assert!(plan.iter().all(|planned| planned.at < minutes(2)));
     }

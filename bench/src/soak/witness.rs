@@ -98,6 +98,7 @@ impl Witness {
                 Change::Lane { .. }
                 | Change::Parked { .. }
                 | Change::Keyed { .. }
+                | Change::Originated { .. }
                 | Change::Undeferred { .. }
                 | Change::Carried { .. }
                 | Change::Closed { .. }

@@ -6,15 +6,15 @@ use std::time::Duration;
 use anyhow::Result;
 use awa::tokio_postgres::types::ToSql;
 use awa::tokio_postgres::{Client as Sql, NoTls, Row};
-use awa::{Attempt, Client, Failure, Maintenance, Worker};
+use awa::{Attempt, Failure, Maintenance, Worker};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
+use crate::soak::driver::Driver;
+use crate::soak::enqueues::Origin;
 use crate::soak::features::{self, Task};
 use crate::soak::limits::Keyed;
-use crate::soak::{
-    COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, SCHEMA, operated, workflows,
-};
+use crate::soak::{COMPLETED_RETENTION, DEADLINE, FAILED_RETENTION, QUEUES, operated, workflows};
 
 /// Jobs of a queue that a worker runs at a time.
 const PLACES: u32 = 24;
@@ -24,6 +24,8 @@ const PLACES: u32 = 24;
 pub(crate) struct Args {
     /// How long the first attempt takes; later ones take a tenth of it.
     pub(crate) ms: u64,
+    #[serde(flatten)]
+    pub(crate) origin: Option<Origin>,
 }
 
 /// Kinds of jobs, by what their handlers do.
@@ -31,7 +33,7 @@ pub(crate) const KINDS: [&str; 6] =
     ["quick", "flaky", "fatal", "slow", "panics", super::auditor::TRASH];
 
 /// Works until SIGTERM comes or the process that started this one is gone, which closes standard input.
-pub(crate) async fn run(url: &str, is_operated: bool) -> Result<()> {
+pub(crate) async fn run(url: &str, driver: Driver, is_operated: bool) -> Result<()> {
     // Panics of handlers are a part of the load, and not printed.
     std::panic::set_hook(Box::new(|_| {}));
     std::thread::spawn(|| {
@@ -40,7 +42,8 @@ pub(crate) async fn run(url: &str, is_operated: bool) -> Result<()> {
     });
     let mut told = signal(SignalKind::terminate())?;
     let working = loop {
-        let started = if is_operated { operated::work(url).await } else { start(url).await };
+        let started =
+            if is_operated { operated::work(url).await } else { start(url, driver).await };
         match started {
             Ok(working) => break working,
             // The server may be away just now.
@@ -53,8 +56,8 @@ pub(crate) async fn run(url: &str, is_operated: bool) -> Result<()> {
     Ok(())
 }
 
-async fn start(url: &str) -> Result<awa::RunningWorker> {
-    let client = Client::connect(url, SCHEMA).await?;
+async fn start(url: &str, driver: Driver) -> Result<awa::RunningWorker> {
+    let client = driver.connect(url).await?;
     let notes = Arc::new(Notes { url: url.to_owned(), sql: Mutex::new(None) });
     let mut worker = Worker::new(client).deadline(Some(DEADLINE)).maintenance(Some(Maintenance {
         failed_retention: FAILED_RETENTION,

@@ -17,9 +17,10 @@ use tokio::time::sleep;
 
 use crate::chance::Chance;
 use crate::soak::clock::At;
+use crate::soak::driver::Driver;
+use crate::soak::limits;
 use crate::soak::load::Told;
 use crate::soak::worker::Notes;
-use crate::soak::{SCHEMA, limits};
 
 pub(crate) const KIND: &str = "workflow";
 const OBSERVE: &str = "insert into soak.observed values ($1, $2) returning job";
@@ -147,6 +148,7 @@ async fn book(attempt: &Attempt, url: &str, runs: Observation, value: i64) -> Re
 /// Enqueues workflows, signals them and cancels some, until `stop` turns true.
 pub(crate) async fn produce(
     url: String,
+    driver: Driver,
     mut chance: Chance,
     told: Arc<Told>,
     stop: watch::Receiver<bool>,
@@ -156,7 +158,7 @@ pub(crate) async fn produce(
         sleep(chance.ms(1, 300)).await;
         let client: &Client = match &client {
             Some(client) => client,
-            None => match Client::connect(&url, SCHEMA).await {
+            None => match driver.connect(&url).await {
                 Ok(connected) => client.insert(connected),
                 Err(_) => continue,
             },

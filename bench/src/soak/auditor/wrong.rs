@@ -57,6 +57,8 @@ pub(crate) enum Wrong {
     FailedForAnother { killer: i64 },
     /// The job failed for killing its worker, with an error that does not say so.
     Unexplained { error: String },
+    /// An enqueue stored a job twice, or reported the wrong outcome.
+    Enqueue(String),
     /// A result, signal, step, dependency, hook or batch broke its guarantee.
     Workflow(String),
     /// A claim exceeded a concurrency limit, or broke the order of a key.
@@ -127,7 +129,10 @@ impl Display for Wrong {
             Self::Unexplained { error } => {
                 write!(f, "killed its worker, but failed with {error:?}")
             }
-            Self::Workflow(what) | Self::Limits(what) | Self::Restored(what) => write!(f, "{what}"),
+            Self::Enqueue(what)
+            | Self::Workflow(what)
+            | Self::Limits(what)
+            | Self::Restored(what) => write!(f, "{what}"),
             Self::ReadsMore => write!(f, "maintenance more than doubled the rows read per job"),
             Self::Untested => write!(f, "the load did not exercise every feature"),
         }
