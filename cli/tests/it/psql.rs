@@ -1,11 +1,18 @@
 //! Compares Awa with `psql`: each connection string and environment below is tried with both, on servers
 //! that require TLS, offer it, refuse it and lack it.
 //!
-//! Run it with `cargo test -p awa-cli --test it -- --ignored --exact psql::compare`. It needs `psql` 14 or newer.
+//! Run it with `cargo test -p awa-cli --test it -- --ignored --exact psql::compare`. It needs `psql` 14 or newer,
+//! and `openssl` 3.
+
+mod certificates;
+mod passwords;
 
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 use awa_devpg::Server;
 use awa_driver::Connector;
@@ -20,9 +27,59 @@ const QUESTION: &str = "select concat_ws(' ', current_user, current_database(), 
 const TEXT: &str = "AWA_TEST_TEXT";
 const ANSWER: &str = "answer: ";
 const REFUSAL: &str = "refusal: ";
+/// The verifier of the password "café" in Latin-1.
+const LATIN: &str = "SCRAM-SHA-256$4096:c2FsdA==$\
+    kGSOd9cs2y3IKveaULB5WwzioDmNfLs20a49iKqv8rw=:6RXIOCYaTuw/B3lznPdFJlkkPscZEMNrw5AY+ZrV20E=";
+
+/// Avoids Debian's wrapper if possible, which is slow and sets `PGHOST`.
+static PSQL: LazyLock<PathBuf> = LazyLock::new(|| {
+    let found = Command::new("pg_config").arg("--bindir").output().ok();
+    let found = found.map(|found| PathBuf::from(string(&found.stdout)).join("psql"));
+    found.filter(|path| path.exists()).unwrap_or_else(|| "psql".into())
+});
 
 /// One connection string with its environment; `{R}` and the like stand for ports and directories.
-type Case = (&'static str, &'static [(&'static str, &'static str)]);
+type Case<'a> = (&'a str, &'a [(&'a str, &'a str)]);
+
+/// The result of a case. A text is part of Awa's error or warnings.
+#[derive(Clone, Copy, Debug)]
+pub enum Expected {
+    /// Both fail, or both make the same connection.
+    Same,
+    /// Both connect with TLS, and Awa has no warning.
+    Encrypted,
+    /// Both fail.
+    Rejected(&'static str),
+    /// Both connect, and Awa warns.
+    Warns(&'static str),
+    /// Only Awa connects, with a warning.
+    OnlyAwaWarns(&'static str),
+    /// Only `psql` connects.
+    OnlyPsql(&'static str),
+}
+
+/// The server's answer to [`QUESTION`], or the client's error.
+type Outcome = Result<String, String>;
+
+impl Expected {
+    fn is_met(self, psql: &Outcome, awa: &Outcome, warnings: &str) -> bool {
+        match (self, psql, awa) {
+            (Self::Same, Ok(psql), Ok(awa)) => psql == awa,
+            (Self::Same, Err(_), Err(_)) => true,
+            (Self::Encrypted, Ok(psql), Ok(awa)) => {
+                psql == awa && awa.contains("tls=true") && warnings.is_empty()
+            }
+            (Self::Warns(text), Ok(_), Ok(_)) | (Self::OnlyAwaWarns(text), Err(_), Ok(_)) => {
+                warnings.contains(text)
+            }
+            (Self::Rejected(text), Err(_), Err(error))
+            | (Self::OnlyPsql(text), Ok(_), Err(error)) => {
+                error.contains(text) || warnings.contains(text)
+            }
+            _ => false,
+        }
+    }
+}
 
 /// `{R}` requires TLS, `{O}` offers it, `{P}` refuses it, `{N}` lacks it; `{D}` is the directory of the first
 /// one's Unix socket, `{F}` one of files, `{X}` a port that nobody listens on.
@@ -129,6 +186,8 @@ const CASES: &[Case] = &[
     ("host={D} port={R} user=ada dbname=app sslmode=verify-full sslrootcert={F}/root.crt", &[]),
     ("host=localhost port={O} user=ada password=sesame dbname=app", &[("PGREQUIRESSL", "1")]),
     ("host=localhost port={N} user=ada password=sesame dbname=app", &[("PGREQUIRESSL", "1")]),
+    ("host=localhost port={O} user=ada password=sesame requiressl=1", &[("PGSSLMODE", "disable")]),
+    ("host=localhost port={O} user=ada password=sesame requiressl=1 sslmode=disable", &[]),
     ("host=localhost port={X} user=ada", &[("PGCONNECT_TIMEOUT", "3")]),
     ("", &[("PGPORT", "{X}"), ("PGUSER", "ada")]),
     // Passwords: from files, wrong ones, none.
@@ -181,8 +240,8 @@ const CASES: &[Case] = &[
 
 /// The servers, and the values of the placeholders of [`CASES`].
 struct Ground {
-    _servers: [Server; 4],
-    _files: Scratch,
+    servers: [Server; 4],
+    files: Scratch,
     places: Vec<(&'static str, String)>,
 }
 
@@ -191,11 +250,18 @@ impl Ground {
         let authority = Authority::new("authority");
         let pair = authority.server("localhost");
         let files = Scratch::new();
-        let root = files.file("root.crt", &authority.certificate());
+        let script = files.file("openssl/script", include_str!("psql/certificates.sh"));
+        let made = files.path().join("openssl");
+        let done = Command::new("bash").arg(script).current_dir(&made).output().unwrap();
+        assert!(done.status.success(), "{}", string(&done.stderr));
+        let roots =
+            authority.certificate() + &std::fs::read_to_string(made.join("root.crt")).unwrap();
+        let root = files.file("root.crt", &roots);
         chmod(&root, 0o644);
         let rules = |kind: &str| {
             format!(
-                "hostssl all certified 127.0.0.1/32 cert\n{kind} all all 127.0.0.1/32 scram-sha-256"
+                "hostssl all certified 127.0.0.1/32 cert\n{kind} all trusted 127.0.0.1/32 trust\n\
+                 {kind} all all 127.0.0.1/32 scram-sha-256"
             )
         };
         let trust = [("ssl_ca_file", root.as_str())];
@@ -208,19 +274,20 @@ impl Ground {
         let account = Command::new("id").arg("-un").output().unwrap().stdout;
         let account = string(&account);
         for server in &servers {
-            for sql in [
-                "create role ada login password 'sesame'",
-                "create role certified login",
-                &format!("create role \"{account}\" login"),
-                "create database app",
-                "create database ada",
-                &format!("create database \"{account}\""),
-            ] {
-                let done =
-                    Command::new("psql").args(["-X", "-q", server.url(), "-c", sql]).output();
-                let done = done.unwrap_or_else(|e| panic!("psql is needed: {e}"));
-                assert!(done.status.success(), "{done:?}");
-            }
+            execute(
+                server,
+                &[
+                    "create role ada login password 'sesame'",
+                    "create role certified login",
+                    "create role trusted login",
+                    r"create role odd login password 'a:b\'",
+                    &format!("create role latin login password '{LATIN}'"),
+                    &format!("create role \"{account}\" login"),
+                    "create database app",
+                    "create database ada",
+                    &format!("create database \"{account}\""),
+                ],
+            );
         }
         let port = |at: usize| servers[at].port().unwrap().to_string();
         write_files(&files, &authority, &port(0));
@@ -234,7 +301,7 @@ impl Ground {
             ("{D}", directory.to_str().unwrap().to_owned()),
             ("{F}", files.path().to_str().unwrap().to_owned()),
         ];
-        Self { _servers: servers, _files: files, places }
+        Self { servers, files, places }
     }
 
     fn filled(&self, text: &str) -> String {
@@ -247,12 +314,12 @@ impl Ground {
         let path = std::env::var_os("PATH").unwrap();
         command.env_clear().env("PATH", path).env("HOME", self.filled("{F}/home"));
         command.envs(case.1.iter().map(|(name, value)| (*name, self.filled(value))));
-        command.stdin(Stdio::null());
+        command.stdin(Stdio::null()).current_dir(self.filled("{F}/openssl"));
         command
     }
 
-    fn psql(&self, case: &Case) -> Result<String, String> {
-        let mut command = self.command("psql".as_ref(), case);
+    fn psql(&self, case: &Case) -> Outcome {
+        let mut command = self.command(PSQL.as_os_str(), case);
         command.args(["-X", "-w", "-A", "-t", "-c", QUESTION]);
         let text = self.filled(case.0);
         if !text.is_empty() {
@@ -264,19 +331,47 @@ impl Ground {
         if ended.status.success() { Ok(answer) } else { Err(string(&ended.stderr)) }
     }
 
-    /// Awa in a process of its own: the test `probe` of this program.
-    fn awa(&self, case: &Case) -> Result<String, String> {
+    /// Awa in a process of its own: the test `probe` of this program. Also returns its warnings.
+    fn awa(&self, case: &Case) -> (Outcome, String) {
         let mut command = self.command(std::env::current_exe().unwrap().as_os_str(), case);
         command.args(["--exact", "psql::probe", "--ignored", "--nocapture"]);
         let ended = command.env(TEXT, self.filled(case.0)).output().unwrap();
         let said = string(&ended.stdout);
         let find = |mark| said.lines().find_map(|line| line.split_once(mark).map(|(_, a)| a));
-        match (find(ANSWER), find(REFUSAL)) {
+        let outcome = match (find(ANSWER), find(REFUSAL)) {
             (Some(answer), _) => Ok(answer.to_owned()),
             (None, Some(refusal)) => Err(refusal.to_owned()),
             (None, None) => panic!("{ended:?}"),
+        };
+        (outcome, string(&ended.stderr))
+    }
+
+    /// Has the server `{O}` present a certificate of `certificates.sh`.
+    fn serve(&self, name: &str) {
+        let server = &self.servers[1];
+        for kind in ["crt", "key"] {
+            let content = std::fs::read(self.files.path().join(format!("openssl/{name}.{kind}")));
+            let path = server.data_dir().unwrap().join(format!("server.{kind}"));
+            std::fs::write(path, content.unwrap()).unwrap();
+        }
+        // A new session inherits this time from the postmaster, which then has the certificate too.
+        let loaded = "select pg_conf_load_time()";
+        let before = execute(server, &[&format!("{loaded} where pg_reload_conf()")]);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while execute(server, &[loaded]) == before {
+            assert!(Instant::now() < deadline, "the server did not reload");
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
+}
+
+fn execute(server: &Server, statements: &[&str]) -> String {
+    let mut command = Command::new(&*PSQL);
+    command.args(["-XqAt", "-v", "ON_ERROR_STOP=1", server.url()]);
+    command.args(statements.iter().flat_map(|sql| ["-c", sql]));
+    let done = command.output().unwrap_or_else(|e| panic!("psql is needed: {e}"));
+    assert!(done.status.success(), "{done:?}");
+    string(&done.stdout)
 }
 
 fn string(bytes: &[u8]) -> String {
@@ -303,7 +398,7 @@ fn write_files(files: &Scratch, authority: &Authority, port: &str) {
     chmod(&files.file("open.pass", &password), 0o644);
     let service = format!(
         "[other]\nhost=nowhere\n[live]\nhost=localhost\nport={port}\nuser=ada\npassword=sesame\n\
-         dbname=app\n"
+         dbname=app\nsslmode=require\nsslmode=disable\n"
     );
     files.file("services/.pg_service.conf", &service);
 }
@@ -313,6 +408,10 @@ fn write_files(files: &Scratch, authority: &Authority, port: &str) {
 #[ignore = "compare runs it"]
 async fn probe() {
     let Ok(text) = std::env::var(TEXT) else { return };
+    tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::WARN)
+        .with_writer(std::io::stderr)
+        .init();
     let connected = match Connector::from_text(&text) {
         Ok(connector) => connector.connect().await,
         Err(error) => Err(error),
@@ -331,18 +430,32 @@ async fn probe() {
 fn compare() {
     let ground = Ground::new();
     let mut differences = Vec::new();
-    let mut connected = 0;
-    for case in CASES {
-        let (psql, awa) = (ground.psql(case), ground.awa(case));
-        println!("{} {:?}\n  psql: {psql:?}\n  awa:  {awa:?}", case.0, case.1);
-        connected += usize::from(psql.is_ok());
-        let is_same = match (&psql, &awa) {
-            (Ok(psql), Ok(awa)) => psql == awa,
-            (Err(_), Err(_)) => true,
-            (Ok(_), Err(_)) | (Err(_), Ok(_)) => false,
-        };
-        if !is_same {
-            differences.push(format!("{} {:?}\n  psql: {psql:?}\n  awa:  {awa:?}", case.0, case.1));
+    // Returns whether `psql` connected.
+    let mut check = |label: &str, case: &Case, expected: Expected| {
+        let psql = ground.psql(case);
+        let (awa, warnings) = ground.awa(case);
+        let report =
+            format!("{label} {case:?}: {expected:?}\n  psql: {psql:?}\n  awa:  {awa:?} {warnings}");
+        println!("{report}");
+        if !expected.is_met(&psql, &awa, &warnings) {
+            differences.push(report);
+        }
+        psql.is_ok()
+    };
+    let connected = CASES.iter().filter(|case| check("", case, Expected::Same)).count();
+    for (content, more, expected) in passwords::CASES {
+        std::fs::write(ground.files.file("openssl/case.pass", ""), content).unwrap();
+        let text = format!("{} {more}", passwords::BASE);
+        check(&content.escape_ascii().to_string(), &(&text, &[]), *expected);
+    }
+    for cases in certificates::CASES.chunk_by(|a, b| a.0 == b.0) {
+        ground.serve(cases[0].0);
+        for (name, more, expected) in cases {
+            let (variables, parameters): (Vec<_>, Vec<_>) =
+                more.split(' ').partition(|word| word.starts_with(char::is_uppercase));
+            let variables: Vec<_> = variables.iter().map(|v| v.split_once('=').unwrap()).collect();
+            let text = format!("{} {}", certificates::BASE, parameters.join(" "));
+            check(name, &(&text, &variables), *expected);
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
