@@ -174,6 +174,41 @@ assert {awa.job_state(connection, job) for job in jobs} == {"scheduled"}
     assert "ERROR awa: cannot import loose.jobs.run" in output and "hook ran" in output
 
 
+def test_a_worker_needs_only_the_modules_of_its_queues(project):
+    files = {
+        "shop/names.py": "from FRAMEWORK import task\nOWN: str = 'QUEUE'\nGPU = 'gpu'\nurgent = task(queue_name=OWN)",
+        "shop/gpu.py": """
+import awa
+from FRAMEWORK import task
+@awa.lifespan
+async def load_model(): yield 1 / 0
+import a_missing_module
+@task(queue_name="gpu")
+def embed(): pass
+""",
+        "shop/emails.py": "from .names import urgent\n@urgent\ndef send(): pass",
+    }
+    script = """
+import contextlib, importlib
+from pathlib import Path
+from awa.django._discovery import import_tasks
+jobs = [awa.enqueue(connection, "QUEUE", kind, max_attempts=1).id for kind in ("shop.emails.send", "shop.gpu.embed")]
+subprocess.run([sys.executable, "-m", "awa", "work", "--queue", "QUEUE", "--drain"], check=True)
+assert [awa.job_state(connection, job) for job in jobs] == ["completed", "scheduled"]
+
+head = "import a_missing_module, awa; from django.conf import settings; from FRAMEWORK import task; from . import names"
+own = ["task", "names.urgent", "awa.lifespan", *(f"task(queue_name={it})" for it in ("'QUEUE'", "names.OWN", "settings.SECRET_KEY"))]
+for number, decorator in enumerate([*own, "task(queue_name=names.GPU)", "task(queue_name=choose())", "task(**options)"]):
+    path = Path(f"shop/broken{number}.py")
+    path.write_text(f"{head}\\n@{decorator}\\ndef run(): pass")
+    importlib.invalidate_caches()
+    with pytest.raises(ImportError, match="a_missing_module") if decorator in own else contextlib.nullcontext():
+        import_tasks(queues=["QUEUE", "default", "test"])
+    path.unlink()
+"""
+    assert "cannot import shop.gpu, so" in run_script(project, PRELUDE + script, files)
+
+
 def test_values_errors_and_times_are_djangos(project):
     tasks = """
 import asyncio, datetime, awa, awa.django

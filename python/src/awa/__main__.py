@@ -46,11 +46,12 @@ def _work(arguments: list[str], added: dict[str, str]) -> list[str]:
     for module in modules:
         if module.endswith(".py") or not all(part.isidentifier() for part in module.split(".")):
             parser.error(f"{module} is not a module name, such as app.tasks")
-    program = shlex.join([sys.executable, "-m", "awa._host", options.log_level or "", *modules])
+    queues = ["--", *options.queue] if options.queue else []
+    program = shlex.join([sys.executable, "-m", "awa._host", options.log_level or "", *modules, *queues])
     # The application must see its own environment, without what was added for the worker.
     script = "".join(f"unset {name}; " for name in added) + f"exec {program}"
     flags = [flag for flag in ("--reuse", "--handshake", "--keep-env", "--pass-output") if flag not in others]
-    return ["work", "--exec", script, *flags, *others, *(["--", *options.queue] if options.queue else [])]
+    return ["work", "--exec", script, *flags, *others, *queues]
 
 
 def _django_defaults(arguments: list[str]) -> dict[str, str]:

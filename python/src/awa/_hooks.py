@@ -51,6 +51,11 @@ def around_attempt(function: Callable[[Attempt], Iterator[object]] | Wrapper, /)
     return WRAPPERS[-1]
 
 
+def forget_hooks(module: str) -> None:
+    LIFESPANS[:] = [hook for hook in LIFESPANS if getattr(hook, "__module__", None) != module]
+    WRAPPERS[:] = [hook for hook in WRAPPERS if getattr(hook, "__module__", None) != module]
+
+
 @contextmanager
 def lifespans(loop: EventLoop) -> Iterator[None]:
     """Keep the lifespans open during the block, which inherits the context variables that they set."""

@@ -19,7 +19,10 @@ class _WithJob(logging.Formatter):
         return (f"job {attempt.job}: " if attempt else "") + super().format(record)
 
 
-def main(log_level: str, *modules: str) -> None:
+def main(log_level: str, *arguments: str) -> None:
+    """The arguments are the modules to import and, after ``--``, the queues that the worker is limited to."""
+    end = [*arguments, "--"].index("--")
+    modules, served = arguments[:end], arguments[end + 1 :]
     # Otherwise output would wait in a buffer, because it goes to a pipe.
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     queues: set[str] = set()
@@ -29,7 +32,7 @@ def main(log_level: str, *modules: str) -> None:
         django.setup()
         from .django import _discovery, _settings
 
-        _discovery.import_tasks(scans=not modules)
+        _discovery.import_tasks(scans=not modules, queues=served)
         queues = set() if modules else {queue for backend in _settings.backends()[:1] for queue in backend.queues}
     for module in modules:
         _load(module)

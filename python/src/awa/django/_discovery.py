@@ -9,7 +9,7 @@ import logging
 import os
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import lru_cache
 from importlib import import_module
 from importlib.util import resolve_name
@@ -21,6 +21,7 @@ from django.conf import settings
 from django.utils.module_loading import autodiscover_modules
 
 from .._execution import LOGGER
+from .._hooks import forget_hooks
 from .._tasks import REGISTRY
 from ._settings import backends
 
@@ -30,8 +31,11 @@ _MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|i
 _NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
 
 
-def import_tasks(*, scans: bool = True) -> None:
-    """Import each app's ``tasks`` module and, with ``scans``, the modules with tasks or hooks in the project's packages."""
+def import_tasks(*, scans: bool = True, queues: Collection[str] = ()) -> None:
+    """Import each app's ``tasks`` module and, with ``scans``, the modules with tasks or hooks in the project's packages.
+
+    A worker that serves only ``queues`` does not need the modules of other queues, whose libraries its host may lack.
+    """
     autodiscover_modules("tasks")
     packages = _packages() if scans else {}
     # An app inside another package may have a shorter name, and must not be imported under both.
@@ -41,11 +45,20 @@ def import_tasks(*, scans: bool = True) -> None:
             try:
                 if module not in sys.modules and _has_tasks_or_hooks(module, path):
                     _import(module)
-            except (Exception, SystemExit):
+            except (Exception, SystemExit) as error:
                 # A broken deploy must claim no jobs, but a library may have an optional part.
-                if {"site-packages", "dist-packages"}.isdisjoint(path.parts):
+                if not {"site-packages", "dist-packages"}.isdisjoint(path.parts):
+                    logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
+                elif queues and not _is_needed(module, path, queues):
+                    logging.getLogger(LOGGER).warning("cannot import %s, so this worker defers its tasks: %r", module, error)
+                else:
                     raise
-                logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
+
+
+def _is_needed(module: str, path: Path, queues: Collection[str]) -> bool:
+    """Whether a module has only hooks, or a task that its source puts in one of these queues."""
+    decorators = _tasks_in(module, path).values()
+    return not decorators or any(_source(module, path).queue_of(decorator) in queues for decorator in decorators)
 
 
 def import_task(kind: str) -> bool:
@@ -74,10 +87,11 @@ def _import(module: str) -> ModuleType:
             raise ImportError(f"importing {module} failed in another thread")
         return imported
     except BaseException:
-        # Its first tasks would run without the rest of the module.
+        # Its first tasks and hooks would run without the rest of the module.
         for kind in list(REGISTRY):
             if kind.rpartition(".")[0] == module:
                 REGISTRY.pop(kind, None)
+        forget_hooks(module)
         raise
 
 
@@ -127,15 +141,17 @@ def _has_tasks_or_hooks(module: str, path: Path) -> bool:
     return bool(decorators & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
 
 
-def _tasks_in(module: str, path: Path) -> set[str]:
-    """Return the names of the functions that a module makes tasks of."""
-    source, names = _source(module, path), set()
+def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
+    """Return the names of the functions that a module makes tasks of, each with its decorator."""
+    source = _source(module, path)
+    tasks: dict[str, ast.expr] = {}
     for node in source.statements:
         if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-            names |= {node.name} if any(map(source.makes_tasks, node.decorator_list)) else set()
+            for decorator in filter(source.makes_tasks, node.decorator_list):
+                tasks[node.name] = decorator
         elif isinstance(node, ast.Assign) and isinstance(node.value, ast.Call) and source.makes_tasks(node.value):
-            names |= set(map(ast.unparse, node.value.args))
-    return names
+            tasks |= dict.fromkeys(map(ast.unparse, node.value.args), node.value)
+    return tasks
 
 
 class _Source:
@@ -169,6 +185,41 @@ class _Source:
             return False
         home = _source(module, file)
         return home.makes_tasks(ast.Name(name), hops - 1) if name in home.imports else home._wraps_task(name)
+
+    def queue_of(self, decorator: ast.expr, hops: int = 4) -> object:
+        """Return the queue of a decorator's tasks, or ``None`` if only running the module would tell."""
+        while isinstance(decorator, ast.Call):
+            keywords = {it.arg: it.value for it in decorator.keywords}
+            if "queue_name" in keywords:
+                return self._value_of(keywords["queue_name"])
+            # `**options`
+            if None in keywords:
+                return None
+            decorator = decorator.func
+        if _DECORATOR.fullmatch(self.path_of(decorator)):
+            return "default"
+        return next((home.queue_of(value, hops - 1) for home, value in self._bindings(decorator) if hops), None)
+
+    def _value_of(self, expression: ast.expr, hops: int = 4) -> object:
+        """Return the value of a literal, a setting or a module's constant."""
+        if isinstance(expression, ast.Constant):
+            return expression.value
+        if isinstance(expression, ast.Attribute) and self.path_of(expression.value) == "django.conf.settings":
+            return getattr(settings, expression.attr, None)
+        return next((home._value_of(value, hops - 1) for home, value in self._bindings(expression) if hops), None)
+
+    def _bindings(self, expression: ast.expr) -> Iterator[tuple["_Source", ast.expr]]:
+        """Yield what a name is bound to, latest first, with the module that binds it."""
+        module, _, name = self.path_of(expression).rpartition(".")
+        if not (file := _source_of(module)):
+            return
+        home = _source(module, file)
+        for node in reversed(home.statements):
+            match node:
+                case ast.Assign([ast.Name(target)], value) | ast.AnnAssign(ast.Name(target), _, ast.expr() as value) if target == name:
+                    yield home, value
+        if name in home.imports:
+            yield home, ast.Name(name)
 
     def _wraps_task(self, name: str) -> bool:
         nodes: list[ast.AST] = []
