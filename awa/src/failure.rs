@@ -6,7 +6,7 @@ use std::iter::successors;
 use std::ops::Deref;
 use std::time::Duration;
 
-use awa_driver::core::attempt::{Again, By, HandlerError};
+use awa_driver::core::attempt::{Again, By, HandlerError, detail_in_context};
 use awa_driver::core::rules::snooze_delay;
 use awa_driver::core::{Field, json, limits, span_in_range};
 
@@ -21,9 +21,11 @@ use awa_driver::core::{Field, json, limits, span_in_range};
 ///
 /// A failure displays as its [message](Failure::message). It is not itself a
 /// [`std::error::Error`], because that would conflict with the conversion that `?` uses.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 pub struct Failure {
     pub(crate) error: String,
+    /// What operators see instead of `error`: the same text with the steps that it came from. Programs can neither print nor compare it.
+    pub(crate) detail: Option<Box<str>>,
     pub(crate) how: Again,
     pub(crate) by: By,
     pub(crate) pauses_group: bool,
@@ -34,7 +36,7 @@ impl Failure {
     /// Retries the job after a backoff, if it has attempts left. The default backoff starts at one
     /// second and doubles, up to one day, plus 0 to 25% of jitter.
     pub fn retry<Form>(error: impl Reason<Form>) -> Self {
-        Self::because(&error.text(), Again::Backoff)
+        Self::of(error, Again::Backoff)
     }
 
     /// Retries the job after `delay`, if it has attempts left.
@@ -43,20 +45,13 @@ impl Failure {
     /// ([`limits::DELAY_MAX`]). If it is out of range, the normal backoff applies and the stored
     /// error notes the invalid delay.
     pub fn retry_after<Form>(error: impl Reason<Form>, delay: Duration) -> Self {
-        let error = error.text();
-        match span_in_range(Field::RetryAfter, delay, Duration::ZERO, limits::DELAY_MAX) {
-            Ok(delay) => Self::because(&error, Again::After(delay)),
-            Err(refused) => {
-                let error = format!("({refused}; the backoff is used instead) {error}");
-                Self::because(&error, Again::Backoff)
-            }
-        }
+        Self::retry(error).or_after(Some(delay))
     }
 
     /// Fails the job permanently, even if it has attempts left. An operator can still retry it
     /// during `failed_retention`.
     pub fn permanent<Form>(error: impl Reason<Form>) -> Self {
-        Self::because(&error.text(), Again::Never)
+        Self::of(error, Again::Never)
     }
 
     /// Reports that the handler stopped because the job was cancelled
@@ -109,7 +104,7 @@ impl Failure {
     /// hour. After [`Worker::unsupported_limit`](crate::Worker::unsupported_limit), it fails
     /// permanently with this reason.
     pub fn unsupported<Form>(reason: impl Reason<Form>) -> Self {
-        Self::because(&reason.text(), Again::Elsewhere)
+        Self::of(reason, Again::Elsewhere)
     }
 
     /// Also pauses the job's [group](crate::Limits::group_by_arg) for the delay of this retry or snooze, for example after
@@ -151,12 +146,14 @@ impl Failure {
     /// Replaces the usual backoff.
     pub(crate) fn or_after(self, delay: Option<Duration>) -> Self {
         match (self.how, delay) {
-            (Again::Backoff, Some(delay)) => Self {
-                by: self.by,
-                pauses_group: self.pauses_group,
-                pauses_queue: self.pauses_queue,
-                ..Self::retry_after(self.error, delay)
-            },
+            (Again::Backoff, Some(delay)) => {
+                match span_in_range(Field::RetryAfter, delay, Duration::ZERO, limits::DELAY_MAX) {
+                    Ok(delay) => Self { how: Again::After(delay), ..self },
+                    Err(refused) => {
+                        self.prefixed(&format!("({refused}; the backoff is used instead) "))
+                    }
+                }
+            }
             (
                 Again::Backoff
                 | Again::After(_)
@@ -168,10 +165,33 @@ impl Failure {
         }
     }
 
+    /// Sets the text that operators see instead of the message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_detail(self, detail: Option<String>) -> Self {
+        Self { detail: detail.map(String::into_boxed_str), ..self }
+    }
+
+    /// Puts `prefix` before the message, and before the detail.
+    pub(crate) fn prefixed(self, prefix: &str) -> Self {
+        let error = json::keep_error_text(format!("{prefix}{}", self.error).as_bytes());
+        let detail = self.detail.as_ref().map(|detail| format!("{prefix}{detail}"));
+        Self { error, ..self }.with_detail(detail)
+    }
+
+    /// Keeps the detail of a failure that `reason` wraps.
+    fn of<Form>(reason: impl Reason<Form>, how: Again) -> Self {
+        let inner = reason.failure().and_then(|it| Some((it.detail.clone()?, it.error.clone())));
+        let text = reason.text();
+        let detail = inner.map(|(detail, message)| detail_in_context(&text, &message, &detail));
+        Self::because(&text, how).with_detail(detail)
+    }
+
     /// Accepts any text and truncates a long one, so that a failure can always be stored.
     fn because(error: &str, how: Again) -> Self {
         Self {
             error: json::keep_error_text(error.as_bytes()),
+            detail: None,
             how,
             by: By::Handler,
             pauses_group: false,
@@ -189,8 +209,9 @@ impl Failure {
     }
 
     pub(crate) fn into_handler_error(self) -> HandlerError {
-        let Self { error, how, by, pauses_group, pauses_queue } = self;
-        HandlerError { error, how, by, pauses_group, pauses_queue }
+        let Self { error, detail, how, by, pauses_group, pauses_queue } = self;
+        let detail = detail.map(|text| json::keep_error_text(text.as_bytes()).into());
+        HandlerError { error, detail, how, by, pauses_group, pauses_queue }
     }
 }
 
@@ -228,6 +249,27 @@ impl Failure {
     }
 }
 
+impl PartialEq for Failure {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { error, detail: _, how, by, pauses_group, pauses_queue } = self;
+        (error, how, by, pauses_group, pauses_queue)
+            == (&other.error, &other.how, &other.by, &other.pauses_group, &other.pauses_queue)
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { error, detail: _, how, by, pauses_group, pauses_queue } = self;
+        f.debug_struct("Failure")
+            .field("error", error)
+            .field("how", how)
+            .field("by", by)
+            .field("pauses_group", pauses_group)
+            .field("pauses_queue", pauses_queue)
+            .finish()
+    }
+}
+
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.error)
@@ -256,6 +298,7 @@ impl Error for FailureError {}
 fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
     static UNSUPPORTED: Failure = Failure {
         error: String::new(),
+        detail: None,
         how: Again::Elsewhere,
         by: By::Handler,
         pauses_group: false,
@@ -294,7 +337,10 @@ impl<Form, R: Reason<Form>> IntoFailure<(Form,)> for R {
     fn into_failure(self) -> Failure {
         match self.failure().cloned() {
             // With the context that was added to it.
-            Some(failure) => Failure { error: Failure::retry(self).error, ..failure },
+            Some(failure) => {
+                let Failure { error, detail, .. } = Failure::retry(self);
+                Failure { error, detail, ..failure }
+            }
             None => Failure::retry(self),
         }
     }

@@ -54,6 +54,8 @@ pub struct AttemptError {
     pub attempt: Option<i64>,
     /// The message.
     pub error: Option<String>,
+    /// What operators see instead of the message, such as `step "ship": out of stock`. Most errors have no detail.
+    pub detail: Option<String>,
     /// When the attempt ended, in RFC 3339 format.
     pub at: Option<String>,
     /// Milliseconds from its claim to its end. Negative if the clock was set back.
@@ -152,6 +154,13 @@ impl<'a> Payload<'a> {
         let Snoozed { lease, why, .. } = Payload::parse(job.payload.as_deref()).get(SNOOZED)?;
         (lease == job.run_lease.0 && matches!(job.state, JobState::Scheduled | JobState::Available))
             .then_some(why)
+    }
+
+    /// A loaded job's last error as lists show it: its [detail](AttemptError::detail), or else its message.
+    #[must_use]
+    pub fn shown_error_of(job: &JobRow) -> Option<String> {
+        let last = Payload::parse(job.payload.as_deref()).errors().pop();
+        last.and_then(|last| last.detail).or_else(|| job.last_error.clone())
     }
 
     /// The times of the most recent manual retries after a cancellation.

@@ -229,19 +229,17 @@ fn with_retries(
 }
 
 fn error(job: &JobRow, failed: AttemptError, logs: &mut Vec<AttemptLog>) -> TimelineEntry {
+    let error = failed.detail.or(failed.error);
     let ended = failed.at.as_deref().and_then(instant);
     let (Some(number), Some(ms), Some(ended)) = (failed.attempt, failed.ms, ended) else {
-        return TimelineEntry {
-            at: ended,
-            event: TimelineEvent::Error(failed.error.unwrap_or_default()),
-        };
+        return TimelineEntry { at: ended, event: TimelineEvent::Error(error.unwrap_or_default()) };
     };
     let began = Instant::from_unix_us(ended.unix_us().saturating_sub(ms.saturating_mul(1_000)));
     let is_cancelled = job.state == JobState::Cancelled && job.finalized_at == Some(ended);
     let end = if is_cancelled { AttemptEnd::Cancelled } else { AttemptEnd::Failed };
     let (duration, log) =
         (u64::try_from(ms).ok().map(Duration::from_millis), take_log(logs, number, began));
-    TimelineEntry::attempt(began, AttemptRecord { number, end, duration, error: failed.error, log })
+    TimelineEntry::attempt(began, AttemptRecord { number, end, duration, error, log })
 }
 
 /// Removes an attempt's log. Durations are stored in whole milliseconds, so `began` may be up to one late.

@@ -264,7 +264,10 @@ pub(crate) fn job_text(row: &JobRow, style: Style) -> String {
         ("created_at", Some(instant(row.created_at))),
         ("attempted_at", row.attempted_at.map(instant)),
         ("finalized_at", row.finalized_at.map(instant)),
-        ("last_error", row.last_error.as_deref().map(|error| error_lines(error, style))),
+        (
+            "last_error",
+            awa::engine::Payload::shown_error_of(row).map(|error| error_lines(&error, style)),
+        ),
         (
             "cannot_run",
             awa::engine::Payload::reason_of(row).map(|reason| error_lines(&reason, style)),

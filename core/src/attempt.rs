@@ -6,6 +6,7 @@
 pub(crate) mod close;
 pub(crate) mod commit;
 mod decide;
+mod detail;
 pub(crate) mod extend;
 mod facts;
 pub(crate) mod identity;
@@ -13,6 +14,7 @@ pub(crate) mod reconcile;
 pub(crate) mod rescue;
 
 pub use decide::{Decision, OutcomeKind, decide};
+pub use detail::{detail_in_context, detail_marker, shown_failure};
 pub use facts::{
     Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension,
 };

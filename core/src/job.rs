@@ -303,7 +303,8 @@ pub struct JobRow {
     pub args: Option<String>,
     /// Metadata, tags and errors as JSON text. Omitted in lists.
     pub payload: Option<String>,
-    /// The most recent error, which is kept even if a later attempt succeeds.
+    /// The most recent error, which is kept even if a later attempt succeeds. A loaded job has the handler's own text. Lists and
+    /// searches are for operators, and add the step that failed, as in `step "ship": out of stock`.
     pub last_error: Option<String>,
     /// The worker running the job. `None` if the job is not running or its claim has no worker id.
     pub worker: Option<WorkerId>,

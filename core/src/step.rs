@@ -859,4 +859,8 @@ steps! {
     /// As `RestoreOpenSegment`, and advance the sequence of receipts to a valid claim id if it is at none. Locks the queue ring
     /// only if either is necessary.
     RealignSequences -> Executed [waits]: "realign the sequences";
+
+    // --- Errors as operators see them ---
+    /// Let the next `CloseAttempts` of this transaction store these details beside the errors.
+    LeaveDetails { of: Vec<(Receipt, String)> } -> Marked: "leave the error details of {} attempts", of.len();
 }

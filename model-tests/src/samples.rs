@@ -309,6 +309,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         Step::FailUnclaimable { lane: LANE, limit: 512 },
         Step::Fence { batches: vec![receipt.batch] },
         Step::FenceAttempt { receipt, worker: Some(WorkerId(7)) },
+        Step::LeaveDetails { of: vec![(receipt, "step \"ship\": no".to_owned())] },
         Step::LeaveLogs { of: vec![(receipt, "[]".to_owned())] },
         Step::LeaveProgress { of: vec![(receipt, Some("{}".to_owned())), (elsewhere, None)] },
         Step::WaitBriefly,

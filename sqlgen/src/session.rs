@@ -170,6 +170,7 @@ impl Sql {
                     | Step::LockSlot { .. }
                     | Step::LeaveProgress { .. }
                     | Step::LeaveLogs { .. }
+                    | Step::LeaveDetails { .. }
                     | Step::ReadPosition { .. }
                     | Step::ReadOwnXid
             );

@@ -30,6 +30,7 @@ pub struct JobMatch {
 
 impl JobMatch {
     fn of(mut row: JobRow) -> Self {
+        row.last_error = Payload::shown_error_of(&row);
         let args = row.args.take().unwrap_or_default();
         let args_start = args.chars().take(FoundJob::ARGS_START_CHARS).collect();
         Self { reason: Payload::reason_of(&row), row: JobRow { payload: None, ..row }, args_start }

@@ -91,11 +91,11 @@ impl Times {
     }
 
     /// Counts a success or a failure. Other outcomes say nothing about a queue's health.
-    pub(super) fn ended(&self, queue: &str, kind: &str, ending: &Ending) {
+    pub(super) fn ended(&self, queue: &str, kind: &str, ending: &Ending, detail: Option<&str>) {
         let (error, is_final) = match ending {
             Ending::Completed => return self.counted().of(queue, kind).1.completed += 1,
-            Ending::Retry { error, .. } => (error_pattern(error), false),
-            Ending::Failed { error } => (error_pattern(error), true),
+            Ending::Retry { error, .. } => (error_pattern(detail.unwrap_or(error)), false),
+            Ending::Failed { error } => (error_pattern(detail.unwrap_or(error)), true),
             Ending::Snooze { .. } | Ending::Cancelled { .. } => return,
         };
         let mut counted = self.counted();

@@ -16,8 +16,7 @@ pub(super) fn named<E: Into<StepError>>(kind: PromiseKind, name: &str) -> impl F
         if name.is_empty() || failure.is_snooze() {
             return failure.into_step();
         }
-        let error = Failure::retry(format_args!("{kind} {name:?}: {failure}")).error;
-        Failure { error, ..failure }.into_step()
+        failure.prefixed(&label(kind, name)).into_step()
     }
 }
 
@@ -35,28 +34,41 @@ pub(super) fn named<E: Into<StepError>>(kind: PromiseKind, name: &str) -> impl F
 /// | The database failed | The job is retried |
 ///
 /// (\*) Catching the error changes nothing: no further step begins, and the attempt has this outcome.
+///
+/// A step's failure displays as the text that the step returned. Logs, lists and the dashboard add the step's name.
 #[derive(Debug)]
-pub struct StepError {
-    cause: FailureError,
-    /// The step that returned the failure. Its own message stays as it is, because a handler may match on that.
-    step: Option<String>,
+pub struct StepError(FailureError);
+
+fn label(kind: PromiseKind, name: &str) -> String {
+    format!("{kind} {name:?}: ")
 }
 
 impl Failure {
     pub(super) fn into_step(self) -> StepError {
-        StepError { cause: FailureError(self), step: None }
+        StepError(FailureError(self))
     }
 
+    /// Names the step that returned the failure. The message stays as it is, because a handler may match on it.
     pub(super) fn of_step(self, name: &str) -> StepError {
-        StepError { step: (!self.is_snooze()).then(|| name.to_owned()), cause: FailureError(self) }
+        if self.is_snooze() {
+            return self.into_step();
+        }
+        let detail = label(PromiseKind::Step, name) + self.detail.as_deref().unwrap_or(&self.error);
+        self.with_detail(Some(detail)).into_step()
+    }
+
+    /// The detail that the failure had before [`Failure::of_step`], from the steps inside that step.
+    pub(super) fn detail_inside(&self, step: &str) -> Option<&str> {
+        let inside = self.detail.as_ref()?.strip_prefix(&label(PromiseKind::Step, step))?;
+        (inside != self.error).then_some(inside)
     }
 }
 
 impl StepError {
-    /// The failure that the handler's attempt ends with if it returns this error. The error's own text also names the step.
+    /// The failure that the handler's attempt ends with if it returns this error.
     #[must_use]
     pub const fn failure(&self) -> &Failure {
-        &self.cause.0
+        &self.0.0
     }
 }
 
@@ -80,13 +92,12 @@ impl From<Error> for StepError {
 
 impl fmt::Display for StepError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.step.iter().try_for_each(|name| write!(f, "{} {name:?}: ", PromiseKind::Step))?;
-        self.cause.fmt(f)
+        self.0.fmt(f)
     }
 }
 
 impl StdError for StepError {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        Some(&self.cause)
+        Some(&self.0)
     }
 }

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use awa_driver::core::attempt::detail_marker;
+use awa_driver::core::json::keep_error_text;
 use awa_driver::core::promise::{Entry, Promise};
 use awa_driver::core::{Field, UserError};
 
@@ -40,7 +42,9 @@ impl Failures {
         let nth = self.counts.get(step).map_or(1, |count| count + 1);
         let Some(failure) = stored.get(&Entry::failure(step, nth).name) else { return Ok(None) };
         self.counts.insert(step.to_owned(), nth);
-        Ok(Some(Failure::permanent(decode::<String>(Field::Value, failure.value.as_deref())?)))
+        let text = |entry: &Promise| decode::<String>(Field::Value, entry.value.as_deref());
+        let detail = stored.get(&detail_marker(&failure.name).name).map(text).transpose()?;
+        Ok(Some(Failure::permanent(text(failure)?).with_detail(detail)))
     }
 
     /// Counts a new failure of a step, and returns the entry that replays it.
@@ -58,20 +62,25 @@ impl Failures {
         step: &str,
         call: &Call<'_>,
         after: CallId,
-        error: &str,
+        failure: &Failure,
     ) -> Result<(), UserError> {
-        let entry = self.count(step, error)?;
+        let entry = self.count(step, failure.message())?;
+        let mut marker = detail_marker(&entry.name);
         self.unstored.push(Unstored {
             step: step.to_owned(),
             enclosing: call.enclosing.clone(),
             after,
             entry,
         });
+        if let Some(detail) = failure.detail_inside(step) {
+            marker.value = Some(encode(Field::Value, &keep_error_text(detail.as_bytes()))?);
+            self.add_entry(call, after, marker);
+        }
         Ok(())
     }
 
-    /// Treats a race that a failure won as a failure: its winner is stored only if the handler goes on.
-    pub(super) fn add_winner(&mut self, call: &Call<'_>, after: CallId, entry: Entry) {
+    /// Adds an entry that, like a failure, is stored only if the handler goes on: a detail, or the winner of a race that a failure won.
+    pub(super) fn add_entry(&mut self, call: &Call<'_>, after: CallId, entry: Entry) {
         let (step, enclosing) = (entry.name.clone(), call.enclosing.clone());
         self.unstored.push(Unstored { step, enclosing, after, entry });
     }

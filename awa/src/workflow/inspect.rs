@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{CountMembers, DescribeJobs, ReadAwaited, ReadJournal, ReadRelatives};
+use awa_driver::core::attempt::shown_failure;
 use awa_driver::core::internal::TryPart;
 use awa_driver::core::overview::{JobSummary, Relation, Relative};
 use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome};
@@ -81,7 +82,7 @@ impl Client {
         let own =
             steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
         tries::hide_final_tries(&mut steps);
-        let steps = steps.into_iter().filter_map(shown).collect();
+        let steps = steps.iter().filter_map(|entry| shown(entry.clone(), &steps)).collect();
         let limit = Workflow::NEIGHBOURS_MAX as i64;
         let reads = (ReadAwaited { job }, ReadRelatives { job, limit });
         let ((_, mut awaited), relatives) = self.run_settled(reads).await?;
@@ -139,9 +140,12 @@ impl Client {
 }
 
 /// An entry under the name that the handler gave it, unless it is only Awa's bookkeeping.
-fn shown(mut entry: Promise) -> Option<Promise> {
+fn shown(mut entry: Promise, journal: &[Promise]) -> Option<Promise> {
     if let Some(part) = TryPart::of(&entry.name) {
         return tries::shown(part, entry);
+    }
+    if let Some(error) = shown_failure(journal, &entry) {
+        entry.value = Some(error.to_owned());
     }
     if let Some(step) = entry.failed_step() {
         (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));

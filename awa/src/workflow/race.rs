@@ -126,7 +126,7 @@ impl Attempt {
             }
             Err(error) if error.failure().is_permanent() => {
                 self.journal().with(|state| {
-                    state.failures.add_winner(&reserved.call, state.calls.last(), entry)
+                    state.failures.add_entry(&reserved.call, state.calls.last(), entry)
                 });
                 reserved.keep();
             }

@@ -79,7 +79,7 @@ impl Reserved<'_> {
             return error;
         }
         let add = |state: &mut State| {
-            state.failures.add(self.name, &self.call, state.calls.last(), error.failure().message())
+            state.failures.add(self.name, &self.call, state.calls.last(), error.failure())
         };
         self.call.journal.with(add).map_or_else(|error| self.halt(error), |()| error)
     }

@@ -11,6 +11,7 @@ use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
 use crate::client::Client;
+use crate::payload::Payload;
 
 /// # Repairing workflows
 impl Client {
@@ -119,7 +120,7 @@ impl Rewind<'_> {
     /// Those of the retry.
     pub async fn plan(self) -> Result<Rewound, Error> {
         let (client, job) = (self.client, self.job);
-        let (mut plan, _) = client.run_settled(RolledBack(self.operation()?)).await??;
+        let (mut plan, _) = client.run_settled(RolledBack(self.operation().await?)).await??;
         plan.retry.replayed = client.stored_failures(&plan.retry.retried).await?;
         plan.retry
             .replayed
@@ -127,9 +128,14 @@ impl Rewind<'_> {
         Ok(plan)
     }
 
-    fn operation(self) -> Result<ops::Rewind, UserError> {
+    async fn operation(self) -> Result<ops::Rewind, Error> {
         let rewind = match self.forget {
-            Forget::From(step) => ops::Rewind::new(self.job, step, self.args?)?,
+            Forget::From(None) => ops::Rewind::new(self.job, None, self.args?)?,
+            Forget::From(step) => {
+                let rewind = ops::Rewind::new(self.job, step, self.args?)?;
+                let job = self.client.load(self.job).await?;
+                rewind.with_detail(job.as_ref().and_then(Payload::shown_error_of))
+            }
             Forget::Failures(steps) => ops::Rewind::failures(self.job, steps, self.args?)?,
         };
         Ok(if self.is_downstream { rewind.downstream() } else { rewind })
@@ -143,7 +149,7 @@ impl<'a> IntoFuture for Rewind<'a> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let client = self.client;
-            let (mut rewound, lanes) = client.run_settled(self.operation()?).await??;
+            let (mut rewound, lanes) = client.run_settled(self.operation().await?).await??;
             client.wake(lanes);
             client.name_replayed(&mut rewound.retry).await;
             Ok(rewound)

@@ -6,6 +6,7 @@ mod children;
 mod concurrent;
 mod dependencies;
 mod deploys;
+mod error_texts;
 mod fan_outs;
 mod keys;
 pub mod killed;
@@ -68,6 +69,11 @@ async fn by_kind(attempt: Attempt) -> Result<(), Failure> {
 
 async fn row(client: &Client, job: JobId) -> JobRow {
     client.load(job).await.unwrap().unwrap()
+}
+
+/// A job's last error as operators see it.
+fn shown_error(job: &JobRow) -> String {
+    awa::engine::Payload::shown_error_of(job).unwrap()
 }
 
 fn states(rows: &[JobRow]) -> Vec<(&str, JobState)> {

@@ -26,8 +26,8 @@ use crate::rules::{
     unsupported_pause,
 };
 use crate::step::ask::{
-    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveLogs, LeaveProgress,
-    PauseGroupsOf, SetAttempts,
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveLogs,
+    LeaveProgress, PauseGroupsOf, SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::operations::{settle, watch};
@@ -77,6 +77,8 @@ pub struct Effects {
     pub attempts: Option<Attempt>,
     /// The job's logs as JSON text, if this attempt has added to them.
     pub logs: Option<String>,
+    /// What operators see instead of the ending's error.
+    pub detail: Option<String>,
 }
 
 /// The first path to try. The compact path stores no payload, and so no logs.
@@ -247,6 +249,7 @@ pub struct Close {
     queue_pauses: Vec<(Receipt, (JobId, QueueName, Span))>,
     counts: Vec<(Receipt, (JobId, Attempt))>,
     logs: Vec<(Receipt, String)>,
+    details: Vec<(Receipt, String)>,
 }
 
 /// The result of closing attempts.
@@ -284,7 +287,7 @@ impl Close {
 
     fn of(path: Path, exits: Vec<Exit>, receipts: Vec<Receipt>) -> Self {
         let (progress, claims, settlements, watches, counts) = Default::default();
-        let (pauses, queue_pauses, logs) = Default::default();
+        let (pauses, queue_pauses, logs, details) = Default::default();
         Self {
             path,
             exits,
@@ -297,6 +300,7 @@ impl Close {
             queue_pauses,
             counts,
             logs,
+            details,
         }
     }
 
@@ -336,6 +340,7 @@ impl Close {
         self.queue_pauses
             .extend(of_queue.map(|(queue, span)| (receipt, (receipt.job, queue, span))));
         self.logs.extend(effects.logs.clone().map(|it| (receipt, it)));
+        self.details.extend(effects.detail.clone().map(|it| (receipt, it)));
         self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 
@@ -383,6 +388,7 @@ impl Operation for Close {
             queue_pauses,
             counts,
             logs,
+            details,
         } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
@@ -397,6 +403,7 @@ impl Operation for Close {
         let leave = (
             (!progress.is_empty()).then_some(LeaveProgress { of: progress }),
             (!logs.is_empty()).then_some(LeaveLogs { of: logs }),
+            (!details.is_empty()).then_some(LeaveDetails { of: details }),
         );
         let commits = settlements.is_empty()
             && watches.is_empty()

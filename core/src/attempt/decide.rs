@@ -2,11 +2,14 @@
 
 use alloc::boxed::Box;
 use alloc::format;
+use alloc::string::String;
 
+use super::detail::detail_in_context;
 use super::facts::{Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension};
 use crate::attempt::close::{Effects, Finished, Outcome};
 use crate::ids::Attempt;
 use crate::job::{ClaimedJob, Ending};
+use crate::json::keep_error_text;
 use crate::limits::DELAY_MAX;
 use crate::names::QueueName;
 use crate::state::JobState;
@@ -132,6 +135,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let mut effects =
         failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
     effects.logs = facts.logs;
+    effects.detail = failure.as_ref().and_then(|it| stored_detail(it, &end.ending));
     match end.ending {
         Ending::Completed => effects.settlement = facts.settlement,
         Ending::Snooze { .. } => {
@@ -160,11 +164,18 @@ fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
     };
     Some(HandlerError {
         error: error.into(),
+        detail: None,
         how: Again::Backoff,
         by: By::Worker,
         pauses_group: false,
         pauses_queue: false,
     })
+}
+
+/// The detail of the ending's error, which may say more than the handler's.
+fn stored_detail(failure: &HandlerError, ending: &Ending) -> Option<String> {
+    let detail = detail_in_context(ending.error()?, &failure.error, failure.detail.as_ref()?);
+    Some(keep_error_text(detail.as_bytes()))
 }
 
 fn released(job: &ClaimedJob) -> Finished {

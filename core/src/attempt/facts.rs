@@ -1,5 +1,6 @@
 //! What a worker knows when an attempt is over.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use core::time::Duration;
 
@@ -108,6 +109,8 @@ pub struct Suspension {
 pub struct HandlerError {
     /// The message.
     pub error: String,
+    /// What operators see instead of the message.
+    pub detail: Option<Box<str>>,
     /// Whether and when to retry.
     pub how: Again,
     /// Its origin.

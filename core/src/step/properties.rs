@@ -99,8 +99,8 @@ impl Step {
         if let Self::LeaveProgress { of } | Self::SaveProgress { of, .. } = self {
             return of.iter().map(|(_, progress)| progress.as_ref().map_or(0, String::len)).sum();
         }
-        if let Self::LeaveLogs { of } = self {
-            return of.iter().map(|(_, logs)| logs.len()).sum();
+        if let Self::LeaveLogs { of } | Self::LeaveDetails { of } = self {
+            return of.iter().map(|(_, text)| text.len()).sum();
         }
         if let Self::SaveClaimedProgress { of, .. } = self {
             return of.iter().map(|(_, progress)| progress.as_ref().map_or(0, String::len)).sum();

@@ -237,7 +237,7 @@ impl From<&Promise> for StoredFailure {
 }
 
 /// Separates a step's name from the number of its failure. No handler can use a name with a control character.
-const FAILURE: &str = "\tfailure ";
+pub(crate) const FAILURE: &str = "\tfailure ";
 const HANDLED: &str = "\thandled";
 /// Begins with the [`TRY_SEPARATOR`].
 const READ: &str = "\u{1f}read";

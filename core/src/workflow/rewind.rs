@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::admin::retry::{RetryFailedOutcome, retry_jobs};
+use crate::attempt::shown_failure;
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
@@ -26,6 +27,7 @@ pub struct Rewind {
     forget: Forget,
     args: Option<String>,
     is_downstream: bool,
+    detail: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -55,7 +57,8 @@ impl Rewind {
     /// The args are not valid `jsonb`, or are too large.
     pub fn new(job: JobId, step: Option<&str>, args: Option<String>) -> Result<Self, UserError> {
         args.as_deref().map(json::check).transpose()?;
-        Ok(Self { job, forget: Forget::From(step.map(String::from)), args, is_downstream: false })
+        let forget = Forget::From(step.map(String::from));
+        Ok(Self { job, forget, args, is_downstream: false, detail: None })
     }
 
     /// Forgets only the stored failures of `steps`, or all stored failures. If a forgotten wait had copied a job's failure, that
@@ -76,6 +79,13 @@ impl Rewind {
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }
+
+    /// Supplies the detail of the job's last error, which names steps that have stored nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_detail(self, detail: Option<String>) -> Self {
+        Self { detail, ..self }
+    }
 }
 
 impl Operation for Rewind {
@@ -83,7 +93,7 @@ impl Operation for Rewind {
     type Outcome = Result<(Rewound, Vec<LaneId>), UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { job, forget, args, is_downstream } = self;
+        let Self { job, forget, args, is_downstream, detail } = self;
         let taken = retry_jobs(tx, [job].into_iter(), args).await?;
         let (mut lanes, mut retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
         if retry.retried.is_empty() {
@@ -96,7 +106,9 @@ impl Operation for Rewind {
         let (_, mut before) = tx.ask(read.clone()).await?;
         before.retain(|entry| entry.kind != PromiseKind::Job);
         let awaited = match forget {
-            Forget::From(step) => forget_from(tx, job, &before, step).await?.map(|()| Vec::new()),
+            Forget::From(step) => {
+                forget_from(tx, job, &before, step, detail).await?.map(|()| Vec::new())
+            }
             Forget::Failures(steps) => forget_failures(tx, job, &before, steps).await?,
         };
         let mut roots = awaited.map_err(|error| End::With(Err(error)))?;
@@ -136,10 +148,10 @@ fn mentions(error: &str, step: &str) -> bool {
 }
 
 /// The entries of `step`, or else the stored failures of the outer steps that failed because of it.
-fn entries_of<'a>(entries: &'a [Promise], step: &str) -> Vec<&'a Promise> {
+fn entries_of<'a>(entries: &'a [Promise], journal: &[Promise], step: &str) -> Vec<&'a Promise> {
     let own = Vec::from_iter(entries.iter().filter(|entry| entry.step_name() == step));
     let is_outer = |entry: &&Promise| {
-        let json = entry.failed_step().and(entry.value.as_deref());
+        let json = shown_failure(journal, entry);
         json.is_some_and(|json| mentions(&json.replace(r#"\""#, "\"").replace(r"\\", "\\"), step))
     };
     if own.is_empty() { entries.iter().filter(is_outer).collect() } else { own }
@@ -150,9 +162,11 @@ async fn forget_from(
     job: JobId,
     entries: &[Promise],
     step: Option<String>,
+    detail: Option<String>,
 ) -> Result<Result<(), UserError>, Stop> {
-    let first =
-        step.as_ref().map_or_else(|| entries.iter().collect(), |step| entries_of(entries, step));
+    let first = step
+        .as_ref()
+        .map_or_else(|| entries.iter().collect(), |step| entries_of(entries, entries, step));
     let from = Vec::from_iter(first.into_iter().map(|entry| entry.name.clone()));
     let (Some(name), []) = (step, &from[..]) else {
         let ((), (_, kept)) =
@@ -163,7 +177,7 @@ async fn forget_from(
     };
     // A step whose failure ended the job has stored nothing, and runs again anyway.
     let error = tx.ask(LoadJob { job }).await?.and_then(|row| row.last_error);
-    let has_failed = error.is_some_and(|error| mentions(&error, &name));
+    let has_failed = detail.or(error).is_some_and(|error| mentions(&error, &name));
     Ok(if has_failed { Ok(()) } else { Err(UserError::UnknownStep { job, name }) })
 }
 
@@ -188,10 +202,13 @@ async fn forget_failures(
 ) -> Result<Result<Vec<JobId>, UserError>, Stop> {
     let (_, mut failures) = tx.ask(ReadFailures { jobs: alloc::vec![job] }).await?;
     if let Some(steps) = steps {
-        if let Some(name) = steps.iter().find(|step| entries_of(&failures, step).is_empty()) {
+        if let Some(name) =
+            steps.iter().find(|step| entries_of(&failures, entries, step).is_empty())
+        {
             return Ok(Err(UserError::UnknownFailure { job, name: name.clone() }));
         }
-        failures = steps.iter().flat_map(|step| entries_of(&failures, step)).cloned().collect();
+        failures =
+            steps.iter().flat_map(|step| entries_of(&failures, entries, step)).cloned().collect();
     }
     // A step may have a value too: that of a later call, or the items of a fan-out.
     let is_value =

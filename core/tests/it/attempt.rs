@@ -16,6 +16,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 fn error(how: Again, pauses: bool) -> HandlerError {
     HandlerError {
         error: "no".into(),
+        detail: None,
         how,
         by: By::Handler,
         pauses_group: pauses,

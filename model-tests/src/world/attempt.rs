@@ -226,8 +226,11 @@ impl World {
         body: &Arc<Body>,
     ) -> Done<()> {
         let times = (Some(claim.claimed_at), self.now);
-        let failed_with =
-            |error: &str| Some(with_error(body.payload.as_deref(), taken.attempt, times, error));
+        let detail = self.txn(s).left_details.get(&(taken.job, taken.run_lease)).cloned();
+        let detail = detail.as_deref();
+        let failed_with = |error: &str| {
+            Some(with_error(body.payload.as_deref(), taken.attempt, times, error, detail))
+        };
         let (state, payload) = match ending {
             Ending::Completed => (JobState::Completed, self.logged(s, taken, body)),
             Ending::Failed { error } => (JobState::Failed, failed_with(error)),
@@ -235,7 +238,7 @@ impl World {
             Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } => {
                 let (state, attempt, payload) = match ending {
                     Ending::Snooze { why, times, .. } => {
-                        let trace = (taken.run_lease, *times, why.as_deref());
+                        let trace = (taken.run_lease, *times, detail.or(why.as_deref()));
                         let payload = with_snooze(body.payload.as_deref(), trace);
                         (JobState::Scheduled, Attempt(taken.attempt.0 - 1), Some(payload))
                     }

@@ -103,6 +103,7 @@ impl World {
             Step::FindLostClaims { claims } => self.find_lost_claims(s, claims),
             Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
             Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
+            Step::LeaveDetails { of } => Ok(self.leave_details(s, of)),
             Step::LeaveLogs { of } => Ok(self.leave_logs(s, of)),
             Step::FindJobs { query, between, limit } => self.find_jobs(s, query, *between, *limit),
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),

@@ -190,6 +190,7 @@ pub(crate) fn with_error(
     attempt: Attempt,
     (claimed_at, at): (Option<Instant>, Instant),
     error: &str,
+    detail: Option<&str>,
 ) -> String {
     let empty = Json::Map(Vec::new());
     let mut whole = payload.and_then(Json::parse).unwrap_or_else(|| empty.clone());
@@ -201,6 +202,9 @@ pub(crate) fn with_error(
         entry.set(quoted("ms"), Json::Plain((at.since(claimed_at).us() / 1_000).to_string()));
     }
     entry.set(quoted("error"), Json::Plain(quoted(error)));
+    if let Some(detail) = detail {
+        entry.set(quoted("detail"), Json::Plain(quoted(detail)));
+    }
     errors.push(entry);
     errors.drain(..errors.len().saturating_sub(ERRORS_KEPT_MAX));
     whole.set(quoted("errors"), Json::List(errors));
@@ -278,7 +282,16 @@ pub(crate) fn has_tag(payload: &str, tag: &str) -> bool {
 
 /// The text of the newest error in a payload.
 pub(crate) fn last_error(payload: &str) -> Option<String> {
-    match Json::parse(payload)?.field("errors")?.items().last()?.field("error")? {
+    of_last_error(payload, "error")
+}
+
+/// The detail of that error.
+pub(crate) fn last_detail(payload: &str) -> Option<String> {
+    of_last_error(payload, "detail")
+}
+
+fn of_last_error(payload: &str, name: &str) -> Option<String> {
+    match Json::parse(payload)?.field("errors")?.items().last()?.field(name)? {
         Json::Plain(text) => Some(unquoted(text)),
         Json::List(_) | Json::Map(_) => None,
     }
@@ -384,7 +397,8 @@ mod tests {
             (1_709_251_200_000_007, "2024-03-01T00:00:00.000007Z"),
             (-1, "1969-12-31T23:59:59.999999Z"),
         ] {
-            let payload = with_error(None, Attempt(1), (None, Instant::from_unix_us(us)), "no");
+            let payload =
+                with_error(None, Attempt(1), (None, Instant::from_unix_us(us)), "no", None);
             let stored =
                 format!(r#"{{"errors": [{{"at": "{at}", "error": "no", "attempt": 1}}]}}"#);
             assert_eq!(payload, stored);

@@ -29,6 +29,8 @@ pub(crate) struct Txn {
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
     /// The logs that `LeaveLogs` has named, for the next ends.
     pub(crate) left_logs: BTreeMap<(JobId, RunLease), String>,
+    /// The same for `LeaveDetails`.
+    pub(crate) left_details: BTreeMap<(JobId, RunLease), String>,
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,
     /// The leases that the last `WaitBriefly` saw.

@@ -10,7 +10,8 @@
 -- Columns: first bigint[] and last bigint[]: runs of receipts that were closed, here of one each, in no promised
 -- order; NULL for none.
 --
--- An error is stored with its attempt, its time and `ms`, the milliseconds since the claim.
+-- An error is stored with its attempt, its time and `ms`, the milliseconds since the claim. A `detail` from LeaveDetails.sql is
+-- stored beside it. The reason for a snooze is only for operators, so there the detail replaces it.
 --
 -- A job whose attempt is to be cancelled is neither retried nor put off: it is cancelled.
 --
@@ -25,6 +26,7 @@ with {clock},
 {progressed},
 {requested},
 {left_progress},
+left_details as materialized (select nullif(current_setting('awa.details', true), '')::jsonb as details),
 proved as materialized (
   select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
@@ -42,7 +44,8 @@ closing as materialized (
                    || coalesce({left_logs}, '{}')
                    || case when e.ending = 'completed' then '{}'
                       when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
-                        'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
+                        'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times,
+                                                      'why', coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease) ->> 'detail', e.error)))
                       else jsonb_build_object('errors', (
                         select jsonb_agg(kept.error order by kept.place)
                           from (select listed.error, listed.place
@@ -53,7 +56,8 @@ closing as materialized (
                                               'attempt', p.attempt, 'error', coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end),
                                               'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
                                               'at', to_char(clock.instant at time zone 'UTC',
-                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))))
+                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
+                                              || coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease), '{}')))
                                        with ordinality as listed (error, place)
                                  order by listed.place desc
                                  limit $10) as kept)) end

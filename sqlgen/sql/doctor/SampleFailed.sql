@@ -1,6 +1,6 @@
 -- Reads the errors of about {fraction} of the failed jobs in the queue {queue}, or in all queues if that is ''. The sample is
 -- uniform, and smaller if it would exceed 4,000 pages.
-select l.queue, d.kind, coalesce(b.payload #>> '{errors,-1,error}', '') as error
+select l.queue, d.kind, coalesce(b.payload #>> '{errors,-1,detail}', b.payload #>> '{errors,-1,error}', '') as error
   from (select d.*
           from {schema}.done_entries d tablesample system (
                  (select 100 * least({fraction}, 4000 * 8192.0 / greatest(sum(pg_relation_size(p.relid)), 1))

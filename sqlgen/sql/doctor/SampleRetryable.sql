@@ -27,7 +27,7 @@ found as (
    where {fraction} >= 1
 )
 select (select l.queue from {schema}.queue_lanes l where l.lane_id = d.lane_id) as queue, d.kind,
-       coalesce(d.payload #>> '{errors,-1,error}', '') as error
+       coalesce(d.payload #>> '{errors,-1,detail}', d.payload #>> '{errors,-1,error}', '') as error
   from found d
  where d.state = 'retryable'
  limit 20000

@@ -4,7 +4,7 @@
 -- Columns: as those of SearchJobs.
 select r.job_id, r.state, r.queue, r.priority, r.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at, null::jsonb as args, null::jsonb as payload,
-       r.payload #>> '{errors,-1,error}' as last_error, null::bigint as worker_id, null::int as history_slot,
+       coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error, null::bigint as worker_id, null::int as history_slot,
        {has_key} as has_key, {reason} as reason,
        case when pg_column_size(r.args) <= $args_bytes::bigint then left(r.args::text, $args_chars::bigint::int) end as args_start
   from (select r.*, l.queue, l.priority, l.enqueue_shard

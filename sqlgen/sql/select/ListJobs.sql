@@ -27,7 +27,7 @@ found as (
     from stretches s
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
+            coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.ready_entries r
       where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id
         and r.lane_seq >= greatest(s.lo, $low::bigint + 1) and r.lane_seq < least(s.hi, $high::bigint)
@@ -40,7 +40,7 @@ found as (
     from (select distinct o.slot from occupied o) as f
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
+            coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.ready_entries r
       where r.ready_slot = f.slot and r.moved_job_id > $low and r.moved_job_id < $high
         and not (select p.positions from spent p
@@ -54,7 +54,7 @@ found as (
    cross join lateral (select l.lane_id from {schema}.queue_lanes l where l.queue = q.queue offset 0) as l
    cross join lateral (
      select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.due_at, r.created_at,
-            r.payload #>> '{errors,-1,error}' as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
+            coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error, r.args, {with_args} and {has_key} as has_key, {reason} as reason
        from {schema}.deferred_jobs r
       where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $low and r.job_id < $high
         and {unfit_waiting} is not true and {fits_content}
@@ -75,7 +75,7 @@ select f.job_id, 'available' as state, l.queue, l.priority, l.enqueue_shard, f.k
 -- statistics, which are stale after an outage. Otherwise it would read and sort the whole table for each page.
 select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at,
-       case when {with_args} then r.args end as args, null::jsonb as payload, r.payload #>> '{errors,-1,error}' as last_error,
+       case when {with_args} then r.args end as args, null::jsonb as payload, coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error,
        null::bigint as worker_id, null::int as history_slot, {with_args} and {has_key} as has_key, {reason} as reason
   from (select r.*
           from {schema}.deferred_jobs r
@@ -112,7 +112,7 @@ attempts as (
 ),
 found as (
   select r.job_id, a.lane_id, r.kind, a.attempt, a.run_lease, r.max_attempts, r.run_at, r.created_at, a.claimed_at,
-         r.payload #>> '{errors,-1,error}' as last_error,
+         coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error,
          -- IN is hashed here. A join could compare every attempt with every lease.
          case when a.receipt_id in (select w.receipt_id from {schema}.leases w where w.{heap_scan} and w.state = 'waiting_external')
               then 'waiting_external' else 'running' end as state, a.worker_id,
@@ -146,7 +146,7 @@ select f.job_id, f.state, l.queue, l.priority, l.enqueue_shard, f.kind, f.attemp
 -- [terminal] failed or cancelled: retryable history, in the order of its index.
 select d.job_id, d.state, l.queue, l.priority, l.enqueue_shard, d.kind, d.attempt, d.run_lease,
        b.max_attempts, b.run_at, b.created_at, d.attempted_at, d.finalized_at,
-       case when {with_args} then b.args end as args, null::jsonb as payload, b.payload #>> '{errors,-1,error}' as last_error,
+       case when {with_args} then b.args end as args, null::jsonb as payload, coalesce(b.payload #>> '{errors,-1,detail}', b.payload #>> '{errors,-1,error}') as last_error,
        null::bigint as worker_id, d.ready_slot as history_slot,
        {with_args} and (select {has_key} from (select b.unique_key, b.payload) as r) as has_key, null::text as reason
   from (select d.*
@@ -203,7 +203,7 @@ compact as (
           or not exists (select from {schema}.receipt_completion_tombstones t
                           where t.ready_slot = b.ready_slot and t.lane_id = b.lane_id and t.lane_seq = u.lane_seq))
      and ($kind::text is null and $error::text is null and not $has_content::boolean
-          or (select (r.kind <> $kind or strpos(coalesce(r.payload #>> '{errors,-1,error}', ''), $error) = 0) is not true
+          or (select (r.kind <> $kind or strpos(concat_ws(chr(31), r.payload #>> '{errors,-1,error}', r.payload #>> '{errors,-1,detail}'), $error) = 0) is not true
                      and {fits_content}
                 from {schema}.ready_entries r
                where r.ready_slot = b.ready_slot and r.ready_generation = b.ready_generation
@@ -216,7 +216,7 @@ general as (
     from {schema}.done_entries d
    where d.job_id > $low and d.job_id < $high
      and case when d.state <> 'completed' or d.kind <> $kind or d.finalized_at < $since or d.finalized_at > $until
-                   or strpos(coalesce((select b.payload #>> '{errors,-1,error}' from {body}), ''), $error) = 0 then false
+                   or strpos(coalesce((select concat_ws(chr(31), b.payload #>> '{errors,-1,error}', b.payload #>> '{errors,-1,detail}') from {body}), ''), $error) = 0 then false
               when not {fits_ended} then false
               else d.{in_lanes} end
    order by d.job_id {order}
@@ -239,7 +239,7 @@ select f.job_id, 'completed' as state, l.queue, l.priority, l.enqueue_shard, coa
        f.attempt, f.run_lease, coalesce(f.max_attempts, r.max_attempts) as max_attempts,
        coalesce(f.run_at, r.run_at) as run_at, coalesce(f.created_at, r.created_at) as created_at,
        f.attempted_at, f.finalized_at, case when {with_args} then coalesce(f.args, r.args) end as args, null::jsonb as payload,
-       coalesce(f.payload, r.payload) #>> '{errors,-1,error}' as last_error,
+       coalesce(coalesce(f.payload, r.payload) #>> '{errors,-1,detail}', coalesce(f.payload, r.payload) #>> '{errors,-1,error}') as last_error,
        null::bigint as worker_id, f.ready_slot as history_slot,
        {with_args} and ({has_key} or (select {has_key} from (select f.unique_key, f.payload) as r)) as has_key, null::text as reason
   from found f

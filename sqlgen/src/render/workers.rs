@@ -26,11 +26,11 @@ pub(super) fn progress(values: Values, of: &[(Receipt, Option<String>)]) -> Valu
         .many(of.iter().map(|(_, value)| value.as_deref()))
 }
 
-pub(super) fn logs(of: &[(Receipt, String)]) -> Values {
+pub(super) fn texts(of: &[(Receipt, String)]) -> Values {
     Values::default()
         .many(of.iter().map(|(attempt, _)| attempt.job.0))
         .many(of.iter().map(|(attempt, _)| attempt.run_lease.0))
-        .many(of.iter().map(|(_, logs)| logs.as_str()))
+        .many(of.iter().map(|(_, text)| text.as_str()))
 }
 
 /// Planned each time: the table is empty at first.

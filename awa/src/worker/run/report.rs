@@ -59,7 +59,8 @@ impl Reporter {
                 ran,
             );
             if !end.interrupted {
-                self.times.ended(queue, kind, &end.ending);
+                let detail = decision.outcome.effects.as_ref().and_then(|it| it.detail.as_deref());
+                self.times.ended(queue, kind, &end.ending, detail);
             }
         }
         handlers.observers.notify(attempt, queue, decision, ran);
@@ -71,7 +72,7 @@ impl Reporter {
                 target: TARGET,
                 job = attempt.job().0,
                 kind,
-                error = failure.error,
+                error = shown(failure),
                 "a handler failed after it had committed its job's success: the job is not tried again"
             );
         }
@@ -98,7 +99,7 @@ impl Reporter {
                     attempt = job.attempt.0,
                     max_attempts = job.max_attempts,
                     for_good,
-                    error = failure.error.as_str(),
+                    error = shown(failure),
                     $message
                 )
             };
@@ -126,4 +127,8 @@ impl Reporter {
             && !unsupported.contains(kind)
             && unsupported.insert(kind.to_owned())
     }
+}
+
+fn shown(failure: &HandlerError) -> &str {
+    failure.detail.as_deref().unwrap_or(&failure.error)
 }

@@ -30,7 +30,7 @@ async fn a_failure_harms_no_sibling_and_a_retry_runs_only_the_rest() {
     }
     on_both(async |client| {
         let (job, seen) = (client.track(job("k")).await.unwrap(), Seen::default());
-        let error = drain_seen(client, &seen, handle).await.remove(0).last_error.unwrap();
+        let error = shown_error(&drain_seen(client, &seen, handle).await[0]);
         assert_eq!(error, r#"step "mail": step "mail/2": no template"#);
         assert_eq!(seen.all(), ["0", "1", "2"]);
         let done = client.retry_from_step(job.id(), "mail/2").await.unwrap();

@@ -37,7 +37,7 @@ async fn a_handled_failure_is_replayed_until_a_retry_forgets_it() {
         assert!(early.retry.retried.is_empty() && early.forgotten.is_empty());
 
         testing::advance(client, HOUR).await.unwrap();
-        assert_eq!(run().await.last_error.unwrap(), r#"step "ship": step "label": out of stock"#);
+        assert_eq!(shown_error(&run().await), r#"step "ship": step "label": out of stock"#);
         client.retry(id).await.unwrap();
         assert_eq!(run().await.state, Failed);
         assert_eq!(seen.all(), ["charge", "label", "label", "refund"]);

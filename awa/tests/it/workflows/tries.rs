@@ -78,7 +78,7 @@ async fn a_backoff_survives_an_early_run_and_a_forgotten_failure_gets_new_tries(
         assert_eq!(steps, [("ship", None), ("ship", Some(r#""503""#))]);
         client.reschedule(id, None).await.unwrap();
         finish(client, &seen).await;
-        assert_eq!(row(client, id).await.last_error.unwrap(), r#"step "ship": 503"#);
+        assert_eq!(shown_error(&row(client, id).await), r#"step "ship": 503"#);
 
         assert_eq!(client.retry(id).await.unwrap().replayed[0].step, "ship");
         finish(client, &seen).await;

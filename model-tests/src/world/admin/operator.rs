@@ -11,17 +11,18 @@ use awa_core::{
 };
 
 use crate::world::job::{Found, PLACES, hydrate};
-use crate::world::json::{last_error, printed, with_error, with_progress, with_retry};
+use crate::world::json::{last_detail, last_error, printed, with_error, with_progress, with_retry};
 use crate::world::lock::{Key, Mode, Rel, SessionId};
 use crate::world::rows::{Body, Done as DoneRow, Evidence, Ready, Saved, Tombstone};
 use crate::world::table::{Ranges, View};
 use crate::world::{Done, Mutation, World};
 
 /// Whether a job fits the conditions, but for that on its queue.
-fn fits(jobs: &JobFilter, kind: &str, at: Instant, last_error: Option<&str>) -> bool {
+fn fits(jobs: &JobFilter, kind: &str, at: Instant, payload: Option<&str>) -> bool {
+    let texts = || [last_error, last_detail].into_iter().filter_map(|read| read(payload?));
     let JobFilter { queue: _, kind: wanted, error, since, until } = jobs;
     wanted.as_ref().is_none_or(|wanted| wanted.as_str() == kind)
-        && error.as_ref().is_none_or(|text| last_error.is_some_and(|error| error.contains(text)))
+        && error.as_ref().is_none_or(|text| texts().any(|error| error.contains(text)))
         && since.is_none_or(|since| at >= since)
         && until.is_none_or(|until| at <= until)
 }
@@ -105,16 +106,17 @@ impl World {
                 break;
             }
             // Rows without a body are planted by tests, which list them regardless of queue and kind.
-            let Some(row) = f.row else {
+            let Some(mut row) = f.row else {
                 page.push(Err(UnreadableJob { job: f.job, why: Unreadable::BodyMissing }));
                 continue;
             };
             let queue = filter.jobs.queue.as_ref().is_none_or(|q| q.as_str() == row.queue);
             let at = row.finalized_at.unwrap_or(row.created_at);
             if queue
-                && fits(&filter.jobs, &row.kind, at, row.last_error.as_deref())
+                && fits(&filter.jobs, &row.kind, at, row.payload.as_deref())
                 && self.fits_content(&view, (&filter.jobs, content), &row, f.key)
             {
+                row.last_error = row.payload.as_deref().and_then(last_detail).or(row.last_error);
                 page.push(Ok((row, f.key.is_some())));
             }
         }
@@ -181,7 +183,7 @@ impl World {
         for row in unclaimable {
             let why = "the job can't be claimed: smallint out of range";
             let payload =
-                with_error(row.body.payload.as_deref(), row.attempt, (None, self.now), why);
+                with_error(row.body.payload.as_deref(), row.attempt, (None, self.now), why, None);
             let body = Arc::new(Body { payload: Some(payload), ..(*row.body).clone() });
             ended.push(self.end_unclaimed(s, Ready { body, ..row.clone() }, JobState::Failed)?);
             self.spend(s, &[row]);
@@ -235,7 +237,7 @@ impl World {
             let mut body = Body { run_at: d.due_at(), ..(*d.body).clone() };
             if let Some((error, _)) = dependant {
                 let payload =
-                    with_error(body.payload.as_deref(), d.attempt, (None, self.now), error);
+                    with_error(body.payload.as_deref(), d.attempt, (None, self.now), error, None);
                 (body.payload, body.run_at) = (Some(payload), self.now);
             }
             self.put_done(
@@ -294,11 +296,10 @@ impl World {
         let fits = |d: &DoneRow| {
             let stored =
                 d.payload.as_deref().or(d.body.as_ref().and_then(|body| body.payload.as_deref()));
-            let error = stored.and_then(last_error);
             state.map_or(d.state != JobState::Completed, |state| d.state == state)
                 && filter.names().is_none_or(|names| names.contains(&d.job))
                 && jobs.queue.as_ref().is_none_or(|queue| of_queue(d, queue))
-                && fits(jobs, &d.kind, d.finalized_at, error.as_deref())
+                && fits(jobs, &d.kind, d.finalized_at, stored)
         };
         let rows = self.tables.done.seen(&view).filter(|d| fits(d) && is_wanted(d));
         let named = |d: &DoneRow| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };

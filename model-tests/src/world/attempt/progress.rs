@@ -36,6 +36,13 @@ impl World {
         Reply::Marked
     }
 
+    pub(crate) fn leave_details(&mut self, s: SessionId, of: &[(Receipt, String)]) -> Reply {
+        let left =
+            of.iter().map(|(attempt, text)| ((attempt.job, attempt.run_lease), text.clone()));
+        self.txn(s).left_details = left.collect();
+        Reply::Marked
+    }
+
     /// The payload with the logs that the attempt leaves, if there are any.
     pub(crate) fn logged(&mut self, s: SessionId, taken: &Taken, body: &Body) -> Option<String> {
         let logs = self.txn(s).left_logs.get(&(taken.job, taken.run_lease))?;
