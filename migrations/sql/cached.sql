@@ -693,6 +693,7 @@ left_progress as materialized (
   select nullif(current_setting('awa.progress', true), '')::jsonb as progress,
          nullif(current_setting('awa.logs', true), '')::jsonb as logs
 ),
+left_details as materialized (select nullif(current_setting('awa.details', true), '')::jsonb as details),
 proved as materialized (
   select b.claim_slot, b.carried_to, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at,
          b.lane_seqs[j.place] as lane_seq, j.job_id, j.run_lease, j.entry,
@@ -717,7 +718,8 @@ closing as materialized (
                    || coalesce(((select logs from left_progress) -> (p.job_id || ':' || p.run_lease)), '{}')
                    || case when e.ending = 'completed' then '{}'
                       when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
-                        'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times, 'why', e.error))
+                        'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times,
+                                                      'why', coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease) ->> 'detail', e.error)))
                       else jsonb_build_object('errors', (
                         select jsonb_agg(kept.error order by kept.place)
                           from (select listed.error, listed.place
@@ -728,7 +730,8 @@ closing as materialized (
                                               'attempt', p.attempt, 'error', coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end),
                                               'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
                                               'at', to_char(clock.instant at time zone 'UTC',
-                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))))
+                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
+                                              || coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease), '{}')))
                                        with ordinality as listed (error, place)
                                  order by listed.place desc
                                  limit $10) as kept)) end
