@@ -250,6 +250,18 @@ assert echo.get_result(later.id).task.queue_name == "elsewhere"
     run_script(project, PRELUDE + script, {"shop/tasks.py": tasks})
 
 
+def test_giving_up_keeps_the_text_and_the_class(project):
+    tasks = "import awa\nfrom FRAMEWORK import task\n@task(queue_name='QUEUE')\ndef pay(): raise awa.GiveUp('declined')"
+    script = """
+from shop.tasks import pay
+result, handle = pay.enqueue(), awa.track(connection, awa.Job("QUEUE", "shop.tasks.pay"))
+work(result)
+assert awa.result(connection, handle).error == "declined"
+assert result.errors[0].exception_class is awa.GiveUp and "in pay" in result.errors[0].traceback
+"""
+    run_script(project, PRELUDE + script, {"shop/tasks.py": tasks})
+
+
 def test_each_task_starts_as_a_request_does(project):
     tasks = """
 from asgiref.sync import sync_to_async

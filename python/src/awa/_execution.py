@@ -48,7 +48,10 @@ class Execution:
             self.log(*report, error)
         details, response = self._attempt._details, response_to(error)
         if details and details.names_error_class and not isinstance(error, (Snooze, Unsupported)):
-            response["error"] = traceback_with_class(error)
+            # Hooks and callers compare the error's own text, so the class goes beside it.
+            detail = traceback_with_class(error)
+            if detail != response["error"]:
+                response["error_detail"] = detail
         return response
 
     def _report_of(self, error: BaseException) -> tuple[int, str] | None:

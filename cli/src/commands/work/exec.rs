@@ -78,15 +78,15 @@ pub(super) enum Verdict {
     Signalled(String),
     /// The command was not run, for this reason.
     NotRun(String),
-    /// The job failed for good, for this reason.
-    Failed(String),
+    /// The job failed for good, for this reason, which may have a detail for operators.
+    Failed(String, Option<String>),
 }
 
 /// When a job runs again.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Again {
     /// After `delay`, or else its backoff.
-    Retry { why: String, delay: Option<Duration> },
+    Retry { why: String, detail: Option<String>, delay: Option<Duration> },
     /// After this time, without losing an attempt.
     Snooze(Duration),
 }
@@ -217,7 +217,7 @@ pub(super) async fn terminated_if_cancelled<T>(
 pub(super) fn verdict_of(code: i32, said: String) -> Verdict {
     match code {
         0 => Verdict::Completed,
-        FOR_GOOD => Verdict::Failed(said),
+        FOR_GOOD => Verdict::Failed(said, None),
         code if NOT_RUN.contains(&code) => Verdict::NotRun(said),
         _ => Verdict::TryAgain(said),
     }
@@ -227,7 +227,7 @@ pub(super) fn verdict(status: ExitStatus, said: &str) -> Verdict {
     let ended = || format!("the command ended with {status}: {said}");
     match status.code() {
         Some(0) => Verdict::Completed,
-        Some(FOR_GOOD) => Verdict::Failed(ended()),
+        Some(FOR_GOOD) => Verdict::Failed(ended(), None),
         Some(code) if NOT_RUN.contains(&code) => {
             Verdict::NotRun(format!("the command could not be run ({status}): {said}"))
         }
@@ -396,7 +396,7 @@ mod tests {
         for code in [1, 2, 65, 75, 125, 128, 139, 197, 199, 255] {
             assert_eq!(of(code, "busy"), Verdict::TryAgain(ended(code)));
         }
-        assert_eq!(of(FOR_GOOD, "busy"), Verdict::Failed(ended(FOR_GOOD)));
+        assert_eq!(of(FOR_GOOD, "busy"), Verdict::Failed(ended(FOR_GOOD), None));
         for signal in [1, 2, 3, 9, 15] {
             let killed = verdict(ExitStatus::from_raw(signal), "");
             let told_by_the_shell = of(128 + signal, "Terminated");

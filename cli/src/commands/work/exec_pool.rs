@@ -67,8 +67,12 @@ impl ExecPool {
             Some(Verdict::Released(why)) => release(&attempt, why).await,
             Some(Verdict::Later { again, pauses_group, pauses_queue }) => {
                 let failure = match again {
-                    Again::Retry { why, delay: Some(delay) } => Failure::retry_after(why, delay),
-                    Again::Retry { why, delay: None } => Failure::retry(why),
+                    Again::Retry { why, detail, delay: Some(delay) } => {
+                        Failure::retry_after(why, delay).with_detail(detail)
+                    }
+                    Again::Retry { why, detail, delay: None } => {
+                        Failure::retry(why).with_detail(detail)
+                    }
                     Again::Snooze(delay) => Failure::snooze(delay),
                 };
                 let failure = if pauses_group { failure.for_group() } else { failure };
@@ -85,7 +89,7 @@ impl ExecPool {
                 // Another worker's host may have the command, or this one after a deploy.
                 Err(Failure::unsupported(why))
             }
-            Some(Verdict::Failed(why)) => Err(Failure::permanent(why)),
+            Some(Verdict::Failed(why, detail)) => Err(Failure::permanent(why).with_detail(detail)),
         }
     }
 

@@ -159,12 +159,14 @@ fn set(attempt: &Attempt, bytes: &[u8]) -> Result<(), String> {
 pub(super) fn store(attempt: &Attempt, json: &str) -> Verdict {
     match attempt.set_result_json(json) {
         Ok(()) => Verdict::Completed,
-        Err(why) => Verdict::Failed(format!("the job succeeded, but its result is invalid: {why}")),
+        Err(why) => {
+            Verdict::Failed(format!("the job succeeded, but its result is invalid: {why}"), None)
+        }
     }
 }
 
 fn invalid(why: &str) -> Verdict {
-    Verdict::Failed(format!("the command succeeded, but ${VARIABLE} is invalid: {why}"))
+    Verdict::Failed(format!("the command succeeded, but ${VARIABLE} is invalid: {why}"), None)
 }
 
 fn unreadable(error: io::Error) -> Verdict {

@@ -92,7 +92,7 @@ class StoredTask:
             args=[unpack(value) for value in call["args"]],
             kwargs={name: unpack(value) for name, value in call["kwargs"].items()},
             backend=backend,
-            errors=[task_error(entry.get("error") or "") for entry in self.errors],
+            errors=[task_error(entry.get("detail") or entry.get("error") or "") for entry in self.errors],
             worker_ids=["awa"] * self.attempts,
         )
         object.__setattr__(result, "_return_value", unpack(self.value))

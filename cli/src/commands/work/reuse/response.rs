@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::commands::work::exec::{self, Again, Said, Verdict};
 
@@ -16,6 +17,8 @@ pub(super) struct Response {
     job: Value,
     exit: i32,
     error: Option<AnyText>,
+    /// Anything but a string is ignored, as an unknown member is.
+    error_detail: Option<Box<RawValue>>,
     #[serde(default, rename = "retry_after_s", deserialize_with = "seconds")]
     delay: Option<Duration>,
     #[serde(default, rename = "snooze_s", deserialize_with = "seconds")]
@@ -56,11 +59,13 @@ impl Response {
         let (delay, pauses_group) = (self.delay, self.pause_group == Some(true));
         let pauses_queue = self.pause_queue == Some(true);
         let why = self.error.map_or_else(|| stderr.text(), |error| error.0);
+        let detail = self.error_detail.and_then(|json| parse::<String>(json.get().as_bytes()).ok());
         match exec::verdict_of(self.exit, why) {
             Verdict::TryAgain(why) => {
-                let again = self.snooze.map_or(Again::Retry { why, delay }, Again::Snooze);
+                let again = self.snooze.map_or(Again::Retry { why, detail, delay }, Again::Snooze);
                 Verdict::Later { again, pauses_group, pauses_queue }
             }
+            Verdict::Failed(why, _) => Verdict::Failed(why, detail),
             verdict => verdict,
         }
     }
@@ -100,7 +105,7 @@ mod tests {
             response.map(|response| response.verdict(&Said::default()))
         };
         let later = |delay, [pauses_group, pauses_queue]: [bool; 2]| {
-            let again = Again::Retry { why: String::new(), delay };
+            let again = Again::Retry { why: String::new(), detail: None, delay };
             Ok(Verdict::Later { again, pauses_group, pauses_queue })
         };
         let delay = Some(Duration::from_millis(1_500));

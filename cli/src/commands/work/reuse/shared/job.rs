@@ -47,7 +47,7 @@ impl SharedProcesses {
         let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
         let verdict = self.run_as(attempt, &mut suspect, stopping).await;
         suspect.was_delayed = matches!(verdict, Verdict::Released(DELAYED));
-        if suspect.share.is_some() && !matches!(verdict, Verdict::Completed | Verdict::Failed(_)) {
+        if suspect.share.is_some() && !matches!(verdict, Verdict::Completed | Verdict::Failed(..)) {
             let mut suspects = lock(&self.suspects);
             if suspects.len() >= SUSPECTS_MAX {
                 suspects.pop_first();
@@ -178,8 +178,9 @@ impl SharedProcesses {
                 self.suspect(share, 1);
                 let is_released = *stopping.borrow() && matches!(verdict, Verdict::Signalled(_));
                 if !is_released
-                    && let Verdict::TryAgain(why) | Verdict::Signalled(why) | Verdict::Failed(why) =
-                        &verdict
+                    && let Verdict::TryAgain(why)
+                    | Verdict::Signalled(why)
+                    | Verdict::Failed(why, _) = &verdict
                 {
                     self.report_failure(attempt, why).await;
                 }

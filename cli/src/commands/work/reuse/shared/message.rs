@@ -101,10 +101,14 @@ pub(super) fn job(id: u64, attempt: &Attempt) -> String {
     let (queue, max) = (json!(attempt.queue()), attempt.max_attempts());
     let (enqueued, claimed) = (attempt.enqueued_at().unix_us(), attempt.claimed_at().unix_us());
     let errors = payload.errors().into_iter();
-    let errors =
-        Value::from_iter(errors.map(
-            |it| json!({ "attempt": it.attempt, "error": it.error, "at": it.at, "ms": it.ms }),
-        ));
+    let errors = Value::from_iter(errors.map(|it| {
+        let mut entry =
+            json!({ "attempt": it.attempt, "error": it.error, "at": it.at, "ms": it.ms });
+        if let Some(detail) = it.detail {
+            entry["detail"] = detail.into();
+        }
+        entry
+    }));
     let more = format!(
         "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},\
          \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},"

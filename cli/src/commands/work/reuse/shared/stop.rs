@@ -71,7 +71,7 @@ impl SharedProcesses {
         drop((running, member));
 
         let has_responded = match end {
-            Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(_)))) => {
+            Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(..)))) => {
                 return verdict;
             }
             Some(Ending::Responded(_)) => true,

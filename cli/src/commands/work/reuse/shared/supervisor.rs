@@ -288,7 +288,7 @@ impl Supervisor<'_> {
                 let verdict = match (verdict, result) {
                     (Verdict::Completed, Some(result)) => {
                         let verdict = results::store(&attempt, result.get());
-                        if let Verdict::Failed(why) = &verdict {
+                        if let Verdict::Failed(why, _) = &verdict {
                             self.report_failure(&message::failure(&attempt, why));
                         }
                         verdict
