@@ -20,6 +20,7 @@ from . import (
     catalog,
     children,
     dump,
+    errors,
     flags,
     fleet,
     helpers,
@@ -31,10 +32,11 @@ from . import (
     rust_api,
     settings,
     transcript,
+    tries,
     upgrades,
     workflows,
 )
-from .build import RELEASES, V044, V053, V057, WORK, Failed, Tree
+from .build import RELEASES, V044, V053, V057, V058, WORK, Failed, Tree
 from .once import once
 from .server import LOG, Database, private_server
 
@@ -61,6 +63,8 @@ CHECKS: dict[str, Check] = {
     "data": upgrades.check_data,
     "workflows": workflows.check,
     "children": children.check,
+    "tries": tries.check,
+    "errors": errors.check,
     "load": load.check,
     "settings": settings.check,
     "retention": settings.check_retention,
@@ -73,14 +77,14 @@ CHECKS: dict[str, Check] = {
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.
-SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057}
+SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057, "tries": V058}
+# The checks that apply to a single release.
+ONLY = {"self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
 
 
 def applies(check: str, release: Tree) -> bool:
-    if check == "self-test":
-        return release.name == RELEASES[0]
-    if check == "rust-api":
-        return release.name == RELEASES[-1]
+    if check in ONLY:
+        return release.name == ONLY[check]
     return release.is_since(SINCE.get(check, V044))
 
 

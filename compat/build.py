@@ -14,8 +14,9 @@ from .once import once
 V044 = "618e84e"
 V053 = "8e84b8cb"
 V057 = "426c7c98"
+V058 = "111a2939"
 # The releases whose binaries and roles must work on today's schema, oldest first.
-RELEASES = [V044, V053, V057]
+RELEASES = [V044, V053, V057, V058]
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -219,6 +220,9 @@ def release(commit: str, today: Tree) -> Tree:
     (root / "features/src/lib.rs").unlink(missing_ok=True)
     targets = ["--package=awa-cli", "--package=features", "--bin=awa"]
     features = ["cron", "metrics"]
+    if commit == V057:
+        # errors.rs needs it.
+        targets += ["--package=anyhow", "--lib"]
     if commit == RELEASES[-1]:
         # rustdoc needs the dependencies of every published crate, with all its features.
         targets += ["--package=awa-sqlx", "--package=awa-model-tests", "--lib", "--all-features"]

@@ -5,8 +5,8 @@ import json
 import re
 from typing import Any
 
-from . import children, upgrades, workflows
-from .build import V053, V057, Tree, run
+from . import children, tries, upgrades, workflows
+from .build import V053, V057, V058, Tree, run
 from .server import Database
 from .upgrades import FIXTURES
 
@@ -15,14 +15,11 @@ def write(release: Tree, server: Database) -> None:
     database = server.create()
     upgrades.populate(release.binary(), database)
     store(release.name, database, upgrades.snapshot(release.binary(), database))
-    if release.is_since(V053):
-        database = server.create()
-        workflows.populate(release, database)
-        store(f"{release.name}-workflows", database, workflows.snapshot(release.binary(), database))
-    if release.is_since(V057):
-        database = server.create()
-        children.populate(release, database)
-        store(f"{release.name}-children", database, children.snapshot(release.binary(), database))
+    for since, name, check in [(V053, "workflows", workflows), (V057, "children", children), (V058, "tries", tries)]:
+        if release.is_since(since):
+            database = server.create()
+            check.populate(release, database)
+            store(f"{release.name}-{name}", database, check.snapshot(release.binary(), database))
 
 
 def store(name: str, database: Database, snapshot: Any) -> None:

@@ -2,14 +2,18 @@
 
 from pathlib import Path
 
-from .build import HERE, V044, V053, V057, Tree
+from .build import HERE, ROOT, V044, V053, V057, V058, Tree
 from .once import once
 
 # The first release against which each program compiles.
-SINCE = {"probe": V044, "backlog": V053, "workflows": V053, "children": V057}
+SINCE = {"probe": V044, "backlog": V053, "workflows": V053, "children": V057, "tries": V058}
 
 
 @once
 def programs(tree: Tree) -> dict[str, Path]:
-    sources = {name: (HERE / f"{name}.rs").read_text() for name, release in SINCE.items() if tree.is_since(release)}
-    return tree.compile_together("helpers", sources, ["awa", "metrics", "serde", "tokio"])
+    names = [name for name, release in SINCE.items() if tree.is_since(release)]
+    crates = ["awa", "metrics", "serde", "tokio"]
+    if tree.name == V057 or tree.root == ROOT:
+        names.append("errors")
+        crates += ["anyhow", "tokio_postgres"]
+    return tree.compile_together("helpers", {name: (HERE / f"{name}.rs").read_text() for name in names}, crates)

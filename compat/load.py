@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 
 from . import helpers
-from .build import TIMEOUT_S, V044, V053, V057, Failed, Tree, run
+from .build import TIMEOUT_S, V044, V053, V057, V058, Failed, Tree, run
 from .server import Database, background, wait_until
 
 # Each call with the first release that has it. Every job gets a name of its own, which its handler records.
@@ -23,6 +23,8 @@ CALLS = {
     "track": (V053, "select awa.track(jsonb_build_object('queue', 'flows', 'kind', 'task', 'args', %(args)s::jsonb))"),
     "signal": (V053, "select awa.signal(%(token)s, '5')"),
     "signal_at": (V057, "select awa.signal_at(%(name)s)"),
+    # Django reads a task's result in the application's transaction.
+    "load_job": (V058, "select awa.load_job(awa.enqueue('default', 'k', %(args)s))"),
 }
 # Each producer commits so many transactions before the migration, and as many after it.
 COMMITS = 6

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from . import helpers
-from .build import RELEASES, V044, V053, V057, Failed, Tree, checkout, run
+from .build import RELEASES, V044, V053, V057, V058, Failed, Tree, checkout, run
 from .once import Once, once
 from .server import Database, background, wait_until
 
@@ -18,6 +18,7 @@ README_OUTPUT = {
     V044: "to ada@example.org: Hello\n^C\n",
     V053: "sending to ada@example.org\n^C\n",
     V057: "sending to ada@example.org\n^C\n",
+    V058: "sending to ada@example.org\n^C\n",
 }
 # A leader reports the gauges of limits and groups only for such a queue.
 LIMITED_QUEUE = """

@@ -10,13 +10,14 @@ import shlex
 import sys
 import tempfile
 from collections.abc import Iterator
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from .build import V044, V053, V057, Tree, run
+from .build import V044, V053, V057, V058, Tree, run
 from .compare import Parameter, signature_changes
-from .once import once
+from .once import Once, once
 from .programs import blocks
 from .server import Database
 
@@ -24,7 +25,11 @@ README_OUTPUT = {
     V044: r"job \d+ is new\n3 jobs wait\n",
     V053: r"job \d+ is new\n3 jobs available\npending\ndigest pending None\n",
     V057: r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n",
+    V058: r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n",
 }
+# These examples need more than psycopg.
+OTHER_LIBRARIES = re.compile(r"^(import sentry_sdk|from django|INSTALLED_APPS)", re.MULTILINE)
+_problems: Once[list[str]] = Once()
 
 
 def describe(name: str, value: Any) -> Iterator[tuple[str, list[Parameter]]]:
@@ -69,24 +74,32 @@ def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Itera
         database.awa(new.binary(), "declare-queue", "mail")
         return database, {**database.env, **importing(package)}
 
+    def problems(worker: Path, flags: list[str]) -> list[str]:
+        return list(run_example(worker, flags, new, *installation()))
+
     _, env = installation()
-    printed = [run(sys.executable, "-c", source, env=env) for source in blocks(old.root / "python/README.md", "python")]
+    sources = [source for source in blocks(old.root / "python/README.md", "python") if not OTHER_LIBRARIES.search(source)]
+    printed = [run(sys.executable, "-c", source, env=env) for source in sources]
     if not re.fullmatch(README_OUTPUT[old.name], "".join(printed)):
         yield f"the README's programs printed {printed}"
 
     if old.is_since(V057):
-        yield from run_tasks(blocks(old.root / "python/README.md", "python")[0], new, *installation())
+        yield from run_tasks(sources[0], new, *installation())
 
     examples = old.root / "examples/python"
     for worker, *flags in (["one_job.py"], ["worker.py", "--reuse"]):
-        database, env = installation()
-        for order in (["17", "ada@example.org"], ["17", "ada@example.org"], ["18", "eve"]):
-            run(sys.executable, examples / "order.py", *order, env=env)
-        command = shlex.join([sys.executable, str(examples / worker)])
-        run(new.binary(), "work", "mail", "--drain", "--exec", command, *flags, env=env)
-        ended = database.sql("select args ->> 'to' as to, state::text from awa.terminal_jobs order by 1")
-        if ended != [{"to": "ada@example.org", "state": "completed"}, {"to": "eve", "state": "failed"}]:
-            yield f"order.py and {worker} left these jobs: {ended}"
+        key = (package, (examples / "order.py").read_text(), (examples / worker).read_text())
+        yield from _problems.get(key, partial(problems, examples / worker, flags))
+
+
+def run_example(worker: Path, flags: list[str], new: Tree, database: Database, env: dict[str, str]) -> Iterator[str]:
+    for order in (["17", "ada@example.org"], ["17", "ada@example.org"], ["18", "eve"]):
+        run(sys.executable, worker.with_name("order.py"), *order, env=env)
+    command = shlex.join([sys.executable, str(worker)])
+    run(new.binary(), "work", "mail", "--drain", "--exec", command, *flags, env=env)
+    ended = database.sql("select args ->> 'to' as to, state::text from awa.terminal_jobs order by 1")
+    if ended != [{"to": "ada@example.org", "state": "completed"}, {"to": "eve", "state": "failed"}]:
+        yield f"order.py and {worker.name} left these jobs: {ended}"
 
 
 def run_tasks(source: str, new: Tree, database: Database, env: dict[str, str]) -> Iterator[str]:

@@ -49,7 +49,7 @@ READS = {
     "result": ["$batch"],
     "retention": [""],
     "schedules": [""],
-    "show": ["$failed", "$completed", "$held"],
+    "show": ["$failed", "$completed", "$held", "$stepped"],
     "tree": ["$completed"],
     "workers": [""],
     "workflows": [""],
@@ -70,8 +70,9 @@ REQUESTS = {
     "/jobs": ["/jobs", "/jobs?state=failed", "/jobs?state=completed"],
     "/jobs/change": ["/jobs/change?state=failed&kind=bad"],
     "/jobs/find": ["/jobs/find?id=$failed"],
-    "/jobs/{job}": ["/jobs/$failed", "/jobs/$completed", "/jobs/$held"],
+    "/jobs/{job}": ["/jobs/$failed", "/jobs/$completed", "/jobs/$held", "/jobs/$stepped"],
     "/jobs/{job}/edit": ["/jobs/$failed/edit"],
+    "/jobs/{job}/retry": ["/jobs/$stepped/retry"],
     "/jobs/{job}/signal": ["/jobs/$suspended/signal?name=paid"],
     "/queue": [f"/queue?name={queue}" for queue in QUEUES],
     "/queues/limits": [f"/queues/limits?queue={queue}" for queue in QUEUES],
@@ -142,7 +143,11 @@ def add_jobs(new: Tree, database: Database) -> dict[str, str]:
         "held": f"select awa.enqueue('hooks', 'ok', '{args}')",
         "suspended": """select awa.enqueue('default', 'task', '{"name": "a", "action": "await_signal"}')""",
     }
-    jobs = {name: str(database.value(query)) for name, query in queries.items()}
+    # Its error has a detail, and so does its stored failure.
+    jobs = {"stepped": str(database.value("""select awa.enqueue('default', 'task', '{"name": "b", "action": "fail_in_map"}')"""))}
+    with workflows.working(new, database, "tries", ["default"]):
+        wait_until("a step has failed", lambda: not workflows.live(database))
+    jobs |= {name: str(database.value(query)) for name, query in queries.items()}
     with workflows.working(new, database, "workflows", ["default"]):
         wait_until("a job is suspended", lambda: workflows.live(database) == {"a": "waiting_external"})
     wait_until("the jobs have run", lambda: database.value("select count(*) = 2 from awa.live_jobs"))

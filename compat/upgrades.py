@@ -57,10 +57,10 @@ def populate(binary: Path, database: Database) -> None:
     attempt(binary, "work", "crash", "--deadline-s", "5", "--exec", "kill -9 $PPID", env=database.env)
 
 
-def prune(binary: Path, database: Database) -> None:
+def prune(binary: Path, database: Database, *flags: str) -> None:
     """Seal the open slot, and prune it and all older slots."""
     sealed = database.awa(binary, "rotate")["sealed_slot"]
-    while database.awa(binary, "prune")["pruned_slot"] != sealed:
+    while database.awa(binary, "prune", *flags)["pruned_slot"] != sealed:
         pass
 
 
