@@ -244,7 +244,7 @@ parts as materialized (
          greatest(case when t.bounded then least(t.last_seq, b.settled) else b.settled end,
                   case when b.low = 0 and $9::int is null
                        then (select lower(int8multirange(int8range(1, null)) - positions) - 1 from spent) end) as spent_to,
-         (select current_slot from %2$s.claim_ring_state) as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+         (select current_slot from %2$s.claim_ring_state) as claim_slot, (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096 as batch_id
     from (
       select ready_slot, ready_generation, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
              case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
@@ -380,7 +380,7 @@ parts as materialized (
          b.instant, b.ends_at,
          case when p.bounded then least(p.last_seq, b.settled) else b.settled end as spent_to,
          (select current_slot from %2$s.claim_ring_state) as claim_slot,
-         case when p.n > 0 then nextval(%6$L::pg_catalog.regclass) end as batch_id
+         case when p.n > 0 then (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096 end as batch_id
     from (select count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
              case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
              case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
@@ -1129,7 +1129,7 @@ with taken as materialized (
                         where r.ready_slot = a.slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r
 ),
 parts as materialized (
-  select p.*, (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+  select p.*, (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096 as batch_id
     from (select ready_slot, ready_generation, lane_id, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
              case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
              case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
@@ -1290,7 +1290,7 @@ served as materialized (
 ),
 parts as materialized (
   select p.*, s.current_slot as ready_slot, s.generation as ready_generation,
-         (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, nextval(%6$L::pg_catalog.regclass) as batch_id
+         (select current_slot from %2$s.claim_ring_state where ctid >= '(0,0)') as claim_slot, (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096 as batch_id
     from (select lane_id, count(*)::int as n, min(lane_seq) as first_seq, max(lane_seq) as last_seq, array_agg(lane_seq) as lane_seqs,
              case when bool_and(job_id = lane_seq) then null else array_agg(job_id) end as job_ids,
              case when min(run_lease) = max(run_lease) then array[min(run_lease) + 1]
@@ -1531,7 +1531,7 @@ declare
   settled bigint;
   first   bigint;
 begin
-  if not (current_setting('transaction_isolation') = 'read committed') then
+  if not (current_setting('transaction_isolation') = 'read committed' and case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end) then
     return;
   end if;
   locked := pg_try_advisory_xact_lock(($1::bigint << 32) | ($2 & 4294967295));
@@ -1597,7 +1597,7 @@ begin
     first := case when taken <= settled then $3 + 1 else taken end;
     insert into %2$s.ready_claim_attempt_batches%7$s as e
            (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
-    values (%1$s, $9 / 1024, $2, first, taken, 1, nextval(%6$L::pg_catalog.regclass), attempted_at,
+    values (%1$s, $9 / 1024, $2, first, taken, 1, (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096, attempted_at,
             case when bounded then least(taken, settled) else settled end, int8multirange(int8range(first, taken, '[]')))
     returning array[e.batch_id], pg_current_xact_id()::text::bigint into batch_ids, xid;
     insert into %2$s.lease_claim_batches as b
@@ -1698,7 +1698,6 @@ select pg_current_snapshot()::text as seen,
               order by l.lane_id) as holding,
        s.paused, s.position, (s.segment %% 1024)::int as slot, s.segment / 1024 as generation, s.strays,
        case when s.position < $5::bigint and s.segment = $3::bigint and s.strays = $4::bigint then null
-            when pg_is_in_recovery() then null
             when set_config('synchronous_commit', 'off', true) is not null then pg_current_xact_id()::text::bigint end as xid
   from (select coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
                 case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end) as position,
@@ -1716,7 +1715,7 @@ select pg_current_snapshot()::text as seen,
                                           offset 0) as l
                       order by l.lane_id) as paused
         offset 0) as s
- where current_setting('transaction_isolation') = 'read committed';
+ where current_setting('transaction_isolation') = 'read committed' and case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end;
 $sql$, variadic s.slot::text || names || ('_' || s.slot))
            || case when s.slot % 4 = 3 or s.slot = 15 then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(0, 15) as s (slot);
@@ -1733,7 +1732,7 @@ select now() as now,
        (select run_at from %2$s.deferred_jobs where run_at < '10000-01-01 00:00:00+00'::timestamptz order by run_at limit 1) as due,
        exists (select from %2$s.requests) or exists (select from %2$s.wake_ups)
          or coalesce((select check_at from %2$s.promises where check_at is not null order by check_at limit 1) <= now(), false) as asked
- where current_setting('transaction_isolation') = 'read committed';
+ where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.check_due()
@@ -1751,7 +1750,7 @@ select exists (select from %2$s.workers w
        or exists (select from %2$s.lease_claim_batches b where b.deadline_at between '-infinity' and statement_timestamp())
        or exists (select from %2$s.lease_claims c where c.deadline_at between '-infinity' and statement_timestamp())
          as may_be_due
- where current_setting('transaction_isolation') = 'read committed';
+ where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.check_rescues(bigint)
@@ -1786,7 +1785,7 @@ select statement_timestamp() as now,
                        from unnest(r.tables) as t (name))
                from rings r
               order by r.place) as open_bytes
- where current_setting('transaction_isolation') = 'read committed';
+ where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.check_rings()

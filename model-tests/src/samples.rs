@@ -272,9 +272,8 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         run_lease: RunLease(1),
     };
     let elsewhere = Receipt { claim_slot: Slot(0), batch: BatchId(8192), job: JobId(9), ..receipt };
-    let failed = Ending::Failed { error: "broken".to_owned() };
     let cancelled = Ending::Cancelled { error: "stopped".to_owned() };
-    let exit = |receipt| Exit { receipt, ending: failed.clone() };
+    let exit = |receipt| Exit { receipt, ending: Ending::Failed { error: "broken".to_owned() } };
     Ok(vec![
         Step::TakeTurn { key: JobKey([7; 32]), of: receipt, replaced: true, wait_ms: 50 },
         Step::LockLane { lane: LANE },
@@ -318,7 +317,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
             receipts: vec![receipt, Receipt { index: Place::new(2)?, job: JobId(8), ..receipt }],
         },
         Step::CompleteCompact { receipts: vec![elsewhere, receipt] },
-        Step::CloseAttempts { exits: vec![Exit { receipt, ending: failed.clone() }] },
+        Step::CloseAttempts { exits: vec![exit(receipt)] },
         Step::CloseAttempts { exits: vec![Exit { receipt, ending: cancelled }] },
         Step::CloseAttempts { exits: [elsewhere, receipt].map(exit).to_vec() },
         Step::RequestCancel { receipts: vec![receipt], grace: Span::from_secs(10) },
