@@ -8,7 +8,7 @@ use x509_cert::TbsCertificate;
 use x509_cert::der::asn1::BitString;
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::{self, AnyRef, Decode, Encode as _, Reader as _};
-use x509_cert::ext::pkix::{KeyUsage, KeyUsages};
+use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, KeyUsages};
 use x509_cert::spki::AlgorithmIdentifierOwned;
 
 pub(super) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
@@ -63,6 +63,23 @@ impl Certificate {
         &'a self,
     ) -> Result<Option<T>, Error> {
         Ok(self.fields.get().map_err(malformed)?.map(|(_, extension)| extension))
+    }
+
+    /// Whether it belongs to an authority, and its path length, which `x509-cert` would limit to 255.
+    pub(super) fn basic_constraints(&self) -> Result<Option<(bool, Option<u64>)>, Error> {
+        let mut extensions = self.fields.extensions.iter().flatten();
+        let Some(extension) = extensions.find(|it| it.extn_id == BasicConstraints::OID) else {
+            return Ok(None);
+        };
+        let value = AnyRef::from_der(extension.extn_value.as_bytes()).map_err(malformed)?;
+        let read = value.sequence(|reader| {
+            Ok((reader.decode::<Option<bool>>()? == Some(true), reader.decode()?))
+        });
+        read.map(Some).map_err(malformed)
+    }
+
+    pub(super) fn is_authority(&self) -> Result<bool, Error> {
+        Ok(self.basic_constraints()?.is_some_and(|(is_authority, _)| is_authority))
     }
 
     /// Whether the key may be used for any of `usages`.

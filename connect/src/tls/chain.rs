@@ -9,10 +9,10 @@ use rustls::Error;
 use x509_cert::Version;
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::oid::db::rfc5280 as oid;
-use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, KeyUsages};
+use x509_cert::ext::pkix::{ExtendedKeyUsage, KeyUsage, KeyUsages};
 
 use super::certificate::{Algorithms, Certificate};
-use super::names;
+use super::names::{self, Role};
 
 /// Bounds the search, since the server chooses the certificates.
 const SIGNATURES_MAX: usize = 100;
@@ -29,6 +29,8 @@ const KNOWN_EXTENSIONS: &[ObjectIdentifier] = &[
     oid::ID_CE_POLICY_CONSTRAINTS,
     oid::ID_CE_POLICY_MAPPINGS,
     oid::ID_CE_SUBJECT_ALT_NAME,
+    // Netscape's certificate type, which old roots have.
+    ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1"),
 ];
 
 /// Each certificate is signed by the next, and the last is trusted.
@@ -104,7 +106,10 @@ pub(super) fn check(chain: &[&Certificate], now: Duration) -> Result<(), Error> 
         if depth > 0 {
             let is_root = depth + 1 == chain.len() && certificate.is_self_issued();
             check_issuer(certificate, &chain[1..depth], is_root)?;
-            names::check_constraints(chain[0], certificate)?;
+            names::check_constraints(chain[0], certificate, Role::Server)?;
+            for authority in chain[1..depth].iter().filter(|it| !it.is_self_issued()) {
+                names::check_constraints(authority, certificate, Role::Authority)?;
+            }
         } else if !certificate.allows(&[DigitalSignature, KeyEncipherment, KeyAgreement])? {
             return certificate.reject("has a key usage that excludes servers");
         }
@@ -112,11 +117,16 @@ pub(super) fn check(chain: &[&Certificate], now: Duration) -> Result<(), Error> 
     Ok(())
 }
 
+/// Whether a trusted certificate may issue others at this time.
+pub(super) fn can_issue(trusted: &Certificate, now: Duration) -> bool {
+    is_current(trusted, now) && check_issuer(trusted, &[], trusted.is_self_issued()).is_ok()
+}
+
 /// `below` has the authorities between `issuer` and the server's certificate.
 fn check_issuer(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> Result<(), Error> {
-    let constraints = issuer.extension::<BasicConstraints>()?;
-    let is_authority = match &constraints {
-        Some(constraints) => constraints.ca,
+    let constraints = issuer.basic_constraints()?;
+    let is_authority = match constraints {
+        Some((is_authority, _)) => is_authority,
         None if is_root => {
             issuer.fields.version == Version::V1 || issuer.extension::<KeyUsage>()?.is_some()
         }
@@ -126,8 +136,8 @@ fn check_issuer(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> 
         return issuer.reject("may not sign certificates");
     }
     let length = below.iter().filter(|authority| !authority.is_self_issued()).count();
-    let limit = constraints.and_then(|constraints| constraints.path_len_constraint);
-    if limit.is_some_and(|limit| length > usize::from(limit)) {
+    let limit = constraints.and_then(|(_, limit)| limit);
+    if limit.is_some_and(|limit| length as u64 > limit) {
         return issuer.reject("has more authorities below it than its path length allows");
     }
     Ok(())

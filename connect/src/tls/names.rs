@@ -65,6 +65,7 @@ pub(super) fn check_host(certificate: &Certificate, host: &ServerName<'_>) -> Re
 /// Whether `name` matches `pattern`, in which `*.` stands for one label.
 fn is_named(pattern: &str, name: &str) -> bool {
     let name = name.trim_end_matches('.');
+    let pattern = pattern.trim_end_matches('.');
     match pattern.strip_prefix("*.") {
         Some(domain) => name
             .split_once('.')
@@ -73,11 +74,22 @@ fn is_named(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// Checks that `issuer` may vouch for the server's subject, domains and addresses.
-pub(super) fn check_constraints(server: &Certificate, issuer: &Certificate) -> Result<(), Error> {
+/// A certificate's place in a chain. Only a server's common name can be a domain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Server,
+    Authority,
+}
+
+/// Checks that `issuer` may vouch for the certificate's subject, domains and addresses.
+pub(super) fn check_constraints(
+    certificate: &Certificate,
+    issuer: &Certificate,
+    role: Role,
+) -> Result<(), Error> {
     let Some(constraints) = issuer.extension::<NameConstraints>()? else { return Ok(()) };
-    let Names { mut domains, addresses, common } = Names::of(server)?;
-    if domains.is_empty() {
+    let Names { mut domains, addresses, common } = Names::of(certificate)?;
+    if domains.is_empty() && role == Role::Server {
         domains.extend(common.filter(|name| name.contains('.') && !name.contains(' ')));
     }
     let allows_domain = |domain: &String| {
@@ -92,7 +104,7 @@ pub(super) fn check_constraints(server: &Certificate, issuer: &Certificate) -> R
             Some(is_in_network(*address, base.as_bytes()))
         })
     };
-    let subject = &server.fields.subject.0;
+    let subject = &certificate.fields.subject.0;
     let allows_subject = subject.is_empty()
         || allows(&constraints, |base| {
             let GeneralName::DirectoryName(base) = base else { return None };
@@ -101,7 +113,7 @@ pub(super) fn check_constraints(server: &Certificate, issuer: &Certificate) -> R
     if allows_subject && domains.iter().all(allows_domain) && addresses.iter().all(allows_address) {
         return Ok(());
     }
-    server.reject(&format!("violates the name constraints of {issuer}"))
+    certificate.reject(&format!("violates the name constraints of {issuer}"))
 }
 
 /// `contains` returns whether a subtree has the name, or `None` if it has names of another type.
@@ -137,6 +149,7 @@ mod tests {
     #[test]
     fn a_wildcard_is_one_label() {
         assert!(is_named("db.example.org", "DB.example.org."));
+        assert!(is_named("db.example.org.", "db.example.org."));
         assert!(is_named("*.example.org", "db.example.org"));
         for other in ["a.db.example.org", "example.org", ".example.org", "db.example.com"] {
             assert!(!is_named("*.example.org", other), "{other}");

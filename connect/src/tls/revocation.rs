@@ -12,9 +12,7 @@ use x509_cert::der::oid::db::rfc5280 as oid;
 use x509_cert::der::{self, AnyRef, Decode as _, Reader as _, TagMode, TagNumber};
 use x509_cert::ext::Extensions;
 use x509_cert::ext::pkix::name::DistributionPointName;
-use x509_cert::ext::pkix::{
-    BasicConstraints, CrlDistributionPoints, IssuingDistributionPoint, KeyUsages,
-};
+use x509_cert::ext::pkix::{CrlDistributionPoints, IssuingDistributionPoint, KeyUsages};
 use x509_cert::name::Name;
 use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_cert::time::Time;
@@ -69,7 +67,7 @@ impl List {
             return Ok(false);
         }
         let Some(scope) = &self.scope else { return Ok(true) };
-        let is_authority = certificate.extension::<BasicConstraints>()?.is_some_and(|c| c.ca);
+        let is_authority = certificate.is_authority()?;
         let is_other_kind = if is_authority {
             scope.only_contains_user_certs
         } else {

@@ -15,7 +15,6 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::oid::db::rfc5912 as oid;
-use x509_cert::ext::pkix::BasicConstraints;
 
 use super::certificate::Certificate;
 use super::{chain, names, revocation};
@@ -39,6 +38,21 @@ pub(super) struct Trust {
     pub(super) certificates: Vec<Certificate>,
     /// `None`: revocation is not checked.
     pub(super) revocations: Option<Vec<revocation::List>>,
+}
+
+impl Trust {
+    /// The roots, without those that are known to be expired or no authorities.
+    fn fit_roots(&self, now: Duration) -> RootCertStore {
+        let [fit, unfit] = [true, false].map(|wanted| {
+            let chosen = self.certificates.iter().filter(|it| chain::can_issue(it, now) == wanted);
+            let mut store = RootCertStore::empty();
+            store.add_parsable_certificates(chosen.map(|it| it.der.clone()));
+            store.roots
+        });
+        // To rustls, a renewed root equals its expired predecessor.
+        let all = self.roots.roots.iter();
+        all.filter(|root| fit.contains(root) || !unfit.contains(root)).cloned().collect()
+    }
 }
 
 #[derive(Debug)]
@@ -125,15 +139,11 @@ impl Verifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let all = self.algorithms.all;
-        let by_rustls = ParsedCertificate::try_from(end_entity).and_then(|parsed| {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &trust.roots,
-                intermediates,
-                now,
-                all,
-            )
-        });
+        let ask_rustls = |roots: &RootCertStore| {
+            let parsed = ParsedCertificate::try_from(end_entity)?;
+            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)
+        };
+        let by_rustls = ask_rustls(&trust.roots);
         let server = Certificate::decode(end_entity);
         if by_rustls.is_err() && !server.as_ref().is_ok_and(is_simple) {
             return by_rustls;
@@ -148,6 +158,8 @@ impl Verifier {
             if trust.revocations.is_some() {
                 return Err(CertificateError::BadEncoding.into());
             }
+            // The server chooses its intermediates, so it must not gain an expired root this way.
+            ask_rustls(&trust.fit_roots(Duration::from_secs(now.as_secs())))?;
             warn(
                 "the server's chain has a malformed certificate, so the dates and constraints of \
                  its root are not fully checked",
@@ -184,6 +196,5 @@ impl Verifier {
 
 /// Whether the certificate has no extensions, or is an authority's.
 fn is_simple(certificate: &Certificate) -> bool {
-    certificate.fields.extensions.is_none()
-        || matches!(certificate.extension(), Ok(Some(BasicConstraints { ca: true, .. })))
+    certificate.fields.extensions.is_none() || matches!(certificate.is_authority(), Ok(true))
 }

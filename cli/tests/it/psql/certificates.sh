@@ -64,6 +64,13 @@ issue by-unfit unfit $SAN
 authority narrow root "$CA nameConstraints=permitted;DNS:in.test,permitted;IP:127.0.0.0/255.0.0.0"
 CN=db.in.test issue inside narrow subjectAltName=IP:127.0.0.1
 CN=db.main.test issue outside narrow keyUsage=digitalSignature
+authority stray narrow "$CA subjectAltName=DNS:main.test"
+CN=db.in.test issue by-stray stray ''
+root tall $CA,pathlen:2147483647
+issue by-tall tall $SAN
+authority long expired $CA
+openssl x509 -req -in request -CA expired.crt -CAkey expired.key -set_serial "0x1$(printf '%045d' 0)" -extfile extensions -out long.crt
+issue by-long long $SAN
 cat mid.crt root.crt > bundle.crt
 { printf '\357\273\277'; awk '{ print $0 "\r" }' root.crt; } > windows.crt
 
