@@ -186,6 +186,7 @@ import a_missing_module
 @task(queue_name="gpu")
 def embed(): pass
 """,
+        "shop/video.py": "from FRAMEWORK import task\nfrom . import gpu\n@task(queue_name='gpu')\ndef cut(): pass",
         "shop/emails.py": "from .names import urgent\n@urgent\ndef send(): pass",
     }
     script = """

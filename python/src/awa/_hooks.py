@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import sys
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import (
     AbstractAsyncContextManager,
@@ -51,9 +52,15 @@ def around_attempt(function: Callable[[Attempt], Iterator[object]] | Wrapper, /)
     return WRAPPERS[-1]
 
 
-def forget_hooks(module: str) -> None:
-    LIFESPANS[:] = [hook for hook in LIFESPANS if getattr(hook, "__module__", None) != module]
-    WRAPPERS[:] = [hook for hook in WRAPPERS if getattr(hook, "__module__", None) != module]
+def forget_broken_hooks() -> None:
+    """Remove the hooks of modules whose import has failed."""
+    LIFESPANS[:] = filter(_is_imported, LIFESPANS)
+    WRAPPERS[:] = filter(_is_imported, WRAPPERS)
+
+
+def _is_imported(hook: object) -> bool:
+    module = getattr(hook, "__module__", None)
+    return module is None or module in sys.modules
 
 
 @contextmanager

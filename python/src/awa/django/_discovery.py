@@ -21,7 +21,7 @@ from django.conf import settings
 from django.utils.module_loading import autodiscover_modules
 
 from .._execution import LOGGER
-from .._hooks import forget_hooks
+from .._hooks import forget_broken_hooks
 from .._tasks import REGISTRY
 from ._settings import backends
 
@@ -80,6 +80,7 @@ def import_task(kind: str) -> bool:
 
 
 def _import(module: str) -> ModuleType:
+    known = set(REGISTRY)
     try:
         imported = import_module(module)
         # A thread that has waited for another's import gets the module even if that failed.
@@ -87,11 +88,12 @@ def _import(module: str) -> ModuleType:
             raise ImportError(f"importing {module} failed in another thread")
         return imported
     except BaseException:
-        # Its first tasks and hooks would run without the rest of the module.
-        for kind in list(REGISTRY):
-            if kind.rpartition(".")[0] == module:
+        # Its first tasks and hooks would run without the rest of the module, and so would those of a broken module that it imports.
+        for kind, registration in list(REGISTRY.items()):
+            home = registration.function.rpartition(".")[0]
+            if home == module or (kind not in known and home not in sys.modules and _source_of(home)):
                 REGISTRY.pop(kind, None)
-        forget_hooks(module)
+        forget_broken_hooks()
         raise
 
 
