@@ -1,8 +1,10 @@
 -- Looks whether the installation is an unaccepted copy from a dump whose snapshot preceded a truncation (CountTruncation.sql).
--- If the count is known to advance in large steps, any other difference is a margin that a move has added.
+-- If the count is known to advance in large steps, any other difference is a margin that a move has added. An older worker
+-- may have been the leader, which counts in steps of 1.
 select current_database() as database
   from pg_sequence_last_value({truncations_seq}) as s (last)
   left join {schema}.truncations t on true
  where {is_copy}
    and s.last > coalesce(t.count, 0)
-   and (t.count % {truncation_step} = 0 and s.last % {truncation_step} <> 0) is not true
+   and (t.count % {truncation_step} = 0 and s.last % {truncation_step} <> 0
+        and not exists (select from {schema}.workers w where coalesce(w.schema_version, 0) < 59)) is not true
