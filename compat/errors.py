@@ -38,4 +38,6 @@ def texts(tree: Tree, server: Database) -> set[str]:
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     before, after = texts(old, server), texts(new, server)
+    if "GiveUp JSON: declined" not in before:
+        yield "the release stored no error for GiveUp"
     yield from (f"{'was' if line in before else 'now'} {line}" for line in sorted(before ^ after))

@@ -198,8 +198,10 @@ impl Soak {
             let driver = self.driver_of(sequence);
             busy.spawn(workflows::produce(url, driver, chance, Arc::clone(&told), stopped.clone()));
         }
-        let driver = self.driver_of(1);
-        busy.spawn(load::operate(url.to_owned(), driver, seed, Arc::clone(&told), stopped.clone()));
+        for (&driver, number) in self.driver.iter().zip(0..) {
+            let told = Arc::clone(&told);
+            busy.spawn(load::operate(url.to_owned(), driver, seed ^ number, told, stopped.clone()));
+        }
         busy.spawn(load::turn(url.to_owned(), self.driver_of(0), seed, Arc::clone(&told), stopped));
         faults.await?;
         stop.send_replace(true);

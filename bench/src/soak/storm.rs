@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use awa_devpg::{Options, Server};
 
 use crate::lab::connect;
@@ -35,7 +35,7 @@ pub(crate) fn exposed(url: &str) -> String {
     format!("{url} application_name='{APPLICATION}'")
 }
 
-/// Runs one storm, which starts again if another fault ends its session.
+/// Runs one storm, which starts again if it cancels nothing or another fault ends its session.
 pub(crate) async fn run(url: &str, lasts: Duration) -> Result<()> {
     configure(url, STORM).await?;
     let cancelled = retry("cancelling statements", || cancel(url, lasts)).await?;
@@ -58,5 +58,7 @@ async fn cancel(url: &str, lasts: Duration) -> Result<i64> {
     let sql = connect(url).await?;
     sql.batch_execute(include_str!("../../sql/soak/cancel_statements.sql")).await?;
     let call = "call pg_temp.cancel_statements($1, $2, 0)";
-    Ok(sql.query_one(call, &[&APPLICATION, &lasts.as_secs_f64()]).await?.get(0))
+    let cancelled = sql.query_one(call, &[&APPLICATION, &lasts.as_secs_f64()]).await?.get(0);
+    ensure!(cancelled > 0, "the storm found no statement to cancel");
+    Ok(cancelled)
 }

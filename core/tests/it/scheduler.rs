@@ -85,6 +85,7 @@ fn a_lane_that_is_held_leaves_the_places_to_others() {
     polled(&mut scheduler, &[held.0], ms(0));
     assert_eq!(claim(&mut scheduler, ms(0)), (held, 10));
     scheduler.handle_claim_failed(held, ms(1_000)).unwrap();
+    polled(&mut scheduler, &[], ms(60_000));
     assert_eq!(claim(&mut scheduler, ms(60_000)), (held, 1));
     scheduler.handle_wake(Wake::Lane(free));
     assert_eq!(claim(&mut scheduler, ms(60_000)), (free, 9));
@@ -137,12 +138,12 @@ fn claims_ask_for_no_more_than_is_free() {
     assert_eq!(scheduler.poll(ms(0)), None, "lingers for more than 88 places");
     assert_eq!(scheduler.next_wake(), Some(ms(1)));
     assert_eq!(claim(&mut scheduler, ms(1)), (LaneId(30), 88));
-    assert_eq!((scheduler.poll(ms(9)), scheduler.next_wake()), (None, None));
+    assert_eq!((scheduler.poll(ms(9)), scheduler.next_wake()), (None, Some(ms(2_000))));
     claimed(&mut scheduler, 20, 512, true, ms(9));
     claimed(&mut scheduler, 110, 60, true, ms(9));
     claimed(&mut scheduler, 30, 88, true, ms(9));
     assert_eq!((scheduler.in_hand(), scheduler.running_of(QueueNo(1))), (660, 60));
-    assert_eq!((scheduler.poll(ms(9)), scheduler.next_wake()), (None, None));
+    assert_eq!((scheduler.poll(ms(9)), scheduler.next_wake()), (None, Some(ms(2_000))));
     finish(&mut scheduler, 1, 15);
     assert_eq!(claim(&mut scheduler, ms(9)), (LaneId(110), 15));
 }
@@ -196,7 +197,7 @@ fn what_waits_in_vain_is_handed_back() {
     assert_eq!((scheduler.in_hand(), scheduler.running_of(QueueNo(0))), (20, 20));
     // Nothing is claimed ahead now.
     scheduler.handle_wake(Wake::Lane(LaneId(10)));
-    assert_eq!((scheduler.poll(ms(1_001)), scheduler.next_wake()), (None, None));
+    assert_eq!((scheduler.poll(ms(1_001)), scheduler.next_wake()), (None, Some(ms(2_000))));
 }
 
 #[test]
@@ -328,12 +329,15 @@ fn claims_in_flight_are_bounded() {
     assert_eq!(next_poll.len(), 5, "queues with places are still looked at");
     assert_eq!(scheduler.poll(ms(50)), None);
     claimed(&mut scheduler, 10, 0, false, ms(50));
+    assert_eq!(polled(&mut scheduler, &[], ms(50)), [QueueNo(0)], "it has missed a poll");
     assert_eq!(claim(&mut scheduler, ms(50)).0, LaneId(410));
 }
 
 #[test]
 fn a_failing_lane_backs_off_alone() {
-    let mut scheduler = scheduler(&[50]);
+    let config =
+        SchedulerConfig { poll_first: Span::from_secs(2), ..SchedulerConfig::new(None, 7) };
+    let mut scheduler = Scheduler::new(config, queues(&[50], 1));
     polled(&mut scheduler, &[10, 20], ms(0));
     let mut failed_ms = 0;
     for longest_ms in [100, 200, 400, 800] {
@@ -430,5 +434,6 @@ fn replies_that_fit_nothing_are_faults() {
     assert!(scheduler.handle_claimed(LaneId(10), over, ms(0)).is_err());
     assert_eq!(scheduler.in_hand(), 51);
     begin(&mut scheduler, 0, 50, ms(60_000));
+    polled(&mut scheduler, &[], ms(60_000));
     assert_eq!(scheduler.poll(ms(60_000)), None);
 }

@@ -105,7 +105,6 @@ async fn a_repeated_call_waits_for_the_synchronous_standby() {
     for call in [
         "enqueue_once('sql', 'q', 'k')",
         "enqueue_keyed('q', 'k', 'sql')",
-        r#"track('{"queue": "q", "kind": "k", "key": "tracked"}')"#,
         "signal_at('order/1')",
         &signal,
     ] {
@@ -117,6 +116,8 @@ async fn a_repeated_call_waits_for_the_synchronous_standby() {
         let client = drivers::client_on(driver, &url, SCHEMA).await;
         bench.client.enqueue_once(driver, [job(0)]).await.unwrap();
         drop(cancel_wait(&bench, "a token", client.enqueue_once(driver, [job(0)])).await);
+        bench.client.track(job(0).key("tracked")).await.unwrap();
+        drop(cancel_wait(&bench, "a tracked job", client.track(job(0).key("tracked"))).await);
         for (until, jobs) in [(Until::Done, 1), (Until::Forever, 2), (Until::Started, 1)] {
             let keyed = |n| job(n).key(&format!("{until:?} {n}")).unique(until);
             bench.client.enqueue_keyed((0..jobs).map(keyed)).await.unwrap();

@@ -182,13 +182,12 @@ async fn dead_letters_go_after_their_retention() {
     bench.execute(later).await;
     let maintenance = Maintenance::default();
     let service = MaintenanceService::start(bench.another_client().await, maintenance);
-    let mut stats = service.watch();
-    let rotated = stats.wait_for(|s| s.rotated == 1);
-    tokio::time::timeout(WAIT_MAX, rotated).await.unwrap().unwrap();
+    // The service's statistics also count the other rings.
+    let sealed = "select count(*) from S.dead_letter_ring_slots where state = 'sealed'";
+    bench.until(sealed, |slots| slots == 1).await;
     assert_eq!(failed(&bench).await, (1, 0));
     bench.execute(later).await;
-    let pruned = stats.wait_for(|s| s.pruned == 1);
-    tokio::time::timeout(WAIT_MAX, pruned).await.unwrap().unwrap();
+    bench.until(sealed, |slots| slots == 0).await;
     assert_eq!(failed(&bench).await, (0, 1));
     tokio::time::timeout(WAIT_MAX, service.shutdown()).await.unwrap();
 }

@@ -37,7 +37,10 @@ async fn handle(log: Log, attempt: Attempt, args: Value) -> Result<(), Failure> 
         seen.most_running = seen.most_running.max(seen.running);
     }
     tokio::time::sleep(Duration::from_millis(40)).await;
-    attempt.step("work", || async { Ok::<_, Failure>(()) }).await?;
+    // Steps and turns both look up their claim by its receipt, but a job can't have both.
+    if queue != "keyed" {
+        attempt.step("work", || async { Ok::<_, Failure>(()) }).await?;
+    }
     log.lock().unwrap().get_mut(queue).unwrap().running -= 1;
     Ok(())
 }
@@ -103,7 +106,12 @@ async fn add_margins(from: &Bench, to: &Bench) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
-    let settings = [("wal_level", "logical"), ("wal_retrieve_retry_interval", "50ms")];
+    let settings = [
+        ("wal_level", "logical"),
+        ("wal_retrieve_retry_interval", "50ms"),
+        ("max_sync_workers_per_subscription", "6"),
+        ("max_logical_replication_workers", "7"),
+    ];
     let servers = [private(&settings), private(&settings)];
     let old = Bench::on(&servers[0]).await;
     let new = Bench::on(&servers[1]).await;
@@ -152,11 +160,11 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
         })
         .await;
         leader.shutdown(Duration::from_secs(30)).await.unwrap();
+        let completed = client.jobs(Selection::all().state(JobState::Completed).kind("k"));
+        assert_eq!(completed.count().await.unwrap(), 4 * rounds * JOBS);
         add_margins(&new, &new).await;
     }
 
-    let completed = new.client.jobs(Selection::all().state(JobState::Completed).kind("k"));
-    assert_eq!(completed.count().await.unwrap(), 4 * rounds * JOBS);
     for (queue, seen) in &mut *log.lock().unwrap() {
         match queue.as_str() {
             "ordered" => assert!(seen.most_running == 1 && seen.started.is_sorted()),
@@ -185,4 +193,23 @@ async fn restarted_sequences_stop_no_queue_and_are_not_moved_back() {
     bench.execute(&restart(2_000_000_000)).await;
     assert_eq!(bench.client.run(AdvanceSequences).await.unwrap().unwrap(), []);
     assert!(bench.enqueue(1).await[0].0 > 2_000_000_000);
+}
+
+#[tokio::test]
+async fn a_margin_is_told_from_a_truncation_during_a_dump() {
+    let bench = Bench::new().await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
+    bench.execute("truncate S.schema_home").await;
+    let is_incomplete = async |ahead: i64| {
+        let set = format!("select setval('S.truncations_seq', count + {ahead}) from S.truncations");
+        bench.execute(&set).await;
+        bench.client.is_incomplete_copy().await.unwrap()
+    };
+    assert!(is_incomplete(awa_driver::core::internal::TRUNCATION_STEP).await);
+    assert!(!is_incomplete(1).await && !is_incomplete(1_000_000).await);
+    let older = "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
+                 values (1, now(), 'host', 1, '0.1.0', '{}', '{}', 58)";
+    bench.execute(older).await;
+    assert!(is_incomplete(1).await);
 }
