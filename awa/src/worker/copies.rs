@@ -48,7 +48,7 @@ impl Copies {
     }
 
     /// Looks when the worker starts, which also records that its database is the installation's own; then again and again while it is a copy. Otherwise
-    /// only if claims find queues paused, once a minute at most.
+    /// only if claims find queues paused, as they do after the worker has followed a move.
     pub(super) async fn watch(self, client: Client) {
         let mut logged: Option<Instant> = None;
         loop {
@@ -59,7 +59,7 @@ impl Copies {
                     self.is_copy.send_replace(is_copy);
                     if !is_copy {
                         logged = None;
-                        sleep(LOG_EVERY).await;
+                        sleep(LOOK_EVERY).await;
                         self.paused.notified().await;
                         continue;
                     }
