@@ -863,4 +863,9 @@ steps! {
     // --- Errors as operators see them ---
     /// Let the next `CloseAttempts` of this transaction store these details beside the errors.
     LeaveDetails { of: Vec<(Receipt, String)> } -> Marked: "leave the error details of {} attempts", of.len();
+
+    // --- Synchronous replication ---
+    /// Make the commit wait for the synchronous standby although the transaction changes nothing. A commit that it has read may
+    /// be visible without being replicated, if that commit's own wait was cancelled.
+    AwaitStandby -> Executed: "await the synchronous standby";
 }

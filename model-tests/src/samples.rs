@@ -427,6 +427,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::LocateJob { job: JobId(7) },
         Step::LimitTime { limit: Span::from_secs(600) },
         Step::ReadLastId,
+        Step::AwaitStandby,
         Step::LocateReady { jobs: vec![JobId(7)] },
         Step::TombstoneReady { slot: SLOT, lane: LANE, positions: vec![SEQ] },
         Step::CancelDeferred { job: JobId(7) },

@@ -400,6 +400,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::LoadJob { job } => sql.bind(sql!(admin, "LoadJob"), values![job.0]),
         Step::ListJobs { filter } => select::list_jobs(sql, filter),
         Step::SearchJobs { filter, content } => select::search_jobs(sql, filter, content),
+        Step::AwaitStandby => sql.plan_and_bind(sql!(admin, "AwaitStandby"), values![]),
         Step::ReadLastId => sql.bind(sql!(admin, "ReadLastId"), values![]),
         Step::LimitTime { limit } => sql.bind(sql!(installation, "LimitTime"), values![limit.us()]),
         Step::PrepareLease => sql.script(sql!(attempt, "PrepareLease"), &[]),

@@ -251,7 +251,7 @@ pub enum CommitError {
     /// have done so. This error also occurs if the connection is to a different database; the job
     /// is then retried even if the handler returns `Ok`.
     Ended,
-    /// The connection was lost during `COMMIT`, so either everything or nothing was stored.
+    /// `COMMIT` was cancelled or lost its connection, so either everything or nothing was stored.
     ///
     /// If nothing was stored, the attempt fails even if the handler returns `Ok`. To find out
     /// immediately, repeat the work in a new transaction: its commit returns [`CommitError::Ended`]
@@ -267,6 +267,9 @@ impl fmt::Display for CommitError {
         match self {
             Self::Ended => f.write_str(
                 "nothing was stored: the attempt had ended already, so return from the handler; or the connection leads to another database than the job's: use that one",
+            ),
+            Self::Unknown(error) if error.sqlstate() == Some(&SqlState::QUERY_CANCELED) => f.write_str(
+                "COMMIT was cancelled: the handler's rows and the success of its job are either both stored, or neither is",
             ),
             Self::Unknown(_) => f.write_str(
                 "the connection was lost at COMMIT: either all is stored, the handler's rows and the success of its job, or nothing",

@@ -75,6 +75,8 @@ impl Client {
         let found = jobs.iter().zip(found.into_iter().flat_map(|((), found)| found));
         let mut outcomes: BTreeMap<_, _> =
             found.filter_map(|(job, at)| Some((*job, Cancel::leaves_alone(at)?))).collect();
+        // `Cancel` confirms these only once they are replicated.
+        outcomes.retain(|_, it| *it != CancelOutcome::AlreadyEnded(JobState::Cancelled));
         for job in jobs {
             let (mut busy, mut pause) = (0, FIRST_PAUSE);
             while !outcomes.contains_key(job) {

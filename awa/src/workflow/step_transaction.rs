@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::{ControlFlow, Deref, DerefMut};
 
+use awa_driver::core::ask::AwaitStandby;
 use awa_driver::core::ops::Recorded;
 use awa_driver::core::promise::{Entry, PromiseKind};
 use awa_driver::{Begin, Begun, Error};
@@ -96,6 +97,10 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
             self.transaction.commit().await?;
         } else if let Err(error) = self.transaction.rollback().await {
             tracing::debug!(%error, "a step's transaction could not be rolled back");
+        }
+        // The synchronous standby may not have that earlier commit yet.
+        if recorded.as_ref().is_ok_and(|recorded| !recorded.is_new) {
+            self.attempt.client().run_settled(AwaitStandby).await?;
         }
         match recorded {
             Ok(recorded) => self.reserved.finish(&recorded.promise),

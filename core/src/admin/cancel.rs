@@ -16,7 +16,9 @@ use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::ring::Slot;
 use crate::state::JobState;
-use crate::step::ask::{CancelDeferred, LocateJob, LockLane, TombstoneReady, TryLane};
+use crate::step::ask::{
+    AwaitStandby, CancelDeferred, LocateJob, LockLane, TombstoneReady, TryLane,
+};
 
 /// How many times one cancel locates its job. Deferred, promoted, claimed and deferred again is
 /// three moves, and each of them takes other transactions to commit between two of our statements.
@@ -110,7 +112,13 @@ impl Operation for Cancel {
                 }
                 Location::Running(_) => return Err(End::With(CancelOutcome::Running)),
                 ended @ (Location::Compact(_) | Location::Terminal { .. }) => {
-                    return Err(End::With(CancelOutcome::AlreadyEnded(ended.state())));
+                    let outcome = CancelOutcome::AlreadyEnded(ended.state());
+                    if ended.state() != JobState::Cancelled {
+                        return Err(End::With(outcome));
+                    }
+                    // This may repeat a cancellation whose outcome was unknown, and which a failover could still undo.
+                    tx.last(AwaitStandby).await?;
+                    return Ok(outcome);
                 }
             };
         }

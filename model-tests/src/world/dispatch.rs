@@ -109,6 +109,7 @@ impl World {
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
             Step::WaitBriefly => Ok(self.wait_briefly(s)),
             Step::LimitTime { .. } => Ok(Reply::Marked),
+            Step::AwaitStandby => Ok(Reply::Executed),
             Step::MaterializeLease { receipt, span, state } => {
                 self.materialize_lease(s, receipt, *span, *state)
             }

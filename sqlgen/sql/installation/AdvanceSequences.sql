@@ -1,13 +1,9 @@
 -- Advances sequences that are behind their rows, under the ring's lock, which rotate and prune take as well,
 -- so that each reads the sequences after the other has moved them. A rollback doesn't undo the change.
 --
--- After RESTART WITH, a sequence reads as unused until its next value is taken, although it may be far ahead.
---
 -- Columns: name text; last bigint, the value before; needed bigint, the largest that a row has; and the new value.
 with {sequences}
 select name, last, needed,
        setval(format('%I.%I', {schema_name}, name)::regclass, target)
   from measured
- where case when last >= needed then false
-            when last > 0 then true
-            else nextval(format('%I.%I', {schema_name}, name)::regclass) <= needed end
+ where last < needed

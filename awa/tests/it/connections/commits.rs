@@ -1,10 +1,12 @@
 //! Awa reports no more about a commit than it knows.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Error, Failure, Job, Until, Worker};
+use awa::{Attempt, Client, Error, Failure, Job, Limits, NewSchedule, Until, Worker};
 use futures_util::future::join_all;
 
+use crate::common::calendar::distant_cron;
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
 use crate::common::{Bench, SCHEMA, connect_to, job, pause, with_settings};
@@ -124,6 +126,78 @@ async fn a_repeated_call_waits_for_the_synchronous_standby() {
             drop(cancel_wait(&bench, "a key", client.enqueue_keyed((0..jobs).map(keyed))).await);
         }
     }
+}
+
+/// If a failover undid one of these calls, jobs would run that an operator has stopped.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_repeated_stop_waits_for_the_synchronous_standby() {
+    let (_server, bench, url) = without_standby().await;
+    let ids = bench.enqueue(2).await;
+    bench.client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
+    let schedule = NewSchedule::new(distant_cron(), "UTC", job(0));
+    bench.client.set_schedule("nightly", schedule).await.unwrap();
+    let stop = async |client: &Client, call: &str| match call {
+        "cancel one" => client.cancel_waiting(ids[0]).await.map(drop),
+        "cancel several" => client.cancel(&ids, HOUR).await.map(drop),
+        "pause" => client.pause(Some("q"), "ada", "deploy", None).await.map(drop),
+        "pause group" => client.pause_group("q", "acme", None).await,
+        "pause schedule" => client.pause_schedule("nightly", "ada").await,
+        _ => client.set_limits("q", Limits::new().group_by_arg("tenant").running(1)).await,
+    };
+    let waiting = format!("select count(*) {AWAITS_STANDBY}");
+    for call in ["cancel one", "cancel several", "pause", "pause group", "pause schedule", "limit"]
+    {
+        stop(&bench.client, call).await.unwrap();
+        for driver in DRIVERS {
+            let client = drivers::client_on(driver, &url, SCHEMA).await;
+            tokio::select! {
+                _ = stop(&client, call) => panic!("{driver}: {call} was confirmed without the standby"),
+                _ = bench.until(&waiting, |sessions| sessions > 0) => {}
+            }
+            bench.execute(&format!("select pg_terminate_backend(pid) {AWAITS_STANDBY}")).await;
+            bench.until(&waiting, |sessions| sessions == 0).await;
+        }
+    }
+}
+
+/// The step's first commit is visible, but its session was ended before the standby had it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_repeated_step_transaction_waits_for_the_synchronous_standby() {
+    let server = private(&[("synchronous_commit", "local")]);
+    let bench = Bench::on(&server).await;
+    let url = with_settings(&bench.url, &["synchronous_commit=on"]);
+    let (sender, mut attempts) = tokio::sync::mpsc::unbounded_channel();
+    let worker = Worker::new(Client::connect(&url, SCHEMA).await.unwrap()).queue("q", 1);
+    let worker = worker.maintenance(None).fallback(move |attempt| {
+        sender.send(attempt).unwrap();
+        std::future::pending()
+    });
+    let _worker = worker.start().await.unwrap();
+    bench.enqueue(1).await;
+    let attempt = soon("the job starts", attempts.recv()).await.unwrap();
+    attempt.step("first", || async { Ok::<_, Failure>(()) }).await.unwrap();
+    bench.execute("alter system set synchronous_standby_names = 'down'").await;
+    bench.execute("select pg_reload_conf()").await;
+    let is_defined = "select count(*) where current_setting('synchronous_standby_names') <> ''";
+    bench.until(is_defined, |rows| rows == 1).await;
+
+    let debit = async || {
+        let mut postgres = awa::connect(url.as_str()).await.unwrap();
+        match attempt.begin_step::<u32, _>("debit", &mut postgres).await? {
+            ControlFlow::Break(value) => Ok(value),
+            ControlFlow::Continue(step) => step.commit(7).await,
+        }
+    };
+    let terminate = async || {
+        bench.until(&format!("select count(*) {AWAITS_STANDBY}"), |sessions| sessions > 0).await;
+        bench.execute(&format!("select pg_terminate_backend(pid) {AWAITS_STANDBY}")).await;
+    };
+    let (first, ()) = tokio::join!(debit(), terminate());
+    assert!(first.is_err(), "{first:?}");
+    bench.until("select count(*) from S.promises where name = 'debit'", |rows| rows == 1).await;
+    assert!(cancel_wait(&bench, "a step", debit()).await.is_err());
 }
 
 /// PostgreSQL confirms such a commit, and only adds a warning.

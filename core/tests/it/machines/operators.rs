@@ -157,12 +157,20 @@ fn what_cannot_be_cancelled_is_named() {
         (at(Location::Compact(place(7))), CancelOutcome::AlreadyEnded(JobState::Completed)),
         (ended(JobState::Completed), CancelOutcome::AlreadyEnded(JobState::Completed)),
         (ended(JobState::Failed), CancelOutcome::AlreadyEnded(JobState::Failed)),
-        (ended(JobState::Cancelled), CancelOutcome::AlreadyEnded(JobState::Cancelled)),
     ] {
         assert_eq!(outcome(Cancel::new(JOB), vec![vec![found.clone()]]), Ok(expected));
         let claimed_meanwhile = vec![vec![ready(7)], vec![Reply::Locked, found]];
         assert_eq!(outcome(Cancel::new(JOB), claimed_meanwhile), Ok(expected));
     }
+}
+
+#[test]
+fn an_earlier_cancellation_is_confirmed_by_a_commit() {
+    let script = vec![vec![ended(JobState::Cancelled)], vec![Reply::Executed]];
+    let plan = plan(Cancel::new(JOB), script.clone());
+    assert!(plan.contains("last, with COMMIT\n  await the synchronous standby"), "{plan}");
+    let expected = CancelOutcome::AlreadyEnded(JobState::Cancelled);
+    assert_eq!(outcome(Cancel::new(JOB), script), Ok(expected));
 }
 
 #[test]
