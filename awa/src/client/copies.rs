@@ -1,7 +1,8 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
-use awa_driver::core::ask::{AcceptCopy, ReadHome};
+use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences};
 use awa_driver::core::{Home, HomeAction};
+use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Inspection};
 
 use super::Client;
@@ -34,6 +35,13 @@ impl Client {
             tracing::error!(
                 "this copy was restored from a dump during which Awa pruned: jobs may be missing"
             );
+        }
+        // Workers of v058 and earlier depend on aligned sequences, and claim as soon as the copy is accepted.
+        match self.run_settled((PrepareRepair, RealignSequences)).await {
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                tracing::debug!(%error, "this role can't realign the sequences, so the leader will");
+            }
+            realigned => drop(realigned?),
         }
         self.run_settled(AcceptCopy).await
     }

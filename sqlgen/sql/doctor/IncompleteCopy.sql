@@ -6,5 +6,5 @@ select current_database() as database
   left join {schema}.truncations t on true
  where {is_copy}
    and s.last > coalesce(t.count, 0)
-   and (t.count % {truncation_step} = 0 and s.last % {truncation_step} <> 0
+   and (coalesce(t.count, 0) % {truncation_step} = 0 and s.last % {truncation_step} <> 0
         and not exists (select from {schema}.workers w where coalesce(w.schema_version, 0) < 59)) is not true

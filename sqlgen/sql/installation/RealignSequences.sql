@@ -4,13 +4,17 @@
 -- The update locks the ring, and its trigger sets open_segment_seq. Claims may allocate ids meanwhile, so the new value is far ahead.
 --
 -- Columns: none.
-with ring as (
+with receipts as materialized (
+  select coalesce(pg_sequence_last_value({receipt_seq}),
+                  (select last_value from {schema}.lease_claim_receipt_id_seq where not is_called)) % 4096 <> 0 as is_misaligned
+),
+ring as (
   update {schema}.queue_ring_state r
      set generation = r.generation
    where coalesce(pg_sequence_last_value({open_segment_seq}), 0) <> r.generation * 1024 + r.current_slot
-      or pg_sequence_last_value({receipt_seq}) % 4096 <> 0
+      or (select is_misaligned from receipts)
   returning true
 )
-select from ring
- where case when pg_sequence_last_value({receipt_seq}) % 4096 <> 0
-            then setval({receipt_seq}, pg_sequence_last_value({receipt_seq}) / 4096 * 4096 + (1 << 30)) is null end
+select from ring, receipts
+ where case when receipts.is_misaligned
+            then setval({receipt_seq}, (nextval({receipt_seq}) / 4096 - 1) * 4096 + (1 << 30)) is null end

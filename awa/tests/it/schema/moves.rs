@@ -70,6 +70,7 @@ async fn enqueue(client: &Client, round: u64) {
 fn worker(client: &Client, log: &Log) -> Worker {
     let log = Arc::clone(log);
     let worker = QUEUES.into_iter().fold(Worker::new(client.clone()), |w, name| w.queue(name, 20));
+    let worker = worker.handler_of("unannounced", |_, _: Value| async { Ok::<_, Failure>(()) });
     worker.handler_of("k", move |attempt, args| handle(Arc::clone(&log), attempt, args))
 }
 
@@ -103,6 +104,20 @@ async fn add_margins(from: &Bench, to: &Bench) {
     }
 }
 
+/// Zero if workers of older releases can rely on the sequences.
+const MISALIGNED: &str = "select (select last_value % 4096 from S.lease_claim_receipt_id_seq)
+                                 + abs(s.last_value - r.generation * 1024 - r.current_slot)
+                            from S.open_segment_seq s, S.queue_ring_state r";
+
+/// Runs jobs one at a time, so that a poll has to find each of them.
+async fn run_unannounced(bench: &Bench) {
+    bench.execute("set awa.notify = off").await;
+    for _ in 0..3 {
+        bench.execute("select S.enqueue('plain', 'unannounced')").await;
+        drained(bench).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
@@ -131,10 +146,18 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
     new.execute("select setseed(0.7)").await;
     add_margins(&old, &new).await;
     assert!(!new.client.is_incomplete_copy().await.unwrap());
-    assert!(new.client.accept_copy().await.unwrap());
+    assert_ne!(new.number(MISALIGNED).await, 0);
+    assert!(Client::connect(&new.url, SCHEMA).await.unwrap().accept_copy().await.unwrap());
+    assert_eq!(new.number(MISALIGNED).await, 0);
 
     let mut rounds = 2;
     for driver in DRIVERS {
+        add_margins(&new, &new).await;
+        // This value names a slot that doesn't exist.
+        new.execute(
+            "select setval('S.open_segment_seq', last_value | 512) from S.open_segment_seq",
+        )
+        .await;
         // Without a leader, these claims precede any repair.
         let client = drivers::client_on(driver, &new.granted_url, SCHEMA).await;
         let working = worker(&client, &log).maintenance(None).start().await.unwrap();
@@ -142,14 +165,16 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
         enqueue(&client, rounds).await;
         rounds += 1;
         drained(&new).await;
+        run_unannounced(&new).await;
+        client.declare_queue(driver, 1).await.unwrap();
+        client.enqueue(Job::new("k", &()).queue(driver)).await.unwrap();
+        new.execute("select S.cancel(job_id) from S.live_jobs").await;
         working.shutdown(Duration::from_secs(30)).await.unwrap();
 
         // Older releases depend on the leader's repair.
         let leader = worker(&client, &log).start().await.unwrap();
-        let misaligned = "select (select last_value % 4096 from S.lease_claim_receipt_id_seq)
-                                 + abs(s.last_value - r.generation * 1024 - r.current_slot)
-                            from S.open_segment_seq s, S.queue_ring_state r";
-        new.until(misaligned, |distance| distance == 0).await;
+        new.until(MISALIGNED, |distance| distance == 0).await;
+        drained(&new).await;
         until("the doctor accepts the sequences", async || {
             client
                 .diagnose()
@@ -162,7 +187,6 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
         leader.shutdown(Duration::from_secs(30)).await.unwrap();
         let completed = client.jobs(Selection::all().state(JobState::Completed).kind("k"));
         assert_eq!(completed.count().await.unwrap(), 4 * rounds * JOBS);
-        add_margins(&new, &new).await;
     }
 
     for (queue, seen) in &mut *log.lock().unwrap() {
@@ -176,7 +200,7 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
     }
 }
 
-/// A restarted sequence reads as unused, and so looks as if it were behind.
+/// `pg_sequence_last_value` reports a restarted sequence as unused, although it may be far ahead.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn restarted_sequences_stop_no_queue_and_are_not_moved_back() {
@@ -185,6 +209,11 @@ async fn restarted_sequences_stop_no_queue_and_are_not_moved_back() {
     enqueue(&bench.client, 0).await;
     let restart = |at: i64| format!("alter sequence S.position_seq restart with {at}");
     bench.execute(&restart(1_000_000_000)).await;
+    let third = Selection::all().queue("plain").and("number=3".parse().unwrap()).unwrap();
+    assert_eq!(bench.client.jobs(third.clone()).count().await.unwrap(), 1);
+    assert_eq!(bench.client.jobs(third).find(9).await.unwrap().found().len(), 1);
+    let findings = bench.client.diagnose().await.unwrap();
+    assert!(findings.iter().all(|found| found.problem != Problem::SequenceBehind), "{findings:?}");
     let log = Log::default();
     let working = worker(&bench.client, &log).maintenance(None).start().await.unwrap();
     drained(&bench).await;
@@ -192,24 +221,31 @@ async fn restarted_sequences_stop_no_queue_and_are_not_moved_back() {
 
     bench.execute(&restart(2_000_000_000)).await;
     assert_eq!(bench.client.run(AdvanceSequences).await.unwrap().unwrap(), []);
-    assert!(bench.enqueue(1).await[0].0 > 2_000_000_000);
+    assert_eq!(bench.enqueue(1).await[0].0, 2_000_000_000);
+
+    bench.execute(&restart(2_000_000_000)).await;
+    assert_eq!(bench.client.run(AdvanceSequences).await.unwrap().unwrap().len(), 1);
 }
 
 #[tokio::test]
 async fn a_margin_is_told_from_a_truncation_during_a_dump() {
-    let bench = Bench::new().await;
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
-    bench.execute("truncate S.schema_home").await;
-    let is_incomplete = async |ahead: i64| {
-        let set = format!("select setval('S.truncations_seq', count + {ahead}) from S.truncations");
-        bench.execute(&set).await;
-        bench.client.is_incomplete_copy().await.unwrap()
-    };
-    assert!(is_incomplete(awa_driver::core::internal::TRUNCATION_STEP).await);
-    assert!(!is_incomplete(1).await && !is_incomplete(1_000_000).await);
-    let older = "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
-                 values (1, now(), 'host', 1, '0.1.0', '{}', '{}', 58)";
-    bench.execute(older).await;
-    assert!(is_incomplete(1).await);
+    for was_pruned in [false, true] {
+        let bench = Bench::new().await;
+        if was_pruned {
+            bench.client.rotate(Ring::Queue).await.unwrap();
+            bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
+        }
+        bench.execute("truncate S.schema_home").await;
+        let is_incomplete = async |ahead: i64| {
+            let count = "coalesce((select count from S.truncations), 0)";
+            bench.execute(&format!("select setval('S.truncations_seq', {count} + {ahead})")).await;
+            bench.client.is_incomplete_copy().await.unwrap()
+        };
+        assert!(is_incomplete(awa_driver::core::internal::TRUNCATION_STEP).await);
+        assert!(!is_incomplete(1).await && !is_incomplete(1_000_000).await);
+        let older = "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
+                     values (1, now(), 'host', 1, '0.1.0', '{}', '{}', 58)";
+        bench.execute(older).await;
+        assert!(is_incomplete(1).await);
+    }
 }
