@@ -102,6 +102,8 @@ pub struct Client {
     leader: Option<Leader>,
     /// Whether operations run in READ ONLY transactions.
     only_reads: bool,
+    /// Whether even reads fail on a read-only server, as those of workers and maintenance do.
+    needs_writable: bool,
     heartbeats: HeartbeatTimes,
     /// How long an operation waits for a connection that is in use, before it makes another one.
     patience: Duration,
@@ -167,6 +169,7 @@ impl Client {
             process: Process::real(),
             leader: None,
             only_reads: false,
+            needs_writable: false,
             heartbeats: HeartbeatTimes::DEFAULT,
             patience: Duration::ZERO,
             traces: traces::Traces::default(),
@@ -191,6 +194,13 @@ impl Client {
     #[must_use]
     pub fn read_only(&self) -> Self {
         Self { only_reads: true, ..self.clone() }
+    }
+
+    /// Returns a client whose reads fail on a read-only server, which may be stale. Intended for `awa work`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requiring_writable(&self) -> Self {
+        Self { needs_writable: true, ..self.clone() }
     }
 
     /// Returns a client whose workers send a heartbeat every `interval`, with all dependent

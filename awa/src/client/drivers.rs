@@ -191,6 +191,7 @@ impl Client {
         let mut checkout = Checkout::new(connection?, self.sql(), self.options().answer_within);
         match self.caller {
             Caller::Worker(_) | Caller::Maintenance(_) => checkout.require_writable(),
+            Caller::Application if self.needs_writable => checkout.require_writable(),
             Caller::Application => {}
         }
         Ok(checkout)

@@ -339,6 +339,8 @@ async fn drained(
     queues: &BTreeSet<String>,
     pool: &ExecPool,
 ) -> Result<(), Failed> {
+    // A lagging standby may not have the jobs yet.
+    let client = &client.requiring_writable();
     let (mut said, mut wake_ups) = (false, WakeUps::default());
     loop {
         let is_drained = match left(client, queues).await {

@@ -32,6 +32,7 @@ async fn no_poll_or_empty_claim_returns_a_standbys_snapshot() {
         }
         // Dashboards and reports may still read there.
         assert_eq!(client.counts("q").await.unwrap().available, 0);
+        assert!(client.requiring_writable().counts("q").await.unwrap_err().is_read_only());
     }
 }
 
