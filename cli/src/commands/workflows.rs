@@ -10,7 +10,8 @@ mod tree;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{JobId, PromiseOutcome, UserError};
+use awa::engine::Payload;
+use awa::{Client, JobId, JobResult, JobState, PromiseOutcome, UserError};
 use serde::Serialize;
 use serde_json::json;
 
@@ -102,7 +103,8 @@ async fn show_batch(
     };
     for member in members.iter().flatten() {
         let value = member.json().map(|json| json_shown(json, Style::of_stdout()));
-        let detail = value.or_else(|| member.error().as_deref().map(shown)).unwrap_or_default();
+        let error = if place.json { None } else { shown_error(&client, member).await? };
+        let detail = value.or_else(|| error.as_deref().map(shown)).unwrap_or_default();
         let line = format!("\n{:>12}  {:<10} {detail}", member.id().0, state_of(member.outcome()));
         text += line.trim_end();
     }
@@ -111,6 +113,16 @@ async fn show_batch(
     let view = BatchView { state, error: status.error(), progress, members: members.transpose()? };
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// A member's error as lists show it. Its result has only the application's text, so the detail comes from the job.
+async fn shown_error(client: &Client, member: &JobResult) -> Result<Option<String>, Failed> {
+    let Some(error) = member.error() else { return Ok(None) };
+    if member.outcome() != Some(PromiseOutcome::Failed) {
+        return Ok(Some(error));
+    }
+    let job = client.load(member.id()).await?.filter(|job| job.state == JobState::Failed);
+    Ok(job.as_ref().and_then(Payload::shown_error_of).or(Some(error)))
 }
 
 async fn cancel_batch(place: &Place, target: Target, grace: Duration) -> Done {

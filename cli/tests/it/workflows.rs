@@ -169,7 +169,7 @@ fn a_batch_runs_its_follow_up_unless_it_is_cancelled() {
     assert_eq!(bench.run(&["batch", "cancel", &dropped[0], "--json"]).done().json()["members"], 2);
     let exec = r#"while read -r job; do case $job in
         *failed_job*) echo "$job" > "$AWA_RESULT_FILE"; echo '{"exit":0}';;
-        *bad*) echo 0 > "$AWA_RESULT_FILE"; echo '{"exit":198,"error":"why"}';;
+        *bad*) echo 0 > "$AWA_RESULT_FILE"; echo '{"exit":198,"error":"why","error_detail":"line 7: why"}';;
         *silent*) echo '{"exit":0}';;
         *) echo 1 > "$AWA_RESULT_FILE"; echo '{"exit":0}';;
     esac done"#;
@@ -183,6 +183,8 @@ fn a_batch_runs_its_follow_up_unless_it_is_cancelled() {
     let members = shown["members"].as_array().unwrap();
     let outcomes: Value = members.iter().map(|job| json!([job["value"], job["error"]])).collect();
     assert_eq!(outcomes, json!([[1, null], [null, "why"], [null, null]]));
+    let listed = bench.run(&["batch", "show", &kept[0], "--members", "9"]).done().out;
+    assert!(listed.contains("line 7: why"), "{listed}");
     let hooks = bench.run(&["list", "--state", "completed", "--kind", "hook", "--json"]).json();
     let hook = bench.run(&["show", &hooks[0]["job"].to_string(), "--json"]).done().json();
     let failed = json!({ "job": members[1]["job"], "state": "failed", "error": "why" });
