@@ -6,12 +6,23 @@ use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm};
 use rustls::{CertificateError, Error, OtherError};
 use x509_cert::TbsCertificate;
 use x509_cert::der::asn1::BitString;
-use x509_cert::der::oid::AssociatedOid;
+use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
 use x509_cert::der::{self, AnyRef, Decode, Encode as _, Reader as _};
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, KeyUsages};
 use x509_cert::spki::AlgorithmIdentifierOwned;
 
 pub(super) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
+
+/// Netscape's certificate type, which older tools write and OpenSSL still enforces.
+pub(super) const NETSCAPE_TYPE: ObjectIdentifier =
+    ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
+
+/// A bit of [`NETSCAPE_TYPE`].
+#[derive(Clone, Copy)]
+pub(super) enum NetscapeType {
+    Server = 0x40,
+    ServerAuthority = 0x04,
+}
 
 /// The envelope of a certificate or a revocation list.
 #[derive(Debug)]
@@ -76,6 +87,16 @@ impl Certificate {
             Ok((reader.decode::<Option<bool>>()? == Some(true), reader.decode()?))
         });
         read.map(Some).map_err(malformed)
+    }
+
+    /// Whether it has this type, or `None` if it states no type.
+    pub(super) fn has_netscape_type(&self, wanted: NetscapeType) -> Result<Option<bool>, Error> {
+        let mut extensions = self.fields.extensions.iter().flatten();
+        let Some(extension) = extensions.find(|it| it.extn_id == NETSCAPE_TYPE) else {
+            return Ok(None);
+        };
+        let types = BitString::from_der(extension.extn_value.as_bytes()).map_err(malformed)?;
+        Ok(Some(types.raw_bytes().first().is_some_and(|bits| bits & wanted as u8 != 0)))
     }
 
     pub(super) fn is_authority(&self) -> Result<bool, Error> {

@@ -11,7 +11,7 @@ use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::oid::db::rfc5280 as oid;
 use x509_cert::ext::pkix::{ExtendedKeyUsage, KeyUsage, KeyUsages};
 
-use super::certificate::{Algorithms, Certificate};
+use super::certificate::{Algorithms, Certificate, NETSCAPE_TYPE, NetscapeType};
 use super::names::{self, Role};
 
 /// Bounds the search, since the server chooses the certificates.
@@ -29,8 +29,7 @@ const KNOWN_EXTENSIONS: &[ObjectIdentifier] = &[
     oid::ID_CE_POLICY_CONSTRAINTS,
     oid::ID_CE_POLICY_MAPPINGS,
     oid::ID_CE_SUBJECT_ALT_NAME,
-    // Netscape's certificate type, which old roots have.
-    ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1"),
+    NETSCAPE_TYPE,
 ];
 
 /// Each certificate is signed by the next, and the last is trusted.
@@ -112,6 +111,8 @@ pub(super) fn check(chain: &[&Certificate], now: Duration) -> Result<(), Error> 
             }
         } else if !certificate.allows(&[DigitalSignature, KeyEncipherment, KeyAgreement])? {
             return certificate.reject("has a key usage that excludes servers");
+        } else if certificate.has_netscape_type(NetscapeType::Server)? == Some(false) {
+            return certificate.reject("has a Netscape certificate type that excludes servers");
         }
     }
     Ok(())
@@ -128,7 +129,9 @@ fn check_issuer(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> 
     let is_authority = match constraints {
         Some((is_authority, _)) => is_authority,
         None if is_root => {
-            issuer.fields.version == Version::V1 || issuer.extension::<KeyUsage>()?.is_some()
+            issuer.fields.version == Version::V1
+                || issuer.extension::<KeyUsage>()?.is_some()
+                || issuer.has_netscape_type(NetscapeType::ServerAuthority)? == Some(true)
         }
         None => false,
     };

@@ -90,7 +90,7 @@ pub(super) fn check_constraints(
     let Some(constraints) = issuer.extension::<NameConstraints>()? else { return Ok(()) };
     let Names { mut domains, addresses, common } = Names::of(certificate)?;
     if domains.is_empty() && role == Role::Server {
-        domains.extend(common.filter(|name| name.contains('.') && !name.contains(' ')));
+        domains.extend(common.filter(|name| is_domain(name)));
     }
     let allows_domain = |domain: &String| {
         allows(&constraints, |base| {
@@ -114,6 +114,11 @@ pub(super) fn check_constraints(
         return Ok(());
     }
     certificate.reject(&format!("violates the name constraints of {issuer}"))
+}
+
+/// Whether a common name has the form of a domain, or of a wildcard for one.
+fn is_domain(name: &str) -> bool {
+    name.contains('.') && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.*".contains(c))
 }
 
 /// `contains` returns whether a subtree has the name, or `None` if it has names of another type.

@@ -60,8 +60,12 @@ pub const CASES: &[(&str, &str, Expected)] = &[
     ("for-clients", "", Rejected("excludes servers")),
     ("for-lists", "", Rejected("excludes servers")),
     ("odd", "", Rejected("critical extension")),
+    ("by-netscape", "sslrootcert=netscape.crt", Encrypted),
+    ("netscape-client", "", Rejected("excludes servers")),
+    ("good", "sslrootcert=trusted.crt", OnlyPsql("holds no certificate")),
     // Names.
     ("inside", "host=db.in.test", Encrypted),
+    ("labelled", "host=127.0.0.1", Encrypted),
     ("outside", "host=db.main.test", Rejected("name constraints")),
     ("address", "", Encrypted),
     ("named", "host=127.0.0.1", Encrypted),

@@ -63,9 +63,14 @@ authority unfit root "$CA keyUsage=cRLSign"
 issue by-unfit unfit $SAN
 authority narrow root "$CA nameConstraints=permitted;DNS:in.test,permitted;IP:127.0.0.0/255.0.0.0"
 CN=db.in.test issue inside narrow subjectAltName=IP:127.0.0.1
+CN=main.test:orders issue labelled narrow subjectAltName=IP:127.0.0.1
 CN=db.main.test issue outside narrow keyUsage=digitalSignature
 authority stray narrow "$CA subjectAltName=DNS:main.test"
 CN=db.in.test issue by-stray stray ''
+root netscape nsCertType=sslCA
+issue by-netscape netscape "$SAN nsCertType=server"
+issue netscape-client root "$SAN nsCertType=client"
+openssl x509 -in root.crt -trustout -out trusted.crt
 root tall $CA,pathlen:2147483647
 issue by-tall tall $SAN
 authority long expired $CA
