@@ -210,6 +210,49 @@ for number, decorator in enumerate([*own, "task(queue_name=names.GPU)", "task(qu
     assert "cannot import shop.gpu, so" in run_script(project, PRELUDE + script, files)
 
 
+@pytest.mark.parametrize("arguments", [[], ["--queue", "QUEUE"]])
+def test_a_worker_starts_without_the_modules_of_other_backends_and_packages(project, arguments):
+    with (project / "settings.py").open("a") as settings:
+        settings.write("TASKS['gpu'] = {'BACKEND': 'awa.django.Backend', 'QUEUES': ['gpu']}\n")
+        settings.write(f"TASKS['inline'] = {{'BACKEND': '{FRAMEWORK}.backends.immediate.ImmediateBackend'}}\n")
+    head, hook = "import awa, a_missing_module\nfrom FRAMEWORK import task\n", "@awa.lifespan\nasync def load(): yield\n"
+    files = {
+        "shop/second.py": head + "@task(backend='gpu', queue_name='gpu')\ndef run(): pass",
+        "shop/inline.py": head + "@task(backend='inline', queue_name='QUEUE')\ndef run(): pass",
+        "shop/native.py": head + hook + "@awa.task(queue='gpu')\ndef run(): pass",
+        "shop/models_gpu/__init__.py": "import a_missing_module",
+        "shop/models_gpu/hooks.py": "import awa\n" + hook,
+        "shop/models_gpu/jobs.py": "from FRAMEWORK import task\n@task(backend='gpu', queue_name='gpu')\ndef run(): pass",
+    }
+    script = f"""
+from pathlib import Path
+from shop.tasks import query
+command = [sys.executable, "-m", "awa", "work", "--drain", *{arguments}]
+result = query.enqueue()
+subprocess.run(command, check=True)
+result.refresh()
+assert result.is_finished
+
+Path("shop/models_gpu/own.py").write_text("import awa\\n@awa.task(queue='QUEUE')\\ndef run(): pass")
+ended = subprocess.run(command, capture_output=True, text=True)
+assert ended.returncode != 0 and "a_missing_module" in ended.stderr, ended
+"""
+    output = run_script(project, PRELUDE + script, files)
+    for module in ("second", "inline", "native", "models_gpu.hooks", "models_gpu.jobs"):
+        assert f"cannot import shop.{module}, so this worker defers its tasks and runs none of its hooks" in output
+
+
+def test_security_options_are_forwarded_or_reported(caplog):
+    from awa.django._settings import url_of
+
+    options = {"requiressl": 1, "require_auth": "scram-sha-256", "requirepeer": "postgres", "gssencmode": "require"}
+    assert url_of({"NAME": "app", "OPTIONS": options}) == "postgresql://?requiressl=1&dbname=app"
+    assert [name for name in options if f"option {name}=" in caplog.text] == ["require_auth", "requirepeer", "gssencmode"]
+    caplog.clear()
+    url_of({"NAME": "app", "OPTIONS": {"gssencmode": "disable", "require_auth": ""}})
+    assert not caplog.text
+
+
 def test_values_errors_and_times_are_djangos(project):
     tasks = """
 import asyncio, datetime, awa, awa.django

@@ -30,10 +30,10 @@ def main(log_level: str, *arguments: str) -> None:
         import django
 
         django.setup()
-        from .django import _discovery, _settings
+        from .django import _discovery
 
         _discovery.import_tasks(scans=not modules, queues=served)
-        queues = set() if modules else {queue for backend in _settings.backends()[:1] for queue in backend.queues}
+        queues = _discovery.default_queues(scans=not modules)
     for module in modules:
         _load(module)
     if not is_handshake_requested():

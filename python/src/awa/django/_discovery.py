@@ -31,15 +31,17 @@ _MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|i
 _NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
 
 
-def import_tasks(*, scans: bool = True, queues: Collection[str] = ()) -> None:
+def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -> None:
     """Import each app's ``tasks`` module and, with ``scans``, the modules with tasks or hooks in the project's packages.
 
-    A worker that serves only ``queues`` does not need the modules of other queues, whose libraries its host may lack.
+    A worker passes the ``queues`` that it was given, if any. It does not need the modules of other queues, whose
+    libraries its host may lack.
     """
     autodiscover_modules("tasks")
     packages = _packages() if scans else {}
     # An app inside another package may have a shorter name, and must not be imported under both.
     skipped = {directory.resolve() for directory in packages.values()}
+    broken: list[tuple[str, Path, BaseException]] = []
     for package, directory in packages.items():
         for module, path in _modules(package, directory, skipped):
             try:
@@ -47,18 +49,46 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] = ()) -> None:
                     _import(module)
             except (Exception, SystemExit) as error:
                 # A broken deploy must claim no jobs, but a library may have an optional part.
-                if not {"site-packages", "dist-packages"}.isdisjoint(path.parts):
-                    logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
-                elif queues and not _is_needed(module, path, queues):
-                    logging.getLogger(LOGGER).warning("cannot import %s, so this worker defers its tasks: %r", module, error)
+                if {"site-packages", "dist-packages"}.isdisjoint(path.parts):
+                    broken.append((module, path, error))
                 else:
-                    raise
+                    logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
+    # Without `--queue`, the imported tasks decide which queues are served.
+    served = None if queues is None else queues or default_queues(scans=scans)
+    for module, path, failure in broken:
+        if served is None or _is_needed(module, path, served):
+            raise failure
+        warning = "cannot import %s, so this worker defers its tasks and runs none of its hooks: %r"
+        logging.getLogger(LOGGER).warning(warning, module, failure)
+
+
+def default_queues(*, scans: bool) -> set[str]:
+    """Return the queues of a worker without ``--queue``: its tasks' and, with ``scans``, the first backend's."""
+    listed = {queue for backend in backends()[:1] for queue in backend.queues if scans}
+    return listed | {queue for registration in REGISTRY.values() for queue in registration.queues}
 
 
 def _is_needed(module: str, path: Path, queues: Collection[str]) -> bool:
-    """Whether a module has only hooks, or a task that its source puts in one of these queues."""
-    decorators = _tasks_in(module, path).values()
-    return not decorators or any(_source(module, path).queue_of(decorator) in queues for decorator in decorators)
+    """Whether the source of a module puts a task in one of these queues, or has hooks that belong to no queue."""
+    if own := _queues_in(module, path):
+        return any(queue in queues for queue in own)
+    # Hooks in a package that cannot be imported belong to that package's tasks.
+    package = module.rpartition(".")[0]
+    if package in sys.modules or not (init := _source_of(package)):
+        return True
+    theirs = [queue for sibling in _modules(package, init.parent, set()) for queue in _queues_in(*sibling)]
+    return not theirs or any(queue in queues for queue in theirs)
+
+
+def _queues_in(module: str, path: Path) -> list[object]:
+    """Return the queue of each task in a module. It is ``None`` if the source doesn't tell, or Awa doesn't run the task."""
+    source = _source(module, path)
+    others = list(getattr(settings, "TASKS", {}).keys() - {backend.alias for backend in backends()})
+    queues = [
+        None if source.option_of(decorator, "backend") in others else source.option_of(decorator, "queue_name")
+        for decorator in _tasks_in(module, path).values()
+    ]
+    return queues + [source.option_of(it, "queue") for it in source.decorators if source.path_of(it) == "awa.task"]
 
 
 def import_task(kind: str) -> bool:
@@ -139,8 +169,7 @@ def _has_tasks_or_hooks(module: str, path: Path) -> bool:
     if not _MAY_HAVE_TASKS.search(path.read_bytes()):
         return False
     source = _source(module, path)
-    decorators = {source.path_of(it) for node in source.statements for it in getattr(node, "decorator_list", ())}
-    return bool(decorators & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
+    return bool(set(map(source.path_of, source.decorators)) & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
 
 
 def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
@@ -161,6 +190,7 @@ class _Source:
 
     def __init__(self, module: str, path: Path) -> None:
         self.module, self.statements = module, list(_top_level(ast.parse(path.read_bytes(), path)))
+        self.decorators: list[ast.expr] = [it for node in self.statements for it in getattr(node, "decorator_list", ())]
         package = module if path.stem == "__init__" else module.rpartition(".")[0]
         self.imports: dict[str, str] = {}
         for node in self.statements:
@@ -188,19 +218,19 @@ class _Source:
         home = _source(module, file)
         return home.makes_tasks(ast.Name(name), hops - 1) if name in home.imports else home._wraps_task(name)
 
-    def queue_of(self, decorator: ast.expr, hops: int = 4) -> object:
-        """Return the queue of a decorator's tasks, or ``None`` if only running the module would tell."""
+    def option_of(self, decorator: ast.expr, option: str, hops: int = 4) -> object:
+        """Return the queue or backend of a decorator's tasks, or ``None`` if only running the module would tell."""
         while isinstance(decorator, ast.Call):
             keywords = {it.arg: it.value for it in decorator.keywords}
-            if "queue_name" in keywords:
-                return self._value_of(keywords["queue_name"])
+            if option in keywords:
+                return self._value_of(keywords[option])
             # `**options`
             if None in keywords:
                 return None
             decorator = decorator.func
-        if _DECORATOR.fullmatch(self.path_of(decorator)):
+        if _DECORATOR.fullmatch(path := self.path_of(decorator)) or path == "awa.task":
             return "default"
-        return next((home.queue_of(value, hops - 1) for home, value in self._bindings(decorator) if hops), None)
+        return next((home.option_of(value, option, hops - 1) for home, value in self._bindings(decorator) if hops), None)
 
     def _value_of(self, expression: ast.expr, hops: int = 4) -> object:
         """Return the value of a literal, a setting or a module's constant."""

@@ -1,5 +1,6 @@
 """Reads which database and queues Django's settings give to Awa."""
 
+import logging
 import os
 import re
 from collections.abc import Mapping, Sequence
@@ -11,6 +12,8 @@ from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
+
+from .._execution import LOGGER
 
 _OPTIONS = ("database", "schema", "max_attempts")
 _URL = re.compile(
@@ -54,7 +57,11 @@ def url_of(database: Mapping[str, Any], *, as_owner: bool = False) -> str:
     parts, options = {name: value for name, value in parts.items() if value}, database.get("OPTIONS", {})
     # Django's own options, such as `pool`, are not connection parameters.
     shared = ("host", "port", "user", "pass", "ssl", "service", "options", "channel_binding", "target_", "connect_timeout")
-    parts = {name: value for name, value in options.items() if name.startswith(shared)} | parts
+    parts = {name: value for name, value in options.items() if name.startswith((*shared, "requiressl"))} | parts
+    # The `awa` command would reject these requirements, which it cannot check.
+    for name, value in options.items():
+        if (name in ("require_auth", "requirepeer") and value) or (name, value) == ("gssencmode", "require"):
+            logging.getLogger(LOGGER).warning("Awa's own connections ignore the database option %s=%s", name, value)
     if as_owner and (role := options.get("assume_role")):
         parts["options"] = f"{parts.get('options', '')} -c role=" + re.sub(r"([\s\\])", r"\\\1", role)
     given = {name: value for name, value in {**parts, "dbname": database.get("NAME")}.items() if value}
