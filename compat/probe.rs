@@ -55,7 +55,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.enqueue(Report {}).await?;
     let worker = Worker::new(client).queue("reports", 1).handler(report);
     let worker = worker.cron("leap-day", "0 0 29 2 *", "UTC", Report {}).start().await?;
-    worker.watch().wait_for(|stats| stats.completed == 1).await?;
+    worker.watch().wait_for(|stats| stats.completed >= 1).await?;
 
     let is_seen = |name: String| SEEN.lock().unwrap().iter().any(|line| line.ends_with(&name));
     for _ in 0..600 {

@@ -28,6 +28,8 @@ select awa.enqueue('default', 'k', '{"tenant": "acme"}') from generate_series(1,
 """
 # A leader's first report may precede its first look at some rings, so the probe waits for each.
 RINGS = [f"awa_ring_bytes ring={ring}" for ring in ("queue", "lease", "claim", "dead_letter")]
+# The schedule of the guide's `schedule.rs`.
+NIGHTLY = "nightly-sales"
 _problems: Once[list[str]] = Once()
 _metrics: Once[set[str]] = Once()
 
@@ -83,6 +85,10 @@ def check_rust(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     def problems(name: str, source: str, expected: str) -> list[str]:
         # Every program begins with the same call of `migrate`, so only the README's needs an empty database.
         database = server.create() if name.startswith("readme") else server.install(new.binary())
+        if NIGHTLY in source:
+            # The program replaces this definition but keeps the pause, so it prints no second report at 02:30.
+            database.sql(f"""select awa.set_schedule('{NIGHTLY}', '@daily', '{{"queue": "default", "kind": "report"}}')""")
+            database.awa(new.binary(), "schedule", "pause", NIGHTLY, "--by", "ada")
         return list(prints(compiled_examples(new)[source], expected, database))
 
     for name, source, expected in examples(old.name):
