@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Error, Failure, Job, Limits, NewSchedule, Until, Worker};
+use awa::{Attempt, Client, Error, Failure, Job, Limits, NewSchedule, Selection, Until, Worker};
 use futures_util::future::join_all;
 
 use crate::common::calendar::distant_cron;
@@ -140,14 +140,16 @@ async fn a_repeated_stop_waits_for_the_synchronous_standby() {
     let stop = async |client: &Client, call: &str| match call {
         "cancel one" => client.cancel_waiting(ids[0]).await.map(drop),
         "cancel several" => client.cancel(&ids, HOUR).await.map(drop),
+        "cancel by filter" => client.jobs(Selection::all().kind("k")).cancel(HOUR).await.map(drop),
+        "discard by filter" => client.jobs(Selection::all().kind("k")).discard().await.map(drop),
         "pause" => client.pause(Some("q"), "ada", "deploy", None).await.map(drop),
         "pause group" => client.pause_group("q", "acme", None).await,
         "pause schedule" => client.pause_schedule("nightly", "ada").await,
         _ => client.set_limits("q", Limits::new().group_by_arg("tenant").running(1)).await,
     };
     let waiting = format!("select count(*) {AWAITS_STANDBY}");
-    for call in ["cancel one", "cancel several", "pause", "pause group", "pause schedule", "limit"]
-    {
+    let on_jobs = ["cancel one", "cancel several", "cancel by filter", "discard by filter"];
+    for call in on_jobs.into_iter().chain(["pause", "pause group", "pause schedule", "limit"]) {
         stop(&bench.client, call).await.unwrap();
         for driver in DRIVERS {
             let client = drivers::client_on(driver, &url, SCHEMA).await;
