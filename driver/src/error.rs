@@ -358,6 +358,14 @@ impl Kind {
                     "{doing} failed, because the role lacks a privilege: `awa grants` prints those that it needs, and only the schema's owner can migrate"
                 )
             }
+            Self::Postgres { doing, source }
+                if source.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION) =>
+            {
+                write!(
+                    f,
+                    "{doing} failed on a standby, or on a server or transaction that is read-only"
+                )
+            }
             Self::Postgres { doing, .. } => write!(f, "{doing} failed"),
             Self::Unknown { doing, source } if source.code() == Some(&SqlState::QUERY_CANCELED) => {
                 write!(f, "{doing} was cancelled, so the change may or may not be stored")

@@ -39,7 +39,7 @@ pub(super) async fn retry(place: &Place, options: &Retry) -> Done {
             one(place, &client, *job, options, args.as_deref()).await
         }
         _ if rewinds => Err(Failed::input(
-            "--forget-failure, --from-step and --fresh require exactly one job id",
+            "--forget-failure, --forget-failures, --from-step and --fresh require exactly one job id",
         )),
         // The parser lets --args pass where there are filters.
         (_, Some(_)) => Err(Failed::input("--args requires exactly one job id")),
