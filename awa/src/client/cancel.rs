@@ -21,6 +21,8 @@ pub(crate) const JOBS_AT_ONCE: usize = 100;
 pub(crate) const READY_AT_ONCE: usize = 1_000;
 /// How often in a row a job may be busy: it changed its state at each look, or another session held a lock.
 const BUSY_MAX: u32 = 20;
+/// Unknown outcomes in a row after which a cancellation fails. Each may leave a session behind that waits for a standby.
+const UNKNOWN_MAX: u32 = 3;
 
 /// A job that is being cancelled.
 #[derive(Clone, Copy, Debug, Default)]
@@ -80,8 +82,7 @@ impl Client {
         for job in jobs {
             let (mut busy, mut pause) = (0, FIRST_PAUSE);
             while !outcomes.contains_key(job) {
-                let outcome = again(self.run_settled(Cancel::new(*job)).await)?;
-                let outcome = outcome.unwrap_or(CancelOutcome::KeptMoving);
+                let outcome = self.try_cancel(*job).await?;
                 busy += 1;
                 if outcome != CancelOutcome::KeptMoving || busy == BUSY_MAX {
                     outcomes.insert(*job, outcome);
@@ -170,8 +171,7 @@ impl Client {
         job: JobId,
         pending: &mut Pending,
     ) -> Result<Option<CancelOutcome>, Error> {
-        let outcome = again(self.run_settled(Cancel::new(job)).await)?;
-        let outcome = outcome.unwrap_or(CancelOutcome::KeptMoving);
+        let outcome = self.try_cancel(job).await?;
         Ok(match outcome {
             CancelOutcome::Running | CancelOutcome::KeptMoving => {
                 pending.busy += 1;
@@ -187,6 +187,22 @@ impl Client {
             | CancelOutcome::AlreadyEnded(_)
             | CancelOutcome::NotFound => Some(outcome),
         })
+    }
+
+    /// Cancels a job that waits, and repeats that while its outcome is unknown. A refusal counts as `KeptMoving`.
+    async fn try_cancel(&self, job: JobId) -> Result<CancelOutcome, Error> {
+        let mut unknown = 0;
+        loop {
+            match self.run_settled(Cancel::new(job)).await {
+                Err(error) if error.is_outcome_unknown() => {
+                    unknown += 1;
+                    if unknown == UNKNOWN_MAX {
+                        return Err(error);
+                    }
+                }
+                done => return Ok(again(done)?.unwrap_or(CancelOutcome::KeptMoving)),
+            }
+        }
     }
 
     /// Whether the last attempt of a cancelled job was ended by force.

@@ -212,6 +212,17 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
         let result = cancel_wait(&bench, "an enqueue", enqueue(&client, number)).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{number}: {result:?}");
     }
+    // A cancellation retries, but gives up too.
+    let ids = bench.enqueue(1).await;
+    let watchdog = async {
+        loop {
+            bench.execute(&format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}")).await;
+            pause().await;
+        }
+    };
+    let cancel = soon("the cancellation", client.cancel(&ids, HOUR).into_future());
+    let result = tokio::select! { result = cancel => result, never = watchdog => never };
+    assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
 }
 
 /// After an early error in COPY, tokio-postgres gives each response to the wrong request.
