@@ -7,10 +7,12 @@ mod target;
 pub(super) mod track;
 mod tree;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::Payload;
+use awa::tokio_postgres::error::SqlState;
 use awa::{Client, JobId, JobResult, JobState, PromiseOutcome, UserError};
 use serde::Serialize;
 use serde_json::json;
@@ -101,9 +103,13 @@ async fn show_batch(
         )),
         _ => format!("Batch {id} is {state}. {counts}."),
     };
+    let mut errors = match &members {
+        Some(members) if !place.json => shown_errors(&client, members).await?,
+        Some(_) | None => BTreeMap::new(),
+    };
     for member in members.iter().flatten() {
         let value = member.json().map(|json| json_shown(json, Style::of_stdout()));
-        let error = if place.json { None } else { shown_error(&client, member).await? };
+        let error = errors.remove(&member.id()).or_else(|| member.error());
         let detail = value.or_else(|| error.as_deref().map(shown)).unwrap_or_default();
         let line = format!("\n{:>12}  {:<10} {detail}", member.id().0, state_of(member.outcome()));
         text += line.trim_end();
@@ -115,14 +121,23 @@ async fn show_batch(
     Ok(ExitCode::SUCCESS)
 }
 
-/// A member's error as lists show it. Its result has only the application's text, so the detail comes from the job.
-async fn shown_error(client: &Client, member: &JobResult) -> Result<Option<String>, Failed> {
-    let Some(error) = member.error() else { return Ok(None) };
-    if member.outcome() != Some(PromiseOutcome::Failed) {
-        return Ok(Some(error));
+/// The errors of failed members as lists show them. A result has only the application's text, so the detail comes from the job.
+async fn shown_errors(
+    client: &Client,
+    members: &[JobResult],
+) -> Result<BTreeMap<JobId, String>, Failed> {
+    let mut errors = BTreeMap::new();
+    for member in members.iter().filter(|it| it.outcome() == Some(PromiseOutcome::Failed)) {
+        let job = match client.load(member.id()).await {
+            // A producer may read results, but not jobs.
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => break,
+            job => job?.filter(|job| job.state == JobState::Failed),
+        };
+        if let Some(error) = job.as_ref().and_then(Payload::shown_error_of) {
+            errors.insert(member.id(), error);
+        }
     }
-    let job = client.load(member.id()).await?.filter(|job| job.state == JobState::Failed);
-    Ok(job.as_ref().and_then(Payload::shown_error_of).or(Some(error)))
+    Ok(errors)
 }
 
 async fn cancel_batch(place: &Place, target: Target, grace: Duration) -> Done {

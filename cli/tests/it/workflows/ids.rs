@@ -94,3 +94,18 @@ async fn a_signal_is_sent_by_id_only_on_request_and_only_by_roles_that_read_jobs
     work().await.unwrap();
     assert_eq!(result(&bench, job).1["value"], json!([-250, "post"]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_producer_lists_the_failed_members_of_its_batch() {
+    let bench = Bench::new();
+    let batch = super::handles(&bench, &["batch", "create"], &["exit 17"]);
+    super::drain(&bench, super::EVAL, &[]);
+    let role = crate::common::unique_name();
+    let grants = bench.run(&["grants", "producer", "--to", &role]).done().out;
+    let owner = awa::connect(&*bench.url).await.unwrap();
+    owner.batch_execute(&format!("create role {role} login; {grants}")).await.unwrap();
+    let url = format!("--database-url={} user={role}", bench.url);
+    let listed = bench.run(&["batch", "show", &batch[0], "--members=9", &url]).done().out;
+    assert!(listed.lines().any(|line| line.contains("failed") && line.contains("17")), "{listed}");
+}
