@@ -236,6 +236,9 @@ assert result.is_finished
 Path("shop/models_gpu/own.py").write_text("import awa\\n@awa.task(queue='QUEUE')\\ndef run(): pass")
 ended = subprocess.run(command, capture_output=True, text=True)
 assert ended.returncode != 0 and "a_missing_module" in ended.stderr, ended
+
+Path("shop/models_gpu/own.py").write_text("import awa\\n@awa.task(queue=choose())\\ndef run(): pass")
+assert (subprocess.run(command).returncode == 0) == ("--queue" in command)
 """
     output = run_script(project, PRELUDE + script, files)
     for module in ("second", "inline", "native", "models_gpu.hooks", "models_gpu.jobs"):

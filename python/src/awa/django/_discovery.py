@@ -53,8 +53,8 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
                     broken.append((module, path, error))
                 else:
                     logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
-    # Without `--queue`, the imported tasks decide which queues are served.
-    served = None if queues is None else queues or default_queues(scans=scans)
+    # Without `--queue`, the imported tasks decide which queues are served, and an unknown queue may be one of them.
+    served: Collection[object] | None = None if queues is None else queues or [*default_queues(scans=scans), None]
     for module, path, failure in broken:
         if served is None or _is_needed(module, path, served):
             raise failure
@@ -68,7 +68,7 @@ def default_queues(*, scans: bool) -> set[str]:
     return listed | {queue for registration in REGISTRY.values() for queue in registration.queues}
 
 
-def _is_needed(module: str, path: Path, queues: Collection[str]) -> bool:
+def _is_needed(module: str, path: Path, queues: Collection[object]) -> bool:
     """Whether the source of a module puts a task in one of these queues, or has hooks that belong to no queue."""
     if own := _queues_in(module, path):
         return any(queue in queues for queue in own)
@@ -81,11 +81,11 @@ def _is_needed(module: str, path: Path, queues: Collection[str]) -> bool:
 
 
 def _queues_in(module: str, path: Path) -> list[object]:
-    """Return the queue of each task in a module. It is ``None`` if the source doesn't tell, or Awa doesn't run the task."""
+    """Return the queue of each task in a module. It is ``None`` if the source doesn't tell, and empty if Awa doesn't run it."""
     source = _source(module, path)
     others = list(getattr(settings, "TASKS", {}).keys() - {backend.alias for backend in backends()})
     queues = [
-        None if source.option_of(decorator, "backend") in others else source.option_of(decorator, "queue_name")
+        "" if source.option_of(decorator, "backend") in others else source.option_of(decorator, "queue_name")
         for decorator in _tasks_in(module, path).values()
     ]
     return queues + [source.option_of(it, "queue") for it in source.decorators if source.path_of(it) == "awa.task"]
