@@ -56,7 +56,8 @@ pub async fn a_copy(c: Clinic) -> Checked {
 }
 
 pub async fn an_incomplete_copy(c: Clinic) -> Checked {
-    c.execute(&format!("{MOVED}; select nextval('S.truncations_seq')")).await;
+    let truncated = awa_driver::core::internal::TRUNCATION_STEP;
+    c.execute(&format!("{MOVED}; select setval('S.truncations_seq', {truncated})")).await;
     c.has_no_command("urgent", "Restore another backup").await
 }
 
