@@ -91,7 +91,7 @@ class Session:
             case ["sql", query]:
                 return self.sql(query)
             case [listener, request] if listener in LISTENERS:
-                return self.http(listener, request)
+                return self.finished(listener, request)
             case _:
                 return self.shell(action)
         return "ok", None
@@ -108,6 +108,19 @@ class Session:
             return "ok", self.database.sql(Template(query).substitute(self.variables))
         except psycopg.Error as error:
             return str(error.sqlstate), None
+
+    def finished(self, listener: str, request: str) -> tuple[str, Any]:
+        """Repeat a GET while the dashboard responds that its action or search is still running."""
+        # The response replaces variables such as `$LOCATION`.
+        request = Template(request).substitute(self.variables).replace("$", "$$")
+        responses: list[tuple[str, Any]] = []
+
+        def has_finished() -> bool:
+            responses.append(self.http(listener, request))
+            return responses[-1][0] != "202" or not request.startswith("GET ")
+
+        wait_until(request, has_finished)
+        return responses[-1]
 
     def http(self, listener: str, request: str) -> tuple[str, Any]:
         if listener not in self.addresses:
