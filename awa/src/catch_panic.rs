@@ -56,7 +56,13 @@ pub(crate) async fn operate<T>(
     caught(Box::pin(operation)).await.unwrap_or_else(|said| {
         // A service's own log layer may panic here, too: the operation has failed, and no more than
         // that.
-        let _ = attempted(|| tracing::error!(doing, said, "a panic: this is a bug"));
+        let _ = attempted(|| {
+            tracing::error!(
+                doing,
+                said,
+                "an operation panicked and returns an error; this is a bug, please report it"
+            )
+        });
         Err(Error::panicked(doing, said))
     })
 }

@@ -178,9 +178,13 @@ impl MaintenanceService {
         self.stop.send_replace(true);
         match tokio::time::timeout_at(limit, &mut self.task).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "maintenance ended early"),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "maintenance stopped unexpectedly in this process")
+            }
             // Dropping the task stops its duties where they are.
-            Err(_) => tracing::warn!("maintenance did not end in time; a duty under way is undone"),
+            Err(_) => tracing::warn!(
+                "maintenance did not stop in time; aborting its tasks and rolling back their uncommitted work"
+            ),
         }
     }
 }
@@ -275,7 +279,10 @@ impl Leader {
         match done {
             Ok(report) => self.duties.handle_done(duty, report, now),
             Err(error) if error.is_not_leading() => {
-                tracing::info!(?duty, "another process leads by now: nothing was done");
+                tracing::info!(
+                    ?duty,
+                    "skipped a maintenance task: this process has lost the leader lease"
+                );
                 self.duties.handle_done(duty, DutyReport::default(), now);
             }
             Err(error) => {
@@ -291,7 +298,7 @@ impl Leader {
             match action {
                 ElectionAction::Ask => self.ask_to_lead().await,
                 ElectionAction::Lead => {
-                    tracing::info!("this process leads: it does the maintenance");
+                    tracing::info!("this process is now the maintenance leader");
                     self.shared.sequences().lead();
                     self.shared.forget_overdue();
                     self.stop_watching();
@@ -299,14 +306,14 @@ impl Leader {
                     self.lead(true);
                 }
                 ElectionAction::StepDown => {
-                    tracing::info!("this process leads no longer");
+                    tracing::info!("this process is no longer the maintenance leader");
                     self.duties.step_down();
                     self.shared.silence().clear();
                     self.lead(false);
                 }
                 ElectionAction::Release => {
                     if let Err(error) = self.ask_for(Span::ZERO).await {
-                        tracing::debug!(error = %format_args!("{error:#}"), "the lease of leadership runs out by itself");
+                        tracing::debug!(error = %format_args!("{error:#}"), "could not release the leader lease; it will expire");
                     }
                     self.election.handle_released();
                 }
@@ -341,7 +348,7 @@ impl Shared {
         let outcomes = outcomes?;
         for outcome in &outcomes {
             if let RollupOutcome::Deferred { pinned_by } = outcome {
-                tracing::debug!(pinned_by, "a rollup is put off: the horizon is pinned");
+                tracing::debug!(pinned_by, "rollup deferred: the horizon is pinned");
             }
         }
         let folded = |o: &&RollupOutcome| matches!(o, RollupOutcome::Folded { .. });
@@ -373,7 +380,7 @@ impl Shared {
                 }
                 Err(error) if error.is_connection() || error.is_not_leading() => return Err(error),
                 Err(error) => {
-                    tracing::debug!(%ring, error = %format_args!("{error:#}"), "a ring can't be tended");
+                    tracing::debug!(%ring, error = %format_args!("{error:#}"), "maintenance of a ring failed");
                     failed = failed.or(Some(error));
                 }
             }

@@ -60,7 +60,7 @@ impl Backend {
                 Ok(answer) => first_row(answer).and_then(Timeline::read),
                 // Some managed databases don't allow the query.
                 Err(error) => {
-                    tracing::debug!(%error, "the server doesn't say which timeline it is on");
+                    tracing::debug!(%error, "could not read the server's timeline");
                     None
                 }
             },

@@ -170,7 +170,7 @@ async fn drive<S, T>(
                 );
                 return;
             }
-            Ok(AsyncMessage::Notice(notice)) => tracing::debug!(%notice, "PostgreSQL says"),
+            Ok(AsyncMessage::Notice(notice)) => tracing::debug!(%notice, "notice from PostgreSQL"),
             Ok(_) => {}
             Err(error) => {
                 // The client sees the same error on its next request.
@@ -208,7 +208,7 @@ impl Link {
             Ok(answered) => answered,
             Err(_) => {
                 let pid = self.backend.pid;
-                tracing::debug!(?limit, pid, "no answer in time: closing the connection");
+                tracing::debug!(?limit, pid, "no response in time: closing the connection");
                 self.abort();
                 exchange.await
             }

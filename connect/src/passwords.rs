@@ -28,7 +28,7 @@ impl Passwords {
             Ok(file) if file.mode & 0o077 != 0 => {
                 tracing::warn!(
                     path = %path.display(),
-                    "the password file is ignored: others have access to it; chmod 0600 it"
+                    "the password file is ignored because it has group or world access; run `chmod 0600` on it"
                 );
                 none
             }

@@ -44,9 +44,9 @@ impl Reach {
         let skipped = state.failures.succeeded(address);
         if let Some(since) = state.outage.take() {
             let (after, failures) = (since.elapsed(), state.failures.succeeded(ANY_SERVER));
-            tracing::warn!(server = state.last, ?after, failures, "PostgreSQL answers again");
+            tracing::warn!(server = state.last, ?after, failures, "PostgreSQL is reachable again");
         } else if skipped > 0 {
-            tracing::warn!(server = address, failures = skipped, "this server answers again");
+            tracing::warn!(server = address, failures = skipped, "this server is reachable again");
         }
     }
 

@@ -49,9 +49,11 @@ pub async fn end_stalled(asker: &mut impl Asker, sql: &Sql, after: Duration, ref
         let (holder, Some(started)) = (LockHolder::read(&row, 0), row.get(4)) else { continue };
         match asker.rows(&Sql::end_stalled(holder.pid(), started)).await {
             Ok(ended) if ended.is_empty() => {}
-            Ok(_) => tracing::warn!(holder = %holder.ended(), "a stalled client held locks"),
+            Ok(_) => {
+                tracing::warn!(holder = %holder.ended(), "terminated the session of a stalled client that held locks")
+            }
             Err(error) => {
-                tracing::warn!(%holder, error = %format_args!("{error:#}"), "a stalled client holds locks");
+                tracing::warn!(%holder, error = %format_args!("{error:#}"), "a stalled client holds locks, and Awa could not terminate its session; terminate it manually");
             }
         }
     }

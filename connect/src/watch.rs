@@ -68,15 +68,17 @@ impl Judged {
 impl fmt::Display for Judged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Working => f.write_str("the server works on it"),
+            Self::Working => f.write_str("the server is still executing the query"),
             Self::Idle(state) => {
                 write!(
                     f,
-                    "the server waits for this client ({state}): a message was lost on the way"
+                    "the server is waiting for this client ({state}): a message was lost in transit"
                 )
             }
             Self::Gone(why) => f.write_str(why),
-            Self::Unseen => f.write_str("the server can't be asked about it, as behind a pooler"),
+            Self::Unseen => {
+                f.write_str("the session's state cannot be checked, for example behind a pooler")
+            }
             Self::Unreachable(why) => write!(f, "no other connection can be made: {why}"),
         }
     }
@@ -130,7 +132,7 @@ impl Watch {
                 quiet_since = Instant::now();
             }
             let (quiet, pid) = (quiet_since.elapsed() + half, self.backend.pid);
-            tracing::debug!(%judged, ?quiet, pid, "an answer of PostgreSQL is overdue");
+            tracing::debug!(%judged, ?quiet, pid, "a response from PostgreSQL is overdue");
             let Some(times) = judged.patience(is_long) else {
                 (has_worked, wait) = (true, self.answer_within * 2);
                 continue;
@@ -144,7 +146,7 @@ impl Watch {
             }
             // The connector logs an outage.
             if judged == Judged::Unseen && !std::mem::replace(&mut told, true) {
-                tracing::warn!(why = %judged, ?quiet, pid, "an answer of PostgreSQL is overdue: waiting on");
+                tracing::warn!(why = %judged, ?quiet, pid, "PostgreSQL has not responded; still waiting");
             }
         }
         self.closer.close();
@@ -160,7 +162,7 @@ impl Watch {
                 if error.client_error().and_then(ClientError::code).is_some()
                     || !error.is_connection() =>
             {
-                tracing::debug!(error = %format_args!("{error:#}"), "can't ask for a server process");
+                tracing::debug!(error = %format_args!("{error:#}"), "could not query the state of a server process");
                 Judged::Unseen
             }
             Ok(Err(error)) => Judged::Unreachable(format!("{error:#}")),

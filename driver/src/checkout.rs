@@ -232,7 +232,7 @@ impl<'a, 'c> Running<'a, 'c> {
             && !self.is_unusable
             && let Err(error) = self.send(&[], Close::Rollback).await
         {
-            tracing::debug!(%error, "no rollback after an error");
+            tracing::debug!(%error, "rollback failed after an error");
         }
         // If the server has become a standby, a new connection may reach the primary.
         let is_standby =
@@ -273,7 +273,7 @@ pub(crate) fn outcome<O>(ended: Ended<O>, at: &str) -> Result<Result<O, Refusal>
             Fault::UnexpectedReply { step: at.to_owned(), reply: "nothing".to_owned() }
         }
     };
-    tracing::error!(%fault, after = at, "the books don't balance");
+    tracing::error!(%fault, after = at, "storage invariant violated, so the operation failed; run `awa doctor`");
     Err(Error::fault(at, fault))
 }
 

@@ -74,7 +74,7 @@ pub async fn migrate_within(
             return Err(Error::locked(format!("migrate schema {name:?}"), patience, holder));
         }
         if !std::mem::replace(&mut told, true) {
-            tracing::warn!(schema = name, holder, "a migration waits for a lock and tries again");
+            tracing::warn!(schema = name, holder, "a migration is waiting for a lock; retrying");
         }
         if has_turn {
             transaction.batch_execute(migrations::pause()).await.map_err(doing)?;

@@ -38,8 +38,8 @@ fn log_behind(behind: &Behind) {
         sequence = behind.name(),
         last = behind.last(),
         needed = behind.needed(),
-        "a sequence is behind its rows, as after a switchover by logical replication: new jobs would not run. The \
-         worker that does the maintenance repairs it within a minute"
+        "a sequence is behind its rows, as after a switchover by logical replication: new jobs \
+         would not run. The maintenance leader repairs it within a minute"
     );
 }
 

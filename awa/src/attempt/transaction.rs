@@ -226,7 +226,7 @@ impl<T: Begun> AttemptTransaction<T> {
             Err(error) => CommitError::Failed(error),
         };
         if let Err(error) = transaction.rollback().await {
-            tracing::debug!(%error, "no rollback after a refused commit");
+            tracing::debug!(%error, "rollback failed after a rejected commit");
         }
         Err(error)
     }

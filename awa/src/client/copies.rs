@@ -77,7 +77,7 @@ impl Client {
                 %schema, jobs,
                 "this database is a copy: jobs and schedules are on hold until you run `awa accept-copy`. Unless it replaces the original, cancel its jobs first"
             ),
-            Err(error) => self.log_failed("counting the jobs of a copy, which don't run", &error),
+            Err(error) => self.log_failed("counting the jobs on hold in a database copy", &error),
         }
     }
 }

@@ -164,7 +164,7 @@ impl Client {
                         Err(bad) => {
                             tracing::warn!(
                                 job = bad.job.0,
-                                "a job can't be read, and is not moved"
+                                "a job cannot be read and was not moved; continuing with the next job"
                             );
                             continue;
                         }

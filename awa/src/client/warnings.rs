@@ -7,7 +7,7 @@ use super::Client;
 impl Client {
     /// Logs a failure that is followed by another try. `what` must not vary between tries.
     pub(crate) fn log_failed(&self, what: &str, error: &Error) {
-        self.log_repeated(what, "failed: trying again", error);
+        self.log_repeated(what, "failed; retrying", error);
     }
 
     /// Logs "`what` `outcome`" as a warning, or at `debug` if it only repeats an earlier one. While no

@@ -134,7 +134,7 @@ impl Starter {
         let grace = stopping.wait_for(Option::is_some).await.ok().and_then(|grace| *grace);
         let ended = worker.shutdown(grace.unwrap_or_default()).await;
         ended.inspect_err(
-            |error| tracing::warn!(error = %format_args!("{error:#}"), "the shutdown failed"),
+            |error| tracing::warn!(error = %format_args!("{error:#}"), "the installation's worker did not shut down cleanly"),
         )
     }
 

@@ -98,7 +98,7 @@ impl Run<'_> {
         if let Some(count @ ..0) = self.report.pruned_failed {
             tracing::error!(
                 count,
-                "the count of failures that were pruned is below zero: somebody changed it"
+                "the count of pruned failed jobs is negative; it was modified outside Awa and is unreliable"
             );
         }
         Ok(())

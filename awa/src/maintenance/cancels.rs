@@ -38,12 +38,12 @@ impl Shared {
                         let job = receipt.job.0;
                         tracing::warn!(
                             job,
-                            "cancelled by force: its worker did not stop it in time"
+                            "a job was cancelled by force: its worker did not stop it in time"
                         );
                     }
                     done += ended.len() as u64;
                 }
-                Ok(Err(refusal)) => tracing::debug!(%refusal, "a cancel is put off"),
+                Ok(Err(refusal)) => tracing::debug!(%refusal, "forced cancellation deferred"),
                 Err(error) if error.is_not_leading() => return done,
                 Err(error) => self.client.log_failed("cancelling running jobs", &error),
             }

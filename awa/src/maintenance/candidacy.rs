@@ -95,10 +95,10 @@ impl Leader {
     /// Logs that the lease could not be asked for. Missing rights are logged once, since they last.
     fn log_no_lease(&mut self, error: &Error) {
         if error.sqlstate() != Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
-            self.shared.client.log_failed("asking which worker does the maintenance", error);
+            self.shared.client.log_failed("requesting the maintenance leader lease", error);
         } else if !std::mem::replace(&mut self.said_forbidden, true) {
             tracing::warn!(
-                "this role may not do maintenance and leaves it to other workers: apply `awa grants maintainer`"
+                "this role lacks the privileges for maintenance and leaves it to other workers: apply `awa grants maintainer`"
             );
         }
     }

@@ -98,7 +98,7 @@ impl Shared {
                 }
                 is_pruned = matches!(outcome, PruneOutcome::Pruned { .. });
                 if let Err(error) = self.requeue_passed_over(&outcome).await {
-                    self.client.log_failed("queuing jobs again that were passed over", &error);
+                    self.client.log_failed("requeuing jobs that claims skipped", &error);
                 }
                 self.blocked_by(ring, &outcome, waiting).await?
             }
@@ -106,7 +106,7 @@ impl Shared {
             // Any other error concerns this slot only, and other slots go on (H31): a duplicate
             // key, books that don't balance, a page that can't be read.
             Err(error) => {
-                tracing::error!(%ring, %segment, error = %format_args!("{error:#}"), "a slot can't be pruned");
+                tracing::error!(%ring, %segment, error = %format_args!("{error:#}"), "pruning a slot failed; continuing with other slots and retrying it later");
                 Some(BlockedReason::Faulty)
             }
         };
@@ -270,8 +270,8 @@ pub(super) fn warn_full(ring: Ring, report: &RingReport, sql: &Sql) {
             let statement = statement.trim();
             tracing::warn!(
                 %ring, open_bytes, total_bytes,
-                "the ring is full, and its open slot grows until another one can be pruned: {cause}. The schema's owner \
-                 removes them: `{statement}`"
+                "the ring is full, and its open slot grows until another one can be pruned: {cause}. To \
+                 remove them, run as the schema's owner: `{statement}`"
             );
             continue;
         }

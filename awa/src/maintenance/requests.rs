@@ -85,7 +85,7 @@ impl Shared {
         match self.client.run(RunRequests::new(at.after, at.limit)?).await? {
             Ok(ran) => Ok(Some(ran)),
             Err(refusal) => {
-                tracing::debug!(%refusal, "requests to cancel or retry jobs are put off");
+                tracing::debug!(%refusal, "requests to cancel or retry jobs are deferred");
                 Ok(None)
             }
         }

@@ -82,7 +82,7 @@ impl Shared {
                     | Refusal::QueuePaused
                     | Refusal::Conflict),
                 )) => {
-                    tracing::debug!(%refusal, "a rescue is put off, so that workers can store ends first");
+                    tracing::debug!(%refusal, "rescue deferred, so that workers can store attempt outcomes first");
                     self.forget_overdue();
                     return Ok(DutyReport { done, more: false, next_due: None });
                 }
@@ -106,10 +106,10 @@ impl Shared {
         }
         tracing::warn!(
             attempts,
-            "attempts did not end by their deadline: their jobs are tried again while they have attempts left"
+            "attempts exceeded their deadline; their jobs are retried if they have attempts left"
         );
         for job in &rescued.failed {
-            let error = "its last attempt did not end by its deadline";
+            let error = "its last attempt exceeded its deadline";
             tracing::warn!(job = job.0, error, "a job failed permanently");
         }
         self.stats.send_modify(|s| s.rescued += attempts);
@@ -129,7 +129,7 @@ impl Shared {
         if let Some((claim, holder)) = holders.first_key_value() {
             tracing::warn!(
                 claims = holders.len(), %claim, %holder,
-                "another session holds a lock without which overdue attempts can't be ended, or those of a silent worker: they wait for it"
+                "another session's lock blocks the rescue of overdue attempts or of an unresponsive worker's jobs; retrying until it is released"
             );
             self.overdue().warned_at = Some(Instant::now());
         }

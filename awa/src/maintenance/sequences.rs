@@ -71,18 +71,18 @@ impl Shared {
     /// Logs a repair, and notifies workers of the jobs.
     fn tell_repaired(&self, Repaired { advanced, requeued, undecided, .. }: Repaired) {
         for behind in advanced {
-            tracing::error!(%behind, "a sequence was behind its rows: it is moved forwards");
+            tracing::error!(%behind, "a sequence was behind its rows and has been advanced");
         }
         for job in &requeued {
             let (was, now) = (job.was.0, job.now.0);
-            tracing::error!(was, now, lane = %job.lane, "a job that no claim would have found is queued again");
+            tracing::error!(was, now, lane = %job.lane, "requeued a job that claims had skipped and that would never have run");
         }
         for lost in undecided {
             let (slot, lane, jobs) = (lost.slot, lost.lane, lost.jobs);
             tracing::error!(
                 %slot, %lane, jobs,
-                "jobs were passed over and can't be told from others that were discarded: the slot is not pruned. Enqueue \
-                 anew what is missing, and delete its old rows of ready_entries"
+                "claims skipped jobs that cannot be distinguished from discarded jobs, so the slot is not \
+                 pruned; enqueue the missing jobs again and delete their old rows from ready_entries"
             );
         }
         let mut lanes: Vec<_> = requeued.iter().map(|job| job.lane).collect();

@@ -23,7 +23,7 @@ impl Shared {
     /// Looks for workers that may be dead while another process leads. If that one dies, too, this one has watched them already.
     pub(super) async fn watch_silent(self: Arc<Self>) {
         if let Err(error) = self.look_for_silent_by(&self.client.led_by(None)).await {
-            tracing::debug!(error = %format_args!("{error:#}"), "silent workers can't be watched");
+            tracing::debug!(error = %format_args!("{error:#}"), "checking for unresponsive workers failed");
         }
     }
 
@@ -74,7 +74,7 @@ impl Shared {
             }
             // While their table is locked, no worker can send a heartbeat.
             Ok(Err(refusal)) => {
-                tracing::debug!(%refusal, "a look for silent workers is put off");
+                tracing::debug!(%refusal, "check for unresponsive workers deferred");
                 self.silence().clear();
             }
             // After an outage all workers look silent.
@@ -114,7 +114,7 @@ impl Shared {
                 Ok((closed, _)) => done += closed,
                 Err(error) => {
                     let worker = sweep.worker.worker;
-                    tracing::debug!(%worker, error = %format_args!("{error:#}"), "the rescue of a silent worker's jobs failed");
+                    tracing::debug!(%worker, error = %format_args!("{error:#}"), "the rescue of an unresponsive worker's jobs failed");
                     failed = failed.or(Some(error));
                 }
             }
@@ -155,7 +155,7 @@ impl Shared {
         match self.client.run(InHistory::new(history, rescue)).await {
             Ok(Ok(rescued)) => Ok(rescued),
             Ok(Err(refusal)) => {
-                tracing::debug!(%refusal, "the rescue of a silent worker's jobs is put off");
+                tracing::debug!(%refusal, "the rescue of an unresponsive worker's jobs is deferred");
                 Ok(None)
             }
             Err(error) if error.is_invalid_data() => {
@@ -183,7 +183,7 @@ impl Shared {
             "a worker is unresponsive: its jobs are retried while they have attempts left"
         );
         for job in &rescued.failed {
-            let error = "its worker fell silent in its last attempt";
+            let error = "its worker became unresponsive during its last attempt";
             tracing::warn!(job = job.0, error, "a job failed permanently");
         }
         self.stats.send_modify(|s| s.rescued += attempts);

@@ -99,7 +99,11 @@ impl Drop for Database {
             dropped.map_err(|error| format!("{error:#}"))
         });
         if let Ok(Err(error)) = dropping.join() {
-            tracing::warn!(database = self.name, error, "a test's database is left behind");
+            tracing::warn!(
+                database = self.name,
+                error,
+                "could not drop a test database; drop it manually"
+            );
         }
     }
 }

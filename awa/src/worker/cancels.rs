@@ -37,7 +37,7 @@ pub(crate) async fn drop_cancelled(
     let mut check = CancelCheck::new(requests);
     while check.is_due(jobs, || is_covered(Instant::now())) {
         if let Err(error) = leave_cancelled(client, &mut check, jobs, attempted_at).await {
-            client.log_failed("looking whether claimed jobs are cancelled", &error);
+            client.log_failed("checking whether claimed jobs are cancelled", &error);
             check.handle_failed();
             tokio::time::sleep(LOOK_AGAIN).await;
         }

@@ -192,7 +192,7 @@ impl Claimer {
                     Ok(Done::LimitedPoll { queues, result }) => self.polled_limited(&queues, result),
                     Err(error) => {
                         // The scheduler would wait for ever for that task's result.
-                        tracing::error!(%error, "a claim ended early; the worker stops");
+                        tracing::error!(%error, "a claim task panicked or was aborted; the worker is stopping");
                         self.plan.lease.note_claim_lost();
                         break;
                     }
@@ -260,7 +260,7 @@ impl Claimer {
             self.tell_limited(Some(&[lane]), LimitedClaims::handle_wake);
         }
         if let Err(fault) = self.scheduler.handle_finished(queue, 1, ran.map(Into::into)) {
-            tracing::error!(%fault, "the scheduler's books");
+            tracing::error!(%fault, "scheduler invariant violated; this is a bug, please report it");
         }
     }
 
@@ -341,7 +341,7 @@ impl Claimer {
         for (queue, lanes) in found {
             let known = &mut self.lanes_of[queue.0];
             for lane in lanes.iter().filter(|lane| !known.contains(&lane.lane)) {
-                tracing::info!(lane = %lane.lane, "works a lane that was declared since");
+                tracing::info!(lane = %lane.lane, "discovered a new lane; claiming its jobs too");
                 self.scheduler.add_lane(queue, spec(lane));
             }
             *known = lanes.iter().map(|lane| lane.lane).collect();
@@ -362,11 +362,14 @@ impl Claimer {
                 }
                 SchedulerAction::Poll { queues } => self.poll(&queues),
                 SchedulerAction::HandBack { queue, jobs } => {
-                    tracing::debug!(jobs, "handing back jobs that got no place");
+                    tracing::debug!(jobs, "releasing prefetched jobs that have not started");
                     self.begin(queue, jobs, &stopped());
                 }
                 SchedulerAction::Stop { running } => {
-                    tracing::info!(running, "the grace is over: handing jobs back");
+                    tracing::info!(
+                        running,
+                        "the shutdown grace period has expired; stopping handlers and releasing their jobs"
+                    );
                     self.stop.send_replace(Some(StopReason::Shutdown));
                 }
                 SchedulerAction::Drained => return true,
@@ -502,6 +505,6 @@ impl Claimer {
 
 fn tell_fault(noted: Result<(), Fault>) {
     if let Err(fault) = noted {
-        tracing::error!(%fault, "the scheduler's books");
+        tracing::error!(%fault, "scheduler invariant violated; this is a bug, please report it");
     }
 }

@@ -129,7 +129,7 @@ impl Flusher {
                 Some(joined) = self.flying.join_next() => match joined {
                     Ok((flush, trouble)) => self.landed(flush, trouble),
                     // The attempts of that flush are rescued.
-                    Err(error) => tracing::error!(%error, "a flush ended early"),
+                    Err(error) => tracing::error!(%error, "a task storing attempt outcomes panicked or was aborted; its attempts will be rescued"),
                 },
                 () = general.receive(), if general.is_ready() => {}
                 () = others.receive(), if others.is_ready() => {}
@@ -169,7 +169,7 @@ impl Flusher {
                     });
                 }
                 BatcherAction::Rejected(end) => {
-                    tracing::error!(receipt = %end.receipt.id(), "an end can't be stored; its job is tried again past the attempt's deadline");
+                    tracing::error!(receipt = %end.receipt.id(), "an attempt outcome cannot be stored; the job will be rescued after the attempt's deadline");
                     self.holdings.reject(end.receipt);
                     self.stats.send_modify(|s| s.rejected += 1);
                 }
@@ -217,15 +217,15 @@ impl Flusher {
         match (holders.first_key_value(), of_table) {
             (Some((claim, holder)), _) => tracing::warn!(
                 attempts, %claim, %holder,
-                "another session holds a lock that ends of attempts need: they are kept, and stored when it is free"
+                "storing attempt outcomes is blocked: another session holds a lock; retrying until it is released"
             ),
             (None, Some(holder)) => tracing::warn!(
                 attempts, %holder,
-                "another session has locked a table that ends of attempts need: they are kept, and stored when it is free"
+                "storing attempt outcomes is blocked: another session has locked a table; retrying until it is released"
             ),
             (None, None) => tracing::warn!(
                 attempts,
-                "a lock that ends of attempts need timed out: they are kept, and stored when it is free"
+                "storing attempt outcomes is blocked: a lock timed out; retrying until it is released"
             ),
         }
     }
@@ -246,9 +246,8 @@ impl Flusher {
             let (job, receipt) = (receipt.job.0, receipt.id());
             tracing::warn!(
                 job, %receipt,
-                "an attempt's end changed nothing: it was stored before, its answer lost, or the attempt was \
-                 ended because it had passed its deadline, its worker had fallen silent, or its job was cancelled, \
-                 or a failover lost its claim"
+                "ignored a stale attempt outcome: it was already stored, the attempt was already closed \
+                 (deadline, unresponsive worker or cancellation), or a failover lost its claim"
             );
         }
         self.stats.send_modify(|stats| {

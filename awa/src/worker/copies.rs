@@ -68,7 +68,7 @@ impl Copies {
                         client.log_copy().await;
                     }
                 }
-                Err(error) => client.log_failed("asking whether the database is a copy", &error),
+                Err(error) => client.log_failed("checking whether the database is a copy", &error),
             }
             sleep(LOOK_EVERY).await;
         }

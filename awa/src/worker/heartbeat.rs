@@ -207,9 +207,11 @@ impl Heartbeats {
         match left {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::debug!(error = %format_args!("{error:#}"), "the worker's row stays for now");
+                tracing::debug!(error = %format_args!("{error:#}"), "could not deregister the worker; the leader will remove it later");
             }
-            Err(_) => tracing::debug!("the worker's row stays for now: removing it took too long"),
+            Err(_) => tracing::debug!(
+                "deregistering the worker timed out; the leader will remove it later"
+            ),
         }
     }
 }
@@ -343,7 +345,7 @@ impl Sender {
                         let advice = self.route.advice();
                         tracing::warn!(
                             advice,
-                            "the server confirmed no heartbeat for too long: handlers are stopped, and their jobs handed back"
+                            "PostgreSQL confirmed no heartbeat in time; stopping handlers and releasing their jobs"
                         );
                         self.lease.send_replace(None);
                         self.connected.set(false);

@@ -109,9 +109,7 @@ pub(crate) async fn listen(
     } else if connector.is_none() {
         tracing::info!("the driver does not listen: new jobs are found by polling");
     } else {
-        tracing::info!(
-            "behind a pooler, a worker listens only at a direct URL: new jobs are found by polling"
-        );
+        tracing::info!("LISTEN needs a direct URL behind a pooler: new jobs are found by polling");
     }
 }
 

@@ -112,7 +112,7 @@ impl RunningWorker {
             && tokio::time::timeout_at(end_by, self.wake_others()).await.is_err()
         {
             tracing::warn!(
-                "jobs were handed back, but notifying other workers took too long: they find the jobs by polling"
+                "jobs were released, but notifying other workers timed out: they find the jobs by polling"
             );
         }
         Ok(())
@@ -122,7 +122,7 @@ impl RunningWorker {
     async fn wake_others(&self) {
         for queue in &self.queues {
             if let Err(error) = self.client.notify_workers(queue.as_str()).await {
-                tracing::warn!(error = %format_args!("{error:#}"), %queue, "jobs were handed back, but other workers could not be notified: they find the jobs by polling");
+                tracing::warn!(error = %format_args!("{error:#}"), %queue, "jobs were released, but other workers could not be notified: they find the jobs by polling");
             }
         }
     }

@@ -256,7 +256,11 @@ impl Schedules {
             return Ok(now);
         }
         match status.error() {
-            Some(error) => tracing::warn!(schedule = version.0, error, "a schedule is invalid"),
+            Some(error) => tracing::warn!(
+                schedule = version.0,
+                error,
+                "a schedule is invalid and enqueues no jobs until it is fixed"
+            ),
             None => warn_if_ambiguous(&status.schedule),
         }
         Ok(status.schedule.next_at)

@@ -36,7 +36,7 @@ pub(super) async fn take(
         Ok(Err(refusal)) => {
             tracing::debug!(job = job.receipt.job.0, %refusal, "a producer has the job's unique key");
         }
-        Err(error) => client.log_failed("asking whether a job may run", error),
+        Err(error) => client.log_failed("checking whether a job may run", error),
     }
     let (took, beat_every) = (asked.elapsed().into(), client.heartbeats().beat_every);
     let deferrals =
@@ -47,7 +47,7 @@ pub(super) async fn take(
             // Usual for a job that waited long for its next attempt.
             tracing::warn!(
                 job = job.receipt.job.0,
-                "a job is cancelled, because its unique key is forgotten: a newer job must have had it, and ended; `awa retry` runs this one"
+                "cancelling a job whose unique key is no longer stored, presumably because a newer job replaced it and finished; use `awa retry` to run it anyway"
             );
             Err(Denial::Replaced(None))
         }
@@ -107,7 +107,7 @@ async fn start(
         tracing::info!(
             job = job.receipt.job.0,
             successor = successor.0,
-            "started a job while producers of its unique key are open; its successor will see their changes"
+            "started a job while producers of its unique key have open transactions; its successor will see their changes"
         );
         client.wake(vec![at.lane]);
     }

@@ -33,6 +33,6 @@ async fn a_worker_without_rights_to_maintenance_says_so_once() {
     signal(&worker, "TERM");
     log.read_to_string(&mut told).unwrap();
     assert!(worker.wait().unwrap().success(), "{told}");
-    assert_eq!(told.matches("may not do maintenance").count(), 1, "{told}");
+    assert_eq!(told.matches("lacks the privileges for maintenance").count(), 1, "{told}");
     sql.batch_execute(&format!("drop owned by {role}; drop role {role}")).await.unwrap();
 }

@@ -51,14 +51,14 @@ impl Logged {
 fn another_worker_leads_when_the_leader_is_frozen() {
     let bench = Bench::new();
     let first = Logged::start(&bench);
-    first.says("this process leads");
+    first.says("this process is now the maintenance leader");
     let second = Logged::start(&bench);
     signal(&first.child, "STOP");
     bench.enqueue("{\"kind\":\"k\",\"in_s\":1}");
-    second.says("this process leads");
+    second.says("this process is now the maintenance leader");
     until("a scheduled job is completed", || bench.count("completed") == 1);
     signal(&first.child, "CONT");
-    first.says("this process leads no longer");
+    first.says("this process is no longer the maintenance leader");
     first.stop();
     second.stop();
 }
@@ -74,11 +74,11 @@ fn the_log_says_that_the_server_does_not_answer() {
     let behind =
         Bench { url: proxy.url(), schema: direct.schema.clone(), flags: &[], _pooler: None };
     let worker = Logged::start(&behind);
-    worker.says("this process leads");
+    worker.says("this process is now the maintenance leader");
     proxy.set(Connections::All, Direction::ToClient, Flow::Swallow);
     worker.says("PostgreSQL can't be reached");
     proxy.set(Connections::New, Direction::ToClient, Flow::Pass);
-    worker.says("PostgreSQL answers again");
+    worker.says("PostgreSQL is reachable again");
     direct.enqueue("{\"kind\":\"k\"}");
     until("a job is completed", || direct.count("completed") == 1);
     worker.stop();

@@ -150,7 +150,7 @@ impl Sessions {
             tracing::warn!(
                 size = self.options.connections,
                 error = %format_args!("{refusal:#}"),
-                "the pool cannot grow: calls wait for the connections that it has"
+                "the pool cannot grow: calls wait for one of its existing connections"
             );
         }
         drop(state);

@@ -47,7 +47,7 @@ impl Subscriber for Logs {
         });
         // A prune that loses its connection is logged as an error on purpose (H74).
         let is_lost = text.contains("connection") || text.contains("no response");
-        let is_lost_prune = is_lost && text.contains("a slot can't be pruned");
+        let is_lost_prune = is_lost && text.contains("pruning a slot failed");
         if !is_lost_prune && !text.contains(OBSERVER_PANIC) {
             self.0.lock().violate(&[], text);
         }

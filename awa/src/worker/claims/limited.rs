@@ -81,7 +81,7 @@ async fn claim_readable(
     if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
         let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
         for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
-            tracing::warn!(%job, "a job failed permanently: no claim can take it");
+            tracing::warn!(%job, "a job failed permanently: its row is unreadable, so it cannot be claimed");
         }
     }
     Ok(outcome)
@@ -200,7 +200,7 @@ impl Claimer {
         self.limited.is_polling = false;
         let holding = result.unwrap_or_else(|error| {
             self.history.forget();
-            self.plan.client.log_failed("looking for jobs", &error);
+            self.plan.client.log_failed("polling for jobs", &error);
             None
         });
         let now = self.clock.now();

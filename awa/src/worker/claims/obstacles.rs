@@ -8,10 +8,12 @@ use awa_driver::{Checkout, Error};
 /// Logs which session kept a claim waiting, and ends that session if its client is frozen.
 pub(super) async fn tell_holder(session: &mut Checkout<'_>, lane: LaneId) {
     match session.end_frozen_holder(lane).await {
-        Ok(Some(holder)) => tracing::warn!(%lane, %holder, "a claim waits for another session"),
+        Ok(Some(holder)) => {
+            tracing::warn!(%lane, %holder, "a claim was blocked by another session's lock; retrying")
+        }
         Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
         Err(error) => {
-            tracing::warn!(%lane, error = %format_args!("{error:#}"), "a claim waits for another session");
+            tracing::warn!(%lane, error = %format_args!("{error:#}"), "a claim was blocked by another session's lock; retrying");
         }
     }
 }
@@ -47,7 +49,7 @@ pub(super) async fn claim_readable(
         }
         let error = format!("{error:#}");
         for job in failed.into_iter().flatten() {
-            tracing::warn!(%job, %error, "a job failed permanently: no claim can take it");
+            tracing::warn!(%job, %error, "a job failed permanently: its row is unreadable, so it cannot be claimed");
         }
         from = Window::default();
     }

@@ -70,7 +70,7 @@ impl Claimer {
                 if !error.is_connection() && error.sqlstate() != Some(&SqlState::QUERY_CANCELED) {
                     self.windows.handle_poll_failed();
                 }
-                self.plan.client.log_failed("looking for jobs", &error);
+                self.plan.client.log_failed("polling for jobs", &error);
                 self.scheduler.handle_poll_failed(now)
             }
         });

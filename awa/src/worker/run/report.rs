@@ -73,7 +73,7 @@ impl Reporter {
                 job = attempt.job().0,
                 kind,
                 error = shown(failure),
-                "a handler failed after it had committed its job's success: the job is not tried again"
+                "a handler failed after it had committed its job's success: the job is not retried"
             );
         }
     }
@@ -108,7 +108,7 @@ impl Reporter {
         if let Ending::Cancelled { .. } = ending {
             tell!(info, "an attempt of a cancelled job ended");
         } else if let Again::Snooze(_) = failure.how {
-            tell!(debug, "a job is put off");
+            tell!(debug, "a job was snoozed");
         } else if for_good {
             tell!(warn, "a job failed permanently");
         } else if unsupported && self.is_first_unsupported(&job.kind) {

@@ -100,8 +100,8 @@ async fn nothing_that_succeeded_runs_again_after_a_stranger_held_its_fence() {
     held.completed(8).await;
     bench.execute(OVERDUE).await;
 
-    log.until("that ends of attempts need").await;
-    log.until("overdue attempts can't be ended").await;
+    log.until("storing attempt outcomes is blocked").await;
+    log.until("blocks the rescue of overdue attempts").await;
     let pid = pid(&stranger).await;
     assert!(log.count(&format!("process {pid} (role")) >= 2);
     assert!(log.count(&format!("select pg_terminate_backend({pid})")) >= 2);

@@ -111,7 +111,7 @@ async fn a_worker_listens_neither_unasked_nor_through_a_transaction_pooler() {
     let client = Client::connect(url, &bench.schema).await.unwrap();
     let worker = || Worker::new(client.clone()).queue("q", 1).fallback(|_| async { Ok(()) });
     for (worker, reason) in [
-        (worker(), "listens only at a direct URL"),
+        (worker(), "LISTEN needs a direct URL"),
         (worker().direct_url(&tight.url), "delivers no notifications"),
     ] {
         let working = worker.start().await.unwrap();

@@ -214,7 +214,12 @@ impl SharedProcesses {
             () = attempt.aborting() => Err("none was ready in time".to_owned()),
         };
         if let Err(why) = reported {
-            tracing::warn!(job = attempt.job().0, error, why, "no process could log a failure");
+            tracing::warn!(
+                job = attempt.job().0,
+                error,
+                why,
+                "could not pass a job's failure to a process of the command, so its error tracker will miss it"
+            );
         }
     }
 }
