@@ -54,8 +54,9 @@ django.setup()
 
 
 class Driver:
-    def __init__(self, name):
+    def __init__(self, name, autocommit=False):
         self.name = name
+        self.autocommit = autocommit
         self.loop = asyncio.new_event_loop()
         self.pool = self.engine = None
         self.connection = self.wait(self.connect(*name.split("-")))
@@ -72,9 +73,11 @@ class Driver:
     def connect(self, library, variant=None, kind=None):
         match library:
             case "psycopg":
-                return (psycopg.AsyncConnection if variant else psycopg.Connection).connect(URL)
+                return (psycopg.AsyncConnection if variant else psycopg.Connection).connect(URL, autocommit=self.autocommit)
             case "psycopg2":
-                return psycopg2.connect(URL, cursor_factory=psycopg2.extras.RealDictCursor)
+                connection = psycopg2.connect(URL, cursor_factory=psycopg2.extras.RealDictCursor)
+                connection.autocommit = self.autocommit
+                return connection
             case "asyncpg":
                 return self.connect_asyncpg(is_pooled=bool(variant))
             case "django":
@@ -83,7 +86,8 @@ class Driver:
         url = sqlalchemy.URL.create(
             f"postgresql+{variant}", PARTS["user"], PARTS.get("password"), database=PARTS["dbname"], query=query
         )
-        self.engine = (create_async_engine if "async" in kind else sqlalchemy.create_engine)(url)
+        options = {"isolation_level": "AUTOCOMMIT"} if self.autocommit else {}
+        self.engine = (create_async_engine if "async" in kind else sqlalchemy.create_engine)(url, **options)
         return {
             "connection": lambda: self.engine.connect(),
             "session": lambda: sessionmaker(self.engine)(),
@@ -123,9 +127,9 @@ class Driver:
         self.wait(scope.commit() if commit else scope.rollback())
 
     def close(self):
-        self.wait(self.connection.close())
         if self.pool:
-            self.wait(self.pool.close())
+            self.wait(self.pool.release(self.connection))
+        self.wait((self.pool or self.connection).close())
         if self.engine:
             self.wait(self.engine.dispose())
         self.loop.close()

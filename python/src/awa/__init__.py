@@ -15,6 +15,7 @@ from ._attempt import Attempt, DeadlineExceeded, FailedJob, GiveUp, RetryAfter, 
 from ._checks import InvalidArgument
 from ._errors import Busy, Error, NotReady, Refused
 from ._hooks import around_attempt, lifespan
+from ._outcomes import is_outcome_unknown
 from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
 from ._tasks import Task, TaskResult, task
@@ -55,6 +56,7 @@ __all__ = [
     "enqueue",
     "enqueue_many",
     "enqueue_once",
+    "is_outcome_unknown",
     "job_state",
     "lifespan",
     "notify_workers",

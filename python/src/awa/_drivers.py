@@ -14,8 +14,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._checks import InvalidArgument
+from ._outcomes import marking_unknown
 
 Rows = list[tuple[Any, ...]]
+# The status of a libpq connection outside a transaction.
+_IDLE = 0
 
 
 @dataclass(frozen=True)
@@ -32,6 +35,7 @@ class Statement:
     template: str
     schema: str
     parameters: Mapping[str, object]
+    writes: bool = True
 
     def named(self, driver_connection: object) -> tuple[str, dict[str, object]]:
         """Return the text and parameters for psycopg and psycopg2."""
@@ -96,13 +100,18 @@ def _is_psycopg(connection: object) -> bool:
     return hasattr(connection, "pgconn")
 
 
+def _commits(driver_connection: Any, statement: Statement) -> bool:
+    """Whether the statement would commit a change by itself, on psycopg or psycopg2."""
+    return statement.writes and driver_connection.autocommit and driver_connection.info.transaction_status == _IDLE
+
+
 def _psycopg(connection: Any, statement: Statement) -> Rows:
     from psycopg import Cursor
     from psycopg.rows import tuple_row
 
     text, values = statement.named(connection)
     # `connection.cursor()` would use the caller's cursor and row classes.
-    with Cursor(connection, row_factory=tuple_row) as cursor:
+    with Cursor(connection, row_factory=tuple_row) as cursor, marking_unknown(commits=_commits(connection, statement)):
         return cursor.execute(text, values).fetchall()
 
 
@@ -112,25 +121,28 @@ async def _psycopg_async(connection: Any, statement: Statement) -> Rows:
 
     text, values = statement.named(connection)
     async with AsyncCursor(connection, row_factory=tuple_row) as cursor:
-        await cursor.execute(text, values)
-        return await cursor.fetchall()
+        with marking_unknown(commits=_commits(connection, statement)):
+            await cursor.execute(text, values)
+            return await cursor.fetchall()
 
 
 def _psycopg2(connection: Any, statement: Statement) -> Rows:
-    with connection.cursor(cursor_factory=sys.modules["psycopg2.extensions"].cursor) as cursor:
+    plain = sys.modules["psycopg2.extensions"].cursor
+    with connection.cursor(cursor_factory=plain) as cursor, marking_unknown(commits=_commits(connection, statement)):
         cursor.execute(*statement.named(connection))
         return list(cursor.fetchall())
 
 
 async def _asyncpg(connection: Any, statement: Statement) -> Rows:
     text, values = statement.numbered()
-    return [tuple(record) for record in await connection.fetch(text, *values)]
+    with marking_unknown(commits=statement.writes and not connection.is_in_transaction()):
+        return [tuple(record) for record in await connection.fetch(text, *values)]
 
 
 def _django(connection: Any, statement: Statement) -> Rows:
     if connection.vendor != "postgresql":
         raise TypeError(f"Awa needs a PostgreSQL connection, but Django's {connection.alias!r} is {connection.vendor}")
-    with connection.cursor() as cursor:
+    with connection.cursor() as cursor, marking_unknown(commits=_commits(connection.connection, statement)):
         cursor.execute(*statement.named(connection.connection))
         return list(cursor.fetchall())
 
@@ -138,9 +150,13 @@ def _django(connection: Any, statement: Statement) -> Rows:
 def _sqlalchemy(connection: Any, statement: Statement) -> Rows:
     driver = connection.dialect.driver
     if driver == "asyncpg":
-        result = connection.exec_driver_sql(*statement.numbered())
+        # SQLAlchemy's adapter begins a transaction only with its first statement.
+        with marking_unknown(commits=statement.writes and connection.connection.dbapi_connection.autocommit):
+            result = connection.exec_driver_sql(*statement.numbered())
     elif driver in ("psycopg", "psycopg2"):
-        result = connection.exec_driver_sql(*statement.named(connection.connection.driver_connection))
+        driver_connection = connection.connection.driver_connection
+        with marking_unknown(commits=_commits(driver_connection, statement)):
+            result = connection.exec_driver_sql(*statement.named(driver_connection))
     else:
         raise TypeError(f"Awa supports SQLAlchemy with psycopg, psycopg2 or asyncpg, not with {driver}")
     return [tuple(row) for row in result]

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
 from ._drivers import Rows, Statement, async_driver, sync_driver
-from ._errors import Busy, Error, NotReady, Refused
+from ._errors import Busy, Error, NotReady, Refused, driver_error, sqlstate
 from ._protocol import encodable
 
 Arguments = ParamSpec("Arguments")
@@ -34,25 +34,13 @@ _MEANINGS: dict[str, tuple[type[Error], str]] = {
 }
 
 
-def _sqlstate(error: BaseException) -> str:
-    state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
-    # A driver that rejects a value itself raises the DB-API's DataError, without an SQLSTATE.
-    return str(state or ("22000" if type(error).__name__ == "DataError" else ""))
-
-
-def _driver_error(error: BaseException) -> BaseException | None:
-    """Return the innermost cause with an SQLSTATE: frameworks wrap their driver's errors."""
-    inner = _driver_error(error.__cause__) if error.__cause__ else None
-    return inner or (error if _sqlstate(error) else None)
-
-
 @contextmanager
 def _translated(statement: Statement) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        cause = _driver_error(error)
-        state = _sqlstate(cause) if cause else ""
+        cause = driver_error(error)
+        state = sqlstate(cause) if cause else ""
         known = _MEANINGS.get(state) or _MEANINGS.get(state[:2])
         if known is None:
             raise

@@ -221,6 +221,9 @@ class Schema:
     def _statement(self, template: str, **parameters: object) -> Statement:
         return Statement(template, self.name, parameters)
 
+    def _reading(self, template: str, **parameters: object) -> Statement:
+        return Statement(template, self.name, parameters, writes=False)
+
     def _captured(self, job: Job) -> Job:
         capture = CAPTURES.get(self.name)
         return capture._isolate_job(job) if capture else job
@@ -293,7 +296,7 @@ class Schema:
             select available, scheduled, retryable, running, waiting_external, completed, failed, cancelled,
                    pruned_other, pruned_failed
               from {schema}.counts({queue}::text)"""
-        return Query(self._statement(query, queue=queue), lambda rows: Counts(*rows[0]))
+        return Query(self._reading(query, queue=queue), lambda rows: Counts(*rows[0]))
 
     @call
     def notify_workers(self, queue: str) -> Query[None]:
@@ -340,7 +343,7 @@ class Schema:
         - ``unknown``: outcomes are kept for only a day.
         """
         check("id", request=request)
-        statement = self._statement("select {schema}.request_outcome({request}::bigint)", request=request)
+        statement = self._reading("select {schema}.request_outcome({request}::bigint)", request=request)
         return Query(statement, lambda rows: cast("str | None", rows[0][0]))
 
     @call
@@ -352,7 +355,7 @@ class Schema:
         transaction.
         """
         check("id", job=job)
-        statement = self._statement("select {schema}.job_state({job}::bigint)", job=job)
+        statement = self._reading("select {schema}.job_state({job}::bigint)", job=job)
         return Query(statement, lambda rows: cast("str | None", rows[0][0]))
 
     @call
@@ -417,7 +420,7 @@ class Schema:
         query = """
             select state, value::text, error, pg_catalog.current_setting('transaction_isolation')
               from {schema}.result({handle}::text)"""
-        statement = self._statement(query, handle=handle)
+        statement = self._reading(query, handle=handle)
         return Query(statement, read, lambda result: result.state != "pending", wait.total_seconds())
 
     @call
@@ -452,7 +455,7 @@ class Schema:
         """Count a batch's members by outcome."""
         check("text", handle=handle)
         query = "select pending, completed, failed, cancelled from {schema}.batch_progress({handle}::text)"
-        return Query(self._statement(query, handle=handle), lambda rows: BatchProgress(*rows[0]))
+        return Query(self._reading(query, handle=handle), lambda rows: BatchProgress(*rows[0]))
 
     @call
     def cancel_batch(self, handle: str, grace: timedelta = timedelta(seconds=10)) -> Query[int]:
@@ -506,4 +509,4 @@ class Schema:
         def read(rows: Rows) -> list[Schedule]:
             return [replace(stored, args=json.loads(stored.args)) for stored in starmap(Schedule, rows)]
 
-        return Query(self._statement(query), read)
+        return Query(self._reading(query), read)

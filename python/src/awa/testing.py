@@ -175,7 +175,7 @@ class Jobs:
             finished = self._completed | self._failed
             return sorted((it for it in found.values() if it.id not in finished), key=lambda it: it.id)
 
-        return Query(self._schema._statement(_LIST, mark=self._mark), read)
+        return Query(self._schema._reading(_LIST, mark=self._mark), read)
 
     def _isolate_job(self, job: Job) -> Job:
         # Equal jobs get equal tags, so that an enqueue token still recognizes a repeated call.

@@ -102,7 +102,7 @@ class Backend(backends.BaseTaskBackend):  # type: ignore[misc, name-defined]
                     return kind, StoredTask(job, queue, stored_call(job, args), status, *times, attempts, *outcomes)
             return None
 
-        return Query(self._schema._statement(_LOAD, job=job), read)
+        return Query(self._schema._reading(_LOAD, job=job), read)
 
 
 def _check_schedule(task: Any) -> None:
