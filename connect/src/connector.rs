@@ -97,7 +97,7 @@ impl Connector {
         let settings = Settings::read(text, &Process).map_err(Error::Settings)?;
         if !settings.ignored.is_empty() {
             let names = settings.ignored.join(", ");
-            tracing::warn!(%names, "connection parameters that mean nothing to Awa are ignored");
+            tracing::warn!(%names, "ignoring connection parameters that Awa does not support");
         }
         let Settings { behind_pooler, prepared_statements, .. } = settings;
         Plan::of_settings(settings, &Process).map_err(Error::Settings)?;
@@ -261,7 +261,7 @@ impl Connector {
                             self.reach.handle_skipped(&target.name, &reason.in_full(), message);
                         }
                         if matches!(&reason, Reason::Unsuitable(why) if why == SUPERSEDED) {
-                            let message = "a server that was the primary before a failover is left alone; \
+                            let message = "skipping a server that was the primary before a failover; \
                                            if it was restored on purpose, restart this program";
                             self.reach.handle_skipped(&target.name, SUPERSEDED, message);
                         }

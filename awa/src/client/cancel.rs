@@ -217,7 +217,7 @@ fn again<T>(done: Result<T, Error>) -> Result<Option<T>, Error> {
     match done {
         Ok(outcome) => Ok(Some(outcome)),
         Err(error) if error.as_refusal().is_some() || error.is_connection_lost() => {
-            tracing::debug!(error = %format_args!("{error:#}"), "a cancel is tried again");
+            tracing::debug!(error = %format_args!("{error:#}"), "retrying a cancellation");
             Ok(None)
         }
         Err(error) => Err(error),

@@ -23,7 +23,7 @@ pub(crate) struct Serve {
     /// Address to listen on.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8700")]
     pub(crate) listen: SocketAddr,
-    /// Allow viewers to change jobs and to pause queues and schedules. Each change is logged.
+    /// Allow viewers to change jobs and limits, and to pause queues and schedules. Each change is logged.
     #[arg(long)]
     pub(crate) write: bool,
     /// Allowed host name, such as awa.example.org (repeatable). IP addresses and localhost are
@@ -33,7 +33,7 @@ pub(crate) struct Serve {
     /// Header in which an authenticating proxy passes the user name.
     #[arg(long, value_name = "HEADER")]
     pub(crate) user_header: Option<String>,
-    /// Hide args, metadata and errors for this job kind (repeatable).
+    /// Hide the data of this job kind, such as args, errors, logs and results (repeatable).
     #[arg(long = "hide-args", value_name = "KIND")]
     pub(crate) hidden_kinds: Vec<String>,
     /// The retention to assume if none is stored.

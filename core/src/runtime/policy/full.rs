@@ -87,9 +87,9 @@ impl fmt::Display for FullCause {
             Self::Waiting { queue, oldest, waits_for, slots, bytes } => write!(
                 f,
                 "jobs of queue {queue:?} wait in {slots} of its slots, which keeps {bytes} bytes of history of all \
-                 queues. The oldest is job {oldest}, due for {} s. Start workers for that queue, resume it if it is paused, or get rid of its jobs: \
+                 queues. The oldest is job {oldest}, due for {} s. Start workers for that queue, resume it if it is paused, or cancel its jobs: \
                  `awa list --state available --queue {queue:?}` shows them, `awa cancel {oldest}` cancels one, and \
-                 `awa work {queue:?} --exec true` completes all",
+                 `awa cancel --state available --queue {queue:?}` cancels all",
                 waits_for.whole_secs()
             ),
             Self::Unreachable { lane, slots } => write!(
