@@ -14,7 +14,6 @@ pub(crate) trait Environment {
     fn home(&self) -> Option<PathBuf>;
     fn file(&self, path: &Path) -> io::Result<File>;
     /// Whether something is visible at `path`, even if it can't be read.
-    #[cfg(feature = "tls")]
     fn exists(&self, path: &Path) -> bool;
     /// The paths of a directory's entries.
     #[cfg(feature = "tls")]
@@ -63,7 +62,6 @@ impl Environment for Process {
         Ok(File { content, mode, is_owned_by_root })
     }
 
-    #[cfg(feature = "tls")]
     fn exists(&self, path: &Path) -> bool {
         path.exists()
     }

@@ -16,6 +16,7 @@ mod reach;
 mod repeats;
 mod rows;
 mod settings;
+mod sqlx_tls;
 pub mod stalled;
 mod stream;
 mod text;
@@ -33,6 +34,8 @@ pub use link::{Closer, Link};
 pub use lock_holder::LockHolder;
 pub use repeats::Repeats;
 pub use rows::{TextRow, first_row};
+#[doc(hidden)]
+pub use sqlx_tls::SqlxTls;
 pub use stream::Stream;
 pub use text::Unusable;
 pub use watch::{FROZEN_AFTER, Watch};

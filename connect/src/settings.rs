@@ -359,4 +359,4 @@ fn encryption(values: &Values) -> Result<Encryption, Unusable> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -24,7 +24,7 @@ pub mod sequences;
 mod session;
 
 #[doc(hidden)]
-pub use awa_connect::Repeats;
+pub use awa_connect::{Repeats, SqlxTls};
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement, Survey};
 pub use begin::{Begin, Begun, PostgresTransaction};

@@ -52,6 +52,7 @@ mod adapter;
 mod begin;
 mod pool;
 mod probe;
+mod tls;
 
 use std::sync::Arc;
 
@@ -65,6 +66,8 @@ use std::sync::Arc;
 /// A connection returns to the pool only between transactions; if a call is dropped, its connection
 /// is closed. A pool timeout, unlike a closed pool, is a connection error (`awa::Error::is_connection`).
 /// Workers retry either way, so shut them down before closing the pool.
+///
+/// The driver logs a warning if the pool's TLS settings would be stricter in `psql` than they are in `sqlx`.
 #[must_use]
 pub fn driver<P>(pool: P) -> SqlxDriver<P>
 where

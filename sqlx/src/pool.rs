@@ -48,6 +48,7 @@ macro_rules! pool {
             };
             use crate::adapter::$module::{Sender, client_error, script};
             use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
+            use crate::tls::$module::report_weaknesses;
             use crate::{SqlxDriver, probe::Findings};
 
             impl Driver for SqlxDriver<PgPool> {
@@ -55,6 +56,8 @@ macro_rules! pool {
                     &self,
                     _: Need,
                 ) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
+                    let check_tls = || report_weaknesses(&self.pool.connect_options());
+                    self.findings.tls_check.get_or_init(check_tls);
                     Box::pin(async {
                         let source = Source::Pooled(borrow(&self.pool).await?);
                         Ok(Box::new(Held { source, findings: Arc::clone(&self.findings) }) as _)

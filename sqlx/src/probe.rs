@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use awa_driver::core::SchemaName;
 
@@ -25,6 +25,7 @@ pub(crate) struct Findings {
     /// because the pool's address may be pointed at a pooler later.
     cannot_cache: AtomicBool,
     functions: Mutex<BTreeMap<SchemaName, bool>>,
+    pub(crate) tls_check: OnceLock<()>,
 }
 
 impl Findings {

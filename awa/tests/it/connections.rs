@@ -12,4 +12,5 @@ mod read_only;
 mod refusals;
 mod sessions;
 mod settings;
+mod sqlx_tls;
 mod stalled;

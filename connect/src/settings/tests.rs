@@ -9,7 +9,7 @@ use crate::environment::File;
 
 /// A test's environment variables and files; the account is `ada`, with the home `/home/ada`.
 #[derive(Default)]
-struct Made {
+pub(crate) struct Made {
     variables: BTreeMap<&'static str, &'static str>,
     files: BTreeMap<&'static str, (u32, &'static str)>,
     is_windows: bool,
@@ -37,7 +37,6 @@ impl Environment for Made {
         }
     }
 
-    #[cfg(feature = "tls")]
     fn exists(&self, path: &Path) -> bool {
         self.file(path).is_ok()
     }
@@ -52,11 +51,11 @@ impl Environment for Made {
     }
 }
 
-fn variables<const N: usize>(variables: [(&'static str, &'static str); N]) -> Made {
+pub(crate) fn variables<const N: usize>(variables: [(&'static str, &'static str); N]) -> Made {
     Made { variables: variables.into(), ..Made::default() }
 }
 
-fn files<const N: usize>(files: [(&'static str, (u32, &'static str)); N]) -> Made {
+pub(crate) fn files<const N: usize>(files: [(&'static str, (u32, &'static str)); N]) -> Made {
     Made { files: files.into(), ..Made::default() }
 }
 
