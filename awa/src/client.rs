@@ -25,6 +25,7 @@ pub(crate) mod moves;
 mod overflow;
 mod pause;
 mod requests;
+mod standby;
 mod traces;
 mod wake;
 mod warnings;
@@ -301,7 +302,7 @@ impl Client {
                     return Err(Error::refused(format!("gave up after {TRIES} tries"), refusal));
                 }
                 Err(refusal) => {
-                    tracing::debug!(%refusal, tried, "trying again");
+                    tracing::debug!(%refusal, tried, "retrying");
                     tried += 1;
                 }
             }

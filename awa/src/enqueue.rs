@@ -170,7 +170,10 @@ impl Client {
         key: &str,
         grace: Duration,
     ) -> Result<Option<(JobId, CancelOutcome)>, Error> {
-        let Some(job) = self.find_by_key(kind, key).await? else { return Ok(None) };
+        let Some(job) = self.find_by_key(kind, key).await? else {
+            self.await_standby().await?;
+            return Ok(None);
+        };
         Ok(self.cancel(&[job], grace).await?.pop_first())
     }
 
@@ -184,6 +187,7 @@ impl Client {
     pub async fn free_key(&self, kind: &str, key: &str) -> Result<Option<JobId>, Error> {
         let keys = vec![key_digest(&Kind::existing(kind)?, key)];
         let freed = self.run_settled(FreeKeys { keys }).await?;
+        self.await_standby_unless(!freed.is_empty()).await?;
         Ok(freed.first().map(|(_, job)| *job))
     }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
+use awa_sqlgen::Sql;
 pub(crate) use found::Found;
 use tokio_postgres::{Client, IsolationLevel, Transaction, TransactionBuilder};
 
@@ -61,15 +62,30 @@ pub async fn migrate_within(
     loop {
         let mut transaction = begin(client).start().await.map_err(doing)?;
         transaction.batch_execute(migrations::patience()).await.map_err(doing)?;
+        transaction.batch_execute(Sql::show_warnings()).await.map_err(doing)?;
         let has_turn = unless_locked(&mut transaction, schema, take_turn).await?.is_some();
         if has_turn && let Some(done) = unless_locked(&mut transaction, schema, bring_up).await? {
             transaction.commit().await.map_err(Error::of_commit)?;
+            if done.applied.is_empty() && done.renewed.is_empty() {
+                // After the commit, so that other migrators don't wait for this one's lock.
+                client
+                    .batch_execute(&migrations::await_standby(name))
+                    .await
+                    .map_err(Error::of_commit)?;
+            }
             return Ok(done);
         }
-        let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
-        let holder = transaction.query_typed(&holder, &[]).await;
-        let holder = holder.map_err(doing)?.first().map(|row| row.get::<_, String>(0));
-        let holder = holder.unwrap_or_else(|| "it is free by now".to_owned());
+        let session = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
+        let mut holders = Vec::<String>::new();
+        for query in [migrations::prepared(name), session] {
+            let rows = transaction.query_typed(&query, &[]).await.map_err(doing)?;
+            holders.extend(rows.first().map(|row| row.get(0)));
+        }
+        let holder = if holders.is_empty() {
+            "it is free by now".to_owned()
+        } else {
+            holders.join("; also, ")
+        };
         if Instant::now() >= give_up {
             return Err(Error::locked(format!("migrate schema {name:?}"), patience, holder));
         }

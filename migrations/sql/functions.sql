@@ -306,10 +306,9 @@ begin
     )
     select array(select unnest(pending) except select c.key from created c) into pending;
     exit when cardinality(pending) = 0;
-    -- A holder can be visible before the synchronous standby has it, as after a crash, and a commit waits for the standby only if
-    -- its transaction has written WAL. Rewriting this sequence does that without a lock or a dead row; its value is only a hint.
+    -- Duplicates are frequent, so the condition spares them a call on a server without a synchronous standby.
     if current_setting('synchronous_standby_names') <> '' then
-      perform setval({notify_seq}, coalesce(pg_sequence_last_value({notify_seq}), 1));
+      perform {schema}.await_standby();
     end if;
     if lock_keys.shares then
       shared := array(select k.key from {schema}.job_keys k
@@ -1041,6 +1040,7 @@ begin
         using located.lane_id, located.lane_seq, located.job_id,
               (located.job_id % {COUNTER_BUCKETS} + {COUNTER_BUCKETS}) % {COUNTER_BUCKETS};
     else
+      perform {schema}.await_standby();
       return false;
     end if;
     get diagnostics deleted = row_count;
@@ -1505,6 +1505,7 @@ begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
+  perform {schema}.await_standby();
   -- At SERIALIZABLE, checking a lane's foreign key by a scan would lock all queues. The session keeps that plan for every level.
   perform set_config('enable_seqscan', 'off', true);
   -- A new queue needs no read, whose predicate lock would conflict with the declaration of any other queue.
@@ -1639,6 +1640,8 @@ comment on function {schema}.request_outcome(bigint) is
 {schedule_functions}
 
 {removal_functions}
+
+{replication_functions}
 
 {limit_functions}
 

@@ -223,6 +223,8 @@ begin
   if existed then
     delete from {schema}.group_limits g where g.queue = queue;
     delete from {schema}.group_pauses g where g.queue = queue;
+  else
+    perform {schema}.await_standby();
   end if;
   perform set_config('enable_seqscan', seqscan, true);
   return existed;

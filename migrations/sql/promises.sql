@@ -652,9 +652,8 @@ begin
   waits := current_setting('lock_timeout');
   perform set_config('lock_timeout', case when write_promise.kind = 'signal' then '{LOCK_TIMEOUT_MS}ms' else waits end, true);
   is_new := not exists (select from {schema}.promises p where p.job_id = job and p.name = write_promise.name);
-  if not is_new and current_setting('synchronous_standby_names') <> '' then
-    -- The lock writes WAL, so the commit of a repeated write waits until the standby has the first.
-    perform from {schema}.promises p where p.job_id = job and p.name = write_promise.name for key share;
+  if not is_new then
+    perform {schema}.await_standby();
   end if;
   if is_marker then
     -- A retry updates these rows and then looks for the marker, so it either sees the marker or is seen here.
@@ -792,6 +791,7 @@ begin
   elsif current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     raise exception 'cancelling a batch needs a read committed transaction' using errcode = '25001';
   end if;
+  perform {schema}.await_standby();
   -- The higher run lease replaces a strict batch's failure, which a member's retry would undo.
   perform {schema}.settle_jobs(array[owner], '{1}', '{cancelled}', array[null::jsonb]);
   if (select p.outcome from {schema}.promises p where p.job_id = owner and p.name = '') = 'completed' then

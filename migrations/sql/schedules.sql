@@ -86,6 +86,7 @@ begin
   if remove_schedule.name is null then
     raise exception 'schedule must not be null' using errcode = '22023';
   end if;
+  perform {schema}.await_standby();
   if current_setting('transaction_isolation') <> 'serializable' then
     delete from {schema}.schedules s where s.name = remove_schedule.name;
     return found;

@@ -33,6 +33,7 @@ fn filled(text: &str) -> String {
         ("address_functions", &include_str!("../sql/addresses.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
+        ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),

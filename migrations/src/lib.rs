@@ -214,7 +214,7 @@ pub const MIGRATIONS: &[Migration] = &[
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 21;
+pub const FUNCTIONS: u32 = 22;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;
@@ -303,6 +303,20 @@ pub const fn pause() -> &'static str {
 #[must_use]
 pub fn holder(schema: &str) -> String {
     spell(include_str!("../sql/holder.sql"), schema)
+}
+
+/// Like [`holder`], for prepared transactions.
+#[doc(hidden)]
+#[must_use]
+pub fn prepared(schema: &str) -> String {
+    spell(include_str!("../sql/prepared.sql"), schema)
+}
+
+/// Waits until the synchronous standby has an earlier migration.
+#[doc(hidden)]
+#[must_use]
+pub fn await_standby(schema: &str) -> String {
+    spell(include_str!("../sql/await_standby.sql"), schema)
 }
 
 /// Asks for the server, the schema and its functions.

@@ -119,7 +119,12 @@ where
         let count = record.count.load(Ordering::Relaxed).max(1);
         record.finish(changed.as_ref().map(|_| count));
         app.feed.forget_jobs().await;
-        changed
+        let Err(why) = changed else { return changed };
+        // The reason may be an earlier submission of the same form, which a failover could still undo.
+        Err(match app.client.await_standby().await {
+            Ok(()) => why,
+            Err(error) => format!("{why} (This could not be confirmed: {error:#}.)"),
+        })
     });
     task.await.unwrap_or_else(|_| Err("The action was interrupted.".to_owned()))
 }

@@ -369,7 +369,10 @@ impl Sql {
     pub const fn ignores_search_path(step: &Step) -> bool {
         step.fits_any_snapshot()
             || step.is_self_contained()
-            || matches!(step, Step::PauseQueue { .. } | Step::ResumeQueue { .. })
+            || matches!(
+                step,
+                Step::PauseQueue { .. } | Step::ResumeQueue { .. } | Step::AwaitStandby
+            )
     }
 
     /// Makes names resolve in `pg_catalog` alone and applies the engine's planner settings, in a
@@ -377,6 +380,13 @@ impl Sql {
     #[must_use]
     pub const fn clear_search_path() -> &'static str {
         include_str!("../sql/session/ClearSearchPath.sql")
+    }
+
+    /// Makes the server send the warning of an unreplicated commit, on a connection without [`Sql::prepare_session`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn show_warnings() -> &'static str {
+        include_str!("../sql/session/ShowWarnings.sql")
     }
 
     /// Restores the search path and planner settings of a caller's transaction.

@@ -36,6 +36,7 @@ pub async fn migrate(
 
 /// Boxed, so that callers' crates don't compile the migrator again.
 fn migrate_at(connector: Connector, schema: &str) -> BoxFuture<'_, Result<Migrated, Error>> {
+    let connector = connector.for_engine();
     Box::pin(async move { connector.with(async |client| migrate_on(client, schema).await).await })
 }
 

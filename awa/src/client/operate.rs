@@ -78,6 +78,7 @@ impl Client {
     ) -> Result<RescheduleOutcome, Error> {
         let run_at = run_at.map(instant).transpose()?;
         let outcome = self.run_settled(Reschedule::new(job, run_at)?).await?;
+        self.await_standby_unless(matches!(outcome, RescheduleOutcome::Rescheduled(_))).await?;
         if let (RescheduleOutcome::Rescheduled(lane), None) = (outcome, run_at) {
             self.wake(vec![lane]);
         }
@@ -107,6 +108,7 @@ impl Client {
         if handed_back {
             attempt.shared().note(OwnEnd::HandedBack);
         }
+        self.await_standby_unless(handed_back).await?;
         Ok(handed_back)
     }
 
@@ -116,7 +118,9 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn delete_completed(&self, job: JobId) -> Result<DeleteOutcome, Error> {
-        self.run_settled(DeleteCompleted::new(job)).await
+        let outcome = self.run_settled(DeleteCompleted::new(job)).await?;
+        self.await_standby_unless(outcome == DeleteOutcome::Deleted).await?;
+        Ok(outcome)
     }
 
     /// Retries a failed or cancelled job. `retried` is empty if the job is in any other state.
@@ -144,7 +148,9 @@ impl Client {
             scan.take(did)?;
             on_progress(scan.matched().unsigned_abs());
         }
-        Ok(scan.outcome())
+        let done = scan.outcome();
+        self.await_standby_unless(!done.discarded.is_empty()).await?;
+        Ok(done)
     }
 
     /// Runs all pieces of a retry, and calls `on_progress` after each with the number of jobs that matched so far.
@@ -165,6 +171,7 @@ impl Client {
         self.wake(scan.lanes());
         ended?;
         let mut done = scan.outcome();
+        self.await_standby_unless(!done.retried.is_empty()).await?;
         self.name_replayed(&mut done).await;
         Ok(done)
     }
@@ -187,6 +194,7 @@ impl Client {
             all.moved.extend(done.moved);
             all.matched += done.matched;
         }
+        self.await_standby_unless(!all.moved.is_empty()).await?;
         Ok(all)
     }
 
@@ -225,6 +233,7 @@ impl Client {
         let to = destination(&queue, &self.find_open_lanes(&queue).await?, from, priority)?;
         let outcome = self.run_settled(MoveJob::new(job, to)).await?;
         self.wake(vec![to]);
+        self.await_standby_unless(outcome == MoveOutcome::Moved).await?;
         Ok(outcome)
     }
 }

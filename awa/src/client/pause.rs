@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
-use awa_driver::core::ask::{LockLane, ResumeQueue, WaitBriefly, Wake};
+use awa_driver::core::ask::{AwaitStandby, LockLane, ResumeQueue, WaitBriefly, Wake};
 use awa_driver::core::ops::{BeginPause, PauseOutcome};
 use awa_driver::core::{Field, Pause, QueueName, UserError};
 use awa_driver::{Error, Executor};
@@ -41,7 +41,8 @@ impl<Out> OnQueue<'_, Out> {
         let Self { client, queue, pause, alone: _ } = self;
         let queue = client.declared(queue).await?;
         let Some((by, reason, until)) = pause else {
-            return client.embedded().drive(transaction, ResumeQueue { queue }).await.map(drop);
+            let resume = (ResumeQueue { queue }, AwaitStandby);
+            return client.embedded().drive(transaction, resume).await.map(drop);
         };
         let until = until.map(instant).transpose()?;
         let pause = BeginPause::new(queue, until, by, reason)?;
@@ -79,7 +80,7 @@ impl Client {
             // A claim has its lane until it has ended.
             for lane in self.find_lanes(&queue).await?.iter().map(|lane| lane.lane) {
                 if let Err(refusal) = self.run(LockLane { lane }).await? {
-                    tracing::warn!(%lane, %refusal, "a claim of a paused queue is still under way");
+                    tracing::warn!(%lane, %refusal, "the queue is paused, but a claim is still in progress and may start more jobs");
                 }
             }
         }
@@ -88,7 +89,8 @@ impl Client {
 
     pub(super) async fn resume_alone(&self, queue: Option<&str>) -> Result<Option<Pause>, Error> {
         let queue = self.declared(queue).await?;
-        let ((), ended) = self.run_settled((WaitBriefly, ResumeQueue { queue })).await?;
+        let ((), ended, ()) =
+            self.run_settled((WaitBriefly, ResumeQueue { queue }, AwaitStandby)).await?;
         self.send(Wake::ALL).await;
         Ok(ended.into_iter().next())
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters, MarkRemoved, ReadManyCounts,
-    ReadPauses, ReadRemovals, ReopenQueue,
+    AwaitStandby, DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters, MarkRemoved,
+    ReadManyCounts, ReadPauses, ReadRemovals, ReopenQueue,
 };
 use awa_driver::core::ops::{
     Ask, CountQueue, End, Ended, PauseOutcome, RemoveQueue, SurveyQueues, Transaction,
@@ -129,8 +129,9 @@ impl Client {
             }
         }
         let find = FindOpenLanes { queue: queue.clone() };
-        let (lanes, open) =
-            self.run_settled((DeclareQueue::new(queue.clone(), shards)?, find)).await?;
+        let (lanes, open, ()) = self
+            .run_settled((DeclareQueue::new(queue.clone(), shards)?, find, AwaitStandby))
+            .await?;
         // Only then, because a role that an older program granted may lack the privilege.
         if open.is_empty() {
             self.run_settled(MarkRemoved { queue: queue.clone(), finished: None }).await?;
@@ -370,7 +371,7 @@ impl Client {
     async fn keep(&self, queue: &str, on: bool, completed: bool) -> Result<(), Error> {
         let queue = QueueName::existing(queue)?;
         self.lanes(&queue).await?;
-        self.run_settled(KeepDeadLetters { queue, on, completed }).await
+        self.run_settled((KeepDeadLetters { queue, on, completed }, AwaitStandby)).await.map(drop)
     }
 }
 

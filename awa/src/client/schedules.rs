@@ -104,6 +104,7 @@ impl Client {
     /// Fails if the schedule does not exist.
     pub async fn remove_schedule(&self, name: &str) -> Result<(), Error> {
         let was_there = self.run_settled(RemoveSchedule { name: name.to_owned() }).await?;
+        self.await_standby_unless(was_there).await?;
         if was_there { Ok(()) } else { Err(unknown(name)) }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa_driver::core::ask::{AwaitStandby, MatchFailed, SearchJobs};
+use awa_driver::core::ask::{MatchFailed, SearchJobs};
 use awa_driver::core::internal::{Effect, Note};
 use awa_driver::core::{Field, JobId, JobRow, JobState, ListFilter, UserError, in_range};
 use awa_driver::{BoxFuture, Error};
@@ -82,9 +82,8 @@ impl<'a> Run<'a> {
                 Verb::Reschedule(run_at) => self.reschedule(run_at).await?,
                 Verb::Move(queue, priority) => self.move_to(queue.as_deref(), priority).await?,
             }
-            // This may repeat an action whose outcome was unknown, and which a failover could still undo.
-            if self.mode != Mode::Plan && self.report.count(Effect::Changed) == 0 {
-                self.client.run_settled(AwaitStandby).await?;
+            if self.mode != Mode::Plan {
+                self.client.await_standby_unless(self.report.changed() > 0).await?;
             }
             Ok(self)
         })

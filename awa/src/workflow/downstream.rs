@@ -46,6 +46,7 @@ impl Client {
                 all.lost += if before == 0 { done.lost } else { 0 };
             }
             if tried.len() == before {
+                self.await_standby_unless(!all.retried.is_empty()).await?;
                 all.matched = tried.len() as i64 + all.lost;
                 self.name_replayed(&mut all).await;
                 return Ok(all);

@@ -151,6 +151,7 @@ impl<'a> IntoFuture for Rewind<'a> {
             let client = self.client;
             let (mut rewound, lanes) = client.run_settled(self.operation().await?).await??;
             client.wake(lanes);
+            client.await_standby_unless(!rewound.retry.retried.is_empty()).await?;
             client.name_replayed(&mut rewound.retry).await;
             Ok(rewound)
         })

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::ops::{ControlFlow, Deref, DerefMut};
 
-use awa_driver::core::ask::AwaitStandby;
 use awa_driver::core::ops::Recorded;
 use awa_driver::core::promise::{Entry, PromiseKind};
 use awa_driver::{Begin, Begun, Error};
@@ -100,7 +99,7 @@ impl<Tx: Begun> StepTransaction<'_, Tx> {
         }
         // The synchronous standby may not have that earlier commit yet.
         if recorded.as_ref().is_ok_and(|recorded| !recorded.is_new) {
-            self.attempt.client().run_settled(AwaitStandby).await?;
+            self.attempt.client().await_standby().await?;
         }
         match recorded {
             Ok(recorded) => self.reserved.finish(&recorded.promise),

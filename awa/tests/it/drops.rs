@@ -4,6 +4,7 @@ mod calls;
 mod coverage;
 mod harness;
 mod postgres;
+mod repeats;
 mod stage;
 mod stalls;
 mod transactions;

@@ -38,6 +38,10 @@ pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
         // Another job may have got the key since it was freed.
         let found = if freed.is_some() { freed } else { client.find_by_key(kind, key).await? };
         let Some(job) = found else {
+            if !which.dry_run {
+                // An earlier cancellation may have released the key.
+                client.await_standby().await?;
+            }
             let text = format!("No job of kind {kind:?} has the key {key:?}.");
             place.say(&text, &json!({ "found": false }))?;
             return Ok(ExitCode::from(NOT_FOUND));

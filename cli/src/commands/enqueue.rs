@@ -200,6 +200,7 @@ pub(super) async fn begin(
     let transaction = builder.start().await.map_err(not_begun)?;
     // If this process freezes, the server releases its unique keys and its slot.
     transaction.batch_execute(&awa::engine::limit_idle_time(largest)).await.map_err(not_begun)?;
+    transaction.batch_execute(awa::engine::Sql::show_warnings()).await.map_err(not_begun)?;
     Ok(transaction)
 }
 

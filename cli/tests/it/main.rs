@@ -37,6 +37,7 @@ mod scripts;
 mod secrets;
 mod serve;
 mod silence;
+mod standby;
 mod stops;
 mod times;
 mod tls;

@@ -5,7 +5,7 @@ use crate::job::Location;
 use crate::operation::books::{balance, len};
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{ChangeDeferred, LocateJob, LockLane, MoveParked, MoveReady};
+use crate::step::ask::{AwaitStandby, ChangeDeferred, LocateJob, LockLane, MoveParked, MoveReady};
 
 /// Moves one job that waits in its lane or for a time. It keeps its id, attempts, errors and time, and goes behind the
 /// jobs that are in its new lane.
@@ -46,7 +46,11 @@ impl Operation for MoveJob {
         }
         let found = tx.ask(LocateJob { job }).await?.ok_or(End::With(MoveOutcome::NotFound))?;
         let lane = match found {
-            Location::Ready(at) if at.lane == to => return Err(End::With(MoveOutcome::Moved)),
+            Location::Ready(at) if at.lane == to => {
+                // This may repeat a move that a failover could still undo.
+                tx.last(AwaitStandby).await?;
+                return Ok(MoveOutcome::Moved);
+            }
             Location::Ready(at) => at.lane,
             Location::Deferred { state: JobState::Available } => {
                 let moved = tx.last(MoveParked { jobs: alloc::vec![(job, to)] }).await?;

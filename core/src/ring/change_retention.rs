@@ -13,7 +13,9 @@ use crate::ring::RingView;
 use crate::ring::read::MeasureRings;
 use crate::ring::retention::StoredRetention;
 use crate::rules::Floor;
-use crate::step::ask::{LockRetention, ReadRetention, RetainCompleted, StoreRetention};
+use crate::step::ask::{
+    AwaitStandby, LockRetention, ReadRetention, RetainCompleted, StoreRetention,
+};
 use crate::time::Span;
 
 /// How long a change waits for a prune that is truncating.
@@ -83,7 +85,9 @@ impl Operation for ChangeRetention {
             self.change(Jobs::Completed, self.to.completed)
                 .map(|(span, only_raises)| RetainCompleted { span, only_raises }),
         );
-        let (_, _, stored) = tx.last((lock, changes, ReadRetention)).await?;
+        // A repeated removal writes nothing.
+        let standby = self.replaces.map(|_| AwaitStandby);
+        let (_, _, _, stored) = tx.last((lock, changes, standby, ReadRetention)).await?;
         Ok(stored)
     }
 }

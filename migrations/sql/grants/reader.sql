@@ -7,4 +7,5 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.request_
 grant execute on function {schema}.result(text), {schema}.batch_progress(text), {schema}.read_promises(text[]),
   {schema}.read_members(text, bigint, bigint), {schema}.notifications_enabled(), {schema}.load_job(bigint) to {role};
 grant execute on function {schema}.cached_flow(text), {schema}.cached_groups(text, text[], bigint, bigint, bigint),
-  {schema}.cached_attempts(text, bigint[], bigint), {schema}.carried_receipts(bigint, bigint) to {role};
+  {schema}.cached_attempts(text, bigint[], bigint), {schema}.carried_receipts(bigint, bigint),
+  {schema}.await_standby(), {schema}.restarted_at(text) to {role};

@@ -15,6 +15,7 @@ mod limits;
 mod many_queues;
 mod retention;
 mod selections;
+mod standby;
 mod suggestions;
 mod times;
 mod views;

@@ -3,5 +3,5 @@
 --
 -- Columns: job_id bigint.
 select coalesce(pg_sequence_last_value({position_seq}),
-                (select last_value - 1 from {schema}.position_seq where not is_called),
+                {schema}.restarted_at('position_seq') - 1,
                 pg_sequence_last_value({position_seq})) as job_id

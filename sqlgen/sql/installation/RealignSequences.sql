@@ -6,7 +6,7 @@
 -- Columns: none.
 with receipts as materialized (
   select coalesce(pg_sequence_last_value({receipt_seq}),
-                  (select last_value from {schema}.lease_claim_receipt_id_seq where not is_called)) % 4096 <> 0 as is_misaligned
+                  {schema}.restarted_at('lease_claim_receipt_id_seq')) % 4096 <> 0 as is_misaligned
 ),
 ring as (
   update {schema}.queue_ring_state r

@@ -10,11 +10,10 @@
 -- row then has that value. If another session takes it meanwhile, the second call sees that.
 measured as materialized (
   select s.name, coalesce(s.needed, 0) as needed,
-         (coalesce(pg_sequence_last_value(q.id), s.restarted_at - s.step, pg_sequence_last_value(q.id))
+         (coalesce(pg_sequence_last_value(q.id), {schema}.restarted_at(s.name) - s.step, pg_sequence_last_value(q.id))
           + s.step - 1) / s.step * s.step as last,
          (coalesce(s.needed, 0) + s.margin + s.step - 1) / s.step * s.step as target
     from (select 'position_seq' as name, 1 as step, 1048576 as margin,
-                 (select last_value from {schema}.position_seq where not is_called) as restarted_at,
                  greatest((select max(greatest(r.lane_seq, e.lane_seq))
                              from {schema}.queue_lanes l
                              left join lateral (select r.lane_seq
@@ -33,16 +32,13 @@ measured as materialized (
                           (select max(p.job_id) from {schema}.promises p)) as needed
            union all
           select 'lease_claim_receipt_id_seq', 4096, 4194304,
-                 (select last_value from {schema}.lease_claim_receipt_id_seq where not is_called),
                  greatest((select max(b.batch_id) from {schema}.lease_claim_batches b),
                           (select max({batch_of_receipt}) from {schema}.lease_claims c where c.{heap_scan}))
            union all
           select 'queue_lanes_lane_id_seq', 1, 0,
-                 (select last_value from {schema}.queue_lanes_lane_id_seq where not is_called),
                  (select max(l.lane_id) from {schema}.queue_lanes l)
            union all
           select 'requests_request_id_seq', 1, 1048576,
-                 (select last_value from {schema}.requests_request_id_seq where not is_called),
                  greatest((select max(r.request_id) from {schema}.requests r),
                           (select max(o.request_id) from {schema}.request_outcomes o))) as s
    cross join lateral (select format('%I.%I', {schema_name}, s.name)::regclass as id) as q

@@ -8,6 +8,7 @@ pub mod faults;
 pub mod log;
 pub mod process;
 mod staged;
+pub mod standby;
 pub mod stepwise;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;
@@ -34,7 +35,7 @@ pub use wait::{WAIT_MAX, pause};
 pub const SCHEMA: &str = "tested_schema";
 
 /// The library's role. Its name needs quoting.
-const MAINTAINER: &str = "awa tests \"maintainer\"";
+pub const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
 pub const LATEST: u32 = 59;

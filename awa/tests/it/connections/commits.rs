@@ -3,13 +3,17 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Error, Failure, Job, Limits, NewSchedule, Selection, Until, Worker};
+use awa::{
+    Access, Attempt, CancelOutcome, Client, Error, Failure, Job, JobState, Selection, Until, Worker,
+};
 use futures_util::future::join_all;
 
-use crate::common::calendar::distant_cron;
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
-use crate::common::{Bench, SCHEMA, connect_to, job, pause, with_settings};
+use crate::common::standby::{self, AWAITS_STANDBY};
+use crate::common::{
+    Bench, SCHEMA, as_role, connect_to, grant, job, make_role, pause, with_settings,
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const WAYS: i64 = 7;
@@ -65,11 +69,9 @@ async fn a_cancelled_enqueue_is_stored_at_most_once_and_never_after_a_certain_fa
     }
 }
 
-const AWAITS_STANDBY: &str = "from pg_stat_activity where wait_event = 'SyncRep'";
-
 /// An installation whose synchronous standby is down, and the connection string of sessions that wait for it.
 async fn without_standby() -> (awa_devpg::Server, Bench, String) {
-    let server = private(&[("synchronous_standby_names", "down"), ("synchronous_commit", "local")]);
+    let server = standby::server();
     let bench = Bench::on(&server).await;
     let url = with_settings(&bench.url, &["synchronous_commit=on", "client_min_messages=error"]);
     (server, bench, url)
@@ -128,38 +130,21 @@ async fn a_repeated_call_waits_for_the_synchronous_standby() {
     }
 }
 
-/// If a failover undid one of these calls, jobs would run that an operator has stopped.
+/// Waiting for the standby must not break a program whose call has nothing to write.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_repeated_stop_waits_for_the_synchronous_standby() {
-    let (_server, bench, url) = without_standby().await;
-    let ids = bench.enqueue(2).await;
-    bench.client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
-    let schedule = NewSchedule::new(distant_cron(), "UTC", job(0));
-    bench.client.set_schedule("nightly", schedule).await.unwrap();
-    let stop = async |client: &Client, call: &str| match call {
-        "cancel one" => client.cancel_waiting(ids[0]).await.map(drop),
-        "cancel several" => client.cancel(&ids, HOUR).await.map(drop),
-        "cancel by filter" => client.jobs(Selection::all().kind("k")).cancel(HOUR).await.map(drop),
-        "discard by filter" => client.jobs(Selection::all().kind("k")).discard().await.map(drop),
-        "pause" => client.pause(Some("q"), "ada", "deploy", None).await.map(drop),
-        "pause group" => client.pause_group("q", "acme", None).await,
-        "pause schedule" => client.pause_schedule("nightly", "ada").await,
-        _ => client.set_limits("q", Limits::new().group_by_arg("tenant").running(1)).await,
-    };
-    let waiting = format!("select count(*) {AWAITS_STANDBY}");
-    let on_jobs = ["cancel one", "cancel several", "cancel by filter", "discard by filter"];
-    for call in on_jobs.into_iter().chain(["pause", "pause group", "pause schedule", "limit"]) {
-        stop(&bench.client, call).await.unwrap();
-        for driver in DRIVERS {
-            let client = drivers::client_on(driver, &url, SCHEMA).await;
-            tokio::select! {
-                _ = stop(&client, call) => panic!("{driver}: {call} was confirmed without the standby"),
-                _ = bench.until(&waiting, |sessions| sessions > 0) => {}
-            }
-            bench.execute(&format!("select pg_terminate_backend(pid) {AWAITS_STANDBY}")).await;
-            bench.until(&waiting, |sessions| sessions == 0).await;
-        }
+async fn a_call_that_changes_nothing_needs_no_privilege_to_write() {
+    let (_server, bench, _) = without_standby().await;
+    let id = bench.enqueue(1).await[0];
+    bench.client.cancel_waiting(id).await.unwrap();
+    make_role(&bench.sql, "looks").await;
+    grant(&bench.sql, SCHEMA, "looks", Access::Reader).await;
+    let reader = Client::connect(as_role(&bench.url, "looks"), SCHEMA).await.unwrap();
+    for client in [reader, bench.client.read_only()] {
+        let outcome = client.cancel_waiting(id).await.unwrap();
+        assert_eq!(outcome, CancelOutcome::AlreadyEnded(JobState::Cancelled));
+        let report = client.jobs(Selection::all().kind("none")).discard().await.unwrap();
+        assert_eq!(report.changed(), 0);
     }
 }
 
@@ -211,6 +196,10 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     for number in 0..WAYS {
         let result = cancel_wait(&bench, "an enqueue", enqueue(&client, number)).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{number}: {result:?}");
+    }
+    for migration in ["a migration", "a repeated migration"] {
+        let result = cancel_wait(&bench, migration, awa::migrate(&url, "other")).await;
+        assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{migration}: {result:?}");
     }
     // A cancellation retries, but gives up too.
     let ids = bench.enqueue(1).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use awa::engine::ask::ReadPauses;
 use awa::engine::{Ring, installations, lock_schema_name};
 use awa::{
-    Client, ClientOptions, DiagnoseOptions, JobFilter, JobState, ListFilter, Maintenance,
+    Client, ClientOptions, DiagnoseOptions, JobFilter, JobId, JobState, ListFilter, Maintenance,
     MaintenanceService, QueueName, SchemaName, TerminalFilter, testing,
 };
 
@@ -52,6 +52,7 @@ const ENQUEUES: &[Case] = cases! { |s|
     "Client::notify_workers Client::flush_notifications", Any, Nothing => s.client.notify_workers("q");
     "Client::find_by_key", Keyed, Nothing => s.client.find_by_key("k", &s.key());
     "Client::free_key", Keyed, Atomic => s.client.free_key("k", &s.key());
+    "Client::cancel_by_key", Sql("select S.enqueue_keyed('q', 'k', 'done')"), Atomic => s.client.cancel_by_key("k", "done", HOUR);
     "Client::cancel_by_key", Keyed, Atomic => s.client.cancel_by_key("k", &s.key(), HOUR);
 };
 
@@ -79,7 +80,8 @@ const LIMITS: &[Case] = cases! { |s|
     "Client::set_limits", LIMITED, Atomic => s.client.set_limits("limited", awa::Limits::new().running(2));
     "Client::remove_limits", LIMITED, Atomic => s.client.remove_limits("limited");
     "Client::set_group_limit Client::remove_group_limit", LIMITED, Atomic => s.client.remove_group_limit("limited", "a");
-    "Client::pause_group Client::resume_group", LIMITED, Atomic => s.client.resume_group("limited", "a");
+    "Client::pause_group", LIMITED, Atomic => s.client.pause_group("limited", "b", None);
+    "Client::resume_group", LIMITED, Atomic => s.client.resume_group("limited", "a");
     "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
     "Client::missing_limit_args", LIMITED, Nothing => s.client.missing_limit_args("limited");
     "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);
@@ -87,6 +89,7 @@ const LIMITS: &[Case] = cases! { |s|
 
 const READS: &[Case] = cases! { |s|
     "Client::run", Any, Nothing => s.client.run(ReadPauses);
+    "Client::await_standby", Any, Nothing => s.client.await_standby();
     "Client::pauses", Any, Nothing => s.client.pauses();
     "Client::counts", Any, Nothing => s.client.counts("q");
     "Client::load", Waiting, Nothing => s.client.load(s.job);
@@ -118,6 +121,7 @@ const READS: &[Case] = cases! { |s|
 
 const REPAIRS: &[Case] = cases! { |s|
     "Client::cancel", Waiting, Atomic => s.client.cancel(&[s.job], HOUR);
+    "Client::cancel", Waiting, Stepwise => s.client.cancel(&[s.job, JobId(s.job.0 + 1)], HOUR);
     "Client::cancel_tree", Waiting, Stepwise => s.client.cancel_tree(s.job, HOUR);
     "Client::cancel_waiting", Waiting, Atomic => s.client.cancel_waiting(s.job);
     "Client::cancel_all Jobs::cancel", Waiting, Stepwise => s.client.cancel_all(None, of_queue(), HOUR);

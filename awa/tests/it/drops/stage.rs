@@ -58,12 +58,12 @@ pub struct Stage {
     pub batch: Option<Batch>,
     pub token: String,
     attempts: Option<Attempts>,
-    serial: Cell<u64>,
+    /// The number of the last [`Stage::fresh`] name.
+    pub serial: Cell<u64>,
 }
 
 impl Stage {
-    async fn new() -> Self {
-        let bench = Bench::new().await;
+    pub async fn on(bench: Bench) -> Self {
         for queue in ["other", "idle"] {
             bench.client.declare_queue(queue, 1).await.unwrap();
         }
@@ -80,6 +80,13 @@ impl Stage {
             attempts: None,
             serial,
         }
+    }
+
+    /// Makes later calls use this client, or this connection string.
+    pub fn connect_by(&mut self, client: Client, url: String) {
+        self.batch = self.batch.as_ref().map(|batch| client.tracked_batch(batch.handle()));
+        self.client = client;
+        self.url = url;
     }
 
     /// A name that has not been used yet.
@@ -108,7 +115,7 @@ impl Stage {
         }
     }
 
-    async fn arrange(&mut self, needs: Needs) {
+    pub async fn arrange(&mut self, needs: Needs) {
         let (bench, client) = (&self.bench, &self.bench.client);
         bench.execute("delete from S.pauses; delete from S.deferred_jobs").await;
         self.complete_waiting().await;
@@ -229,7 +236,7 @@ impl Subject for (&mut Stage, &Case) {
 
 /// Runs the cases in order on a new installation.
 pub async fn drop_all(cases: &[Case]) {
-    let mut stage = Stage::new().await;
+    let mut stage = Stage::on(Bench::new().await).await;
     let observer = Observer::new(&stage.bench.url, &stage.bench.schema).await;
     for case in cases {
         drop_everywhere(case.names, case.effect, &observer, &mut (&mut stage, case)).await;

@@ -207,6 +207,10 @@ async fn restarted_sequences_stop_no_queue_and_are_not_moved_back() {
     let bench = Bench::new().await;
     declare(&bench.client).await;
     enqueue(&bench.client, 0).await;
+    // Hand-written grants often give only USAGE, with which a role cannot read a sequence's row.
+    let role = crate::common::MAINTAINER.replace('"', "\"\"");
+    let revoke = format!("revoke select on all sequences in schema {SCHEMA} from \"{role}\"");
+    bench.execute(&revoke).await;
     let restart = |at: i64| format!("alter sequence S.position_seq restart with {at}");
     bench.execute(&restart(1_000_000_000)).await;
     let third = Selection::all().queue("plain").and("number=3".parse().unwrap()).unwrap();

@@ -59,8 +59,15 @@ async fn public_may_borrow_the_owners_privileges_only_for_harmless_functions() {
     let open = "select proname::text from pg_proc
                  where pronamespace = 'tested_schema'::regnamespace and prosecdef and has_function_privilege('public', oid, 'execute')
                  order by 1";
-    let harmless =
-        ["announce_job", "history_id", "notifications_enabled", "older_protocol", "reopen_queue"];
+    let harmless = [
+        "announce_job",
+        "await_standby",
+        "history_id",
+        "notifications_enabled",
+        "older_protocol",
+        "reopen_queue",
+        "restarted_at",
+    ];
     assert_eq!(Bench::new().await.texts(open).await, harmless);
 }
 

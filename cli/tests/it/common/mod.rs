@@ -4,6 +4,8 @@
 pub mod calendar;
 pub mod commands;
 pub mod dashboard;
+#[path = "../../../../awa/tests/it/common/standby.rs"]
+pub mod standby;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;
 

@@ -2,6 +2,8 @@
 
 pub mod audit;
 pub mod forms;
+#[path = "../../../../awa/tests/it/common/standby.rs"]
+pub mod standby;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;
 
@@ -37,14 +39,18 @@ pub struct Bench {
 
 impl Bench {
     pub async fn new() -> Self {
+        Self::on(&SERVER).await
+    }
+
+    pub async fn on(server: &Server) -> Self {
         let schema = "tested_schema".to_owned();
         let (role, at) =
             (RoleName::new("awa_page_reader").unwrap(), SchemaName::new(&schema).unwrap());
         let grants = awa::grants_script(&at, &role, Access::Reader);
         let script =
             format!("{} create role awa_page_reader; {grants}", awa::migration_script(&at));
-        let database = SERVER.create_database(&script).unwrap_or_else(|e| panic!("{e}"));
-        let url = &format!("{} dbname={database}", SERVER.url());
+        let database = server.create_database(&script).unwrap_or_else(|e| panic!("{e}"));
+        let url = &format!("{} dbname={database}", server.url());
         let client = Client::connect(url, &schema).await.unwrap();
         for queue in ["mail", "images"] {
             client.declare_queue(queue, 1).await.unwrap();
