@@ -84,6 +84,8 @@ pub enum Inspection {
     MissedRetention(i64),
     /// Cancelled dependants whose parents were retried without them.
     Dependants,
+    /// Commits that wait for a synchronous standby.
+    StandbyWaits,
 }
 
 impl From<Look> for Inspection {
@@ -99,6 +101,7 @@ impl Display for Inspection {
             Self::Retention => f.write_str("the stored retention"),
             Self::OlderLeader => f.write_str("the leader's version"),
             Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
+            Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
@@ -192,6 +195,7 @@ impl Sql {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
+            Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),

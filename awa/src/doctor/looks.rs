@@ -179,6 +179,7 @@ impl Examination<'_> {
         self.judge(Look::Sessions(open_us), pins::sessions).await?;
         self.judge(Look::Prepared(open_us), pins::prepared).await?;
         self.judge(Look::Replication, pins::replicas).await?;
+        self.judge(Inspection::StandbyWaits, server::standby_waits).await?;
         self.judge(Look::Catalogs, server::catalogs).await?;
         self.judge(Look::Settings, |_, settings| server::settings(settings)).await
     }

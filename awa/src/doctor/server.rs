@@ -33,6 +33,26 @@ pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Findin
     found.collect()
 }
 
+/// The commits that wait for a synchronous standby.
+#[derive(Debug, Deserialize)]
+pub(super) struct StandbyWaits {
+    sessions: i64,
+    since_us: i64,
+    standbys: String,
+}
+
+/// Reports a synchronous standby that confirms no commits. Heartbeats don't wait for it, so the workers look healthy.
+pub(super) fn standby_waits(scene: &Scene<'_>, waits: Vec<StandbyWaits>) -> Vec<Finding> {
+    let found = waits.into_iter().map(|StandbyWaits { sessions, since_us, standbys }| {
+        let sentence = format!(
+            "Commits have been waiting for the synchronous standby {standbys:?} {}, so jobs cannot be enqueued or started. Restore the standby. Don't cancel the waiting sessions (currently {sessions}): they have already committed on the primary.",
+            scene.since(since_us)
+        );
+        Finding::new(Problem::CommitsWait, Severity::Urgent, standbys, sentence).begun(since_us).mended_by(Remedy::ShowStandbys)
+    });
+    found.collect()
+}
+
 /// A catalog that holds mostly dead rows.
 #[derive(Debug, Deserialize)]
 pub(super) struct Catalog {

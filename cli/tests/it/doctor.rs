@@ -68,6 +68,7 @@ cases! {
     NoMaintenance: workers::no_leader_despite_privileges,
     NoMaintenance: workers::no_role_may_lead,
     StandbyPins: server::a_query_on_a_standby,
+    CommitsWait: server::a_missing_standby,
     CatalogBloat: server::a_bloated_catalog,
 }
 

@@ -35,6 +35,8 @@ pub enum Remedy<'a> {
     AdvanceIfBehind { schema: &'a SchemaName, name: &'a str, needed: i64, target: i64 },
     /// Shows a session.
     ShowSession { pid: i64 },
+    /// Shows the required and the connected standbys.
+    ShowStandbys,
 }
 
 impl Display for Remedy<'_> {
@@ -55,6 +57,7 @@ impl Display for Remedy<'_> {
                 named(template!("mend/ShowReplicationSlot"), name)
             }
             Self::ShowSession { pid } => render(template!("mend/ShowSession"), &[("pid", &pid)]),
+            Self::ShowStandbys => render(template!("mend/ShowStandbys"), &[]),
             Self::ShowSetting { name } => named(template!("mend/ShowSetting"), name),
             Self::ResetIfUnchanged { role, database, name, value } => {
                 let ((role_oid, role), (database_oid, database)) = (role.unzip(), database.unzip());

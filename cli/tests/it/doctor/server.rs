@@ -7,8 +7,8 @@ use awa::Failure;
 use awa_devpg::{Options, Server};
 
 use super::clinic::{Checked, Clinic};
-use crate::common::Bench;
 use crate::common::wait::until;
+use crate::common::{Bench, standby};
 
 const MOVED: &str = "update S.schema_home set database = 'original', xid = '1', table_oid = 1";
 
@@ -89,6 +89,18 @@ pub async fn a_prepared_transaction(c: Clinic) -> Checked {
     let checked = c.shows("warning", r#"transaction "it's\n1""#, &["it's 1"]).await;
     c.execute("commit prepared E'it''s\\n1'").await;
     assert!(c.look("").is_none());
+    checked
+}
+
+pub async fn a_missing_standby(c: Clinic) -> Checked {
+    let server = standby::server();
+    let c = Clinic::new(c.problem, Bench::on(&server)).await;
+    assert!(c.look("").is_none());
+    let checked = tokio::select! {
+        _ = c.session("set synchronous_commit = on; select S.enqueue('q', 'k')") => panic!("no wait"),
+        checked = c.shows("urgent", "synchronous standby \"down\"", &["down"]) => checked,
+    };
+    assert!(!c.bench.run(&["doctor", "--open-s=0"]).out.contains("pg_terminate_backend"));
     checked
 }
 
