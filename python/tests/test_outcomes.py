@@ -5,6 +5,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
+import asyncpg
 import psycopg
 import pytest
 from conftest import URL
@@ -68,3 +69,11 @@ def test_a_callers_timeout_leaves_the_outcome_unknown(connection, queue):
         with pytest.raises(asyncio.TimeoutError) as raised:
             driver.wait(asyncio.wait_for(awa.enqueue(driver.connection, queue, "k"), 0.1))
     assert awa.is_outcome_unknown(raised.value)
+
+
+def test_a_closed_connection_raises_its_own_error_and_stores_nothing(queue):
+    with closing(Driver("asyncpg")) as driver:
+        driver.connection.terminate()
+        error = error_of(driver, awa.enqueue, queue, "k")
+    assert isinstance(error, asyncpg.InterfaceError)
+    assert not awa.is_outcome_unknown(error)

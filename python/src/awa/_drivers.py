@@ -135,7 +135,8 @@ def _psycopg2(connection: Any, statement: Statement) -> Rows:
 
 async def _asyncpg(connection: Any, statement: Statement) -> Rows:
     text, values = statement.numbered()
-    with marking_unknown(commits=statement.writes and not connection.is_in_transaction()):
+    is_idle = not connection.is_closed() and not connection.is_in_transaction()
+    with marking_unknown(commits=statement.writes and is_idle):
         return [tuple(record) for record in await connection.fetch(text, *values)]
 
 

@@ -18,7 +18,9 @@ def is_outcome_unknown(error: BaseException) -> bool:
     enqueue without storing its job twice, use :func:`awa.enqueue_once` from the first try on.
 
     A call inside a transaction commits nothing, so this is false for its errors. It is also false
-    for an error of your own ``COMMIT``, which Awa never sees.
+    for an error of your own ``COMMIT``, or from the end of a psycopg pipeline, which Awa never sees.
+    psycopg2 doesn't reveal a ``with`` block on an autocommit connection before its first statement,
+    so that statement counts as its own transaction.
     """
     return hasattr(error, _MARK) or (error.__cause__ is not None and is_outcome_unknown(error.__cause__))
 
