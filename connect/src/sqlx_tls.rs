@@ -67,7 +67,7 @@ impl<'a> SqlxTls<'a> {
                  `sslmode=verify-full` and `sslrootcert`",
             ),
             "verify-ca" => Some(
-                "accepts a certificate for any host from any public authority; set `sslmode=verify-full`",
+                "may accept a certificate for any host from any public authority; set `sslmode=verify-full`",
             ),
             _ => None,
         };
@@ -78,6 +78,11 @@ impl<'a> SqlxTls<'a> {
         };
         if has_roots && self.sslmode != "disable" && has_default_file(environment, "root.crl") {
             ignores("the revocation list root.crl");
+        }
+        // sqlx falls back to `prefer` if the variable is misspelt.
+        let wanted = environment.variable("PGSSLMODE").unwrap_or_default().to_lowercase();
+        if self.sslmode == "prefer" && !["", "disable", "allow", "prefer"].contains(&&*wanted) {
+            ignores("PGSSLMODE");
         }
         for (name, strict) in IGNORED {
             let value = environment.variable(name).unwrap_or_default();
@@ -129,6 +134,7 @@ mod tests {
                 Some("does not verify"),
             ),
             (pool("verify-ca", Some("ca.crt")), none(), Some("any public authority")),
+            (pool("prefer", None), variables([("PGSSLMODE", "verify_full")]), Some("PGSSLMODE")),
             (strictest, none(), None),
             (strictest, file("/home/ada/.postgresql/root.crl"), Some("root.crl")),
             (strictest, variables([("PGSSLCRL", "all.crl")]), Some("PGSSLCRL")),
