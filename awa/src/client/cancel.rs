@@ -64,6 +64,8 @@ impl Client {
                 pause = LONGEST_PAUSE.min(2 * pause);
             }
         }
+        self.await_standby_unless(jobs.is_empty() || outcomes.values().copied().any(has_written))
+            .await?;
         Ok(outcomes)
     }
 
@@ -209,6 +211,15 @@ impl Client {
     async fn was_forced(&self, job: JobId) -> Result<bool, Error> {
         let row = self.run_settled(LoadJob { job }).await?;
         Ok(row.is_some_and(|row| Payload::parse(row.payload.as_deref()).was_forced()))
+    }
+}
+
+/// Whether the cancellation has committed a write. `Cancel` also does that for a job that is already cancelled.
+pub(super) fn has_written(outcome: CancelOutcome) -> bool {
+    match outcome {
+        CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced => true,
+        CancelOutcome::AlreadyEnded(state) => state == JobState::Cancelled,
+        CancelOutcome::NotFound | CancelOutcome::Running | CancelOutcome::KeptMoving => false,
     }
 }
 

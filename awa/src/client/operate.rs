@@ -61,7 +61,9 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
-        self.run_settled(Cancel::new(job)).await
+        let outcome = self.run_settled(Cancel::new(job)).await?;
+        self.await_standby_unless(super::cancel::has_written(outcome)).await?;
+        Ok(outcome)
     }
 
     /// Reschedules a `scheduled` or `retryable` job for `run_at` (see

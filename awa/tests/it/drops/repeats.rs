@@ -24,8 +24,8 @@ const EXEMPT: &[(&str, &str)] = &[
     ("testing::advance", "only tests call it"),
 ];
 
-/// Changes that the observer of the other tests cannot see.
-const UNOBSERVED: &[&str] = &["Client::dead_letter", "Client::accept_copy"];
+/// Calls that must wait even where their case has no visible effect.
+const UNOBSERVED: &[&str] = &["Client::cancel", "Client::dead_letter", "Client::accept_copy"];
 
 fn must_wait(case: &&Case) -> bool {
     let is = |name: &&str| case.names.starts_with(name);

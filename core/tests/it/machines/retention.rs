@@ -20,11 +20,17 @@ fn a_change_writes_only_its_own_value_in_whole_seconds() {
     {
         let store =
             |dead_letters, only_raises| Step::StoreRetention { dead_letters, span, only_raises };
-        assert_eq!(writes(ChangeRetention::set_failed(to)), [store(false, false)]);
-        assert_eq!(writes(ChangeRetention::set_dead_letter(to)), [store(true, false)]);
+        assert_eq!(
+            writes(ChangeRetention::set_failed(to)),
+            [store(false, false), Step::AwaitStandby]
+        );
+        assert_eq!(
+            writes(ChangeRetention::set_dead_letter(to)),
+            [store(true, false), Step::AwaitStandby]
+        );
         assert_eq!(
             writes(ChangeRetention::set_completed(to)),
-            [Step::RetainCompleted { span, only_raises: false }]
+            [Step::RetainCompleted { span, only_raises: false }, Step::AwaitStandby]
         );
         let mut raised = StoredRetention::default();
         raised.failed = to;
