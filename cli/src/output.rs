@@ -91,9 +91,6 @@ impl From<awa::Error> for Failed {
         if failed.unknown_queue.is_some() {
             return failed.with("If the name is mistyped, `awa queues` lists the declared ones");
         }
-        if error.is_outcome_unknown() {
-            return failed.with("Repeat the command to make sure, unless it enqueues jobs without --token: that could store them twice");
-        }
         failed
     }
 }

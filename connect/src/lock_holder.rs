@@ -13,6 +13,7 @@ pub struct LockHolder {
     held_s: Option<String>,
     /// The virtual id of its transaction, if it holds a table.
     transaction: Option<String>,
+    awaits_standby: bool,
     ended: bool,
 }
 
@@ -23,7 +24,15 @@ impl LockHolder {
         let text = |n| row.get(first + n).map(str::to_owned);
         let pid = row.get(first).and_then(|pid| pid.parse().ok()).unwrap_or(0);
         let (role, application, held_s) = (text(1), text(2), text(3));
-        Self { pid, role, application, held_s, transaction: None, ended: false }
+        Self {
+            pid,
+            role,
+            application,
+            held_s,
+            transaction: None,
+            awaits_standby: false,
+            ended: false,
+        }
     }
 
     #[doc(hidden)]
@@ -42,6 +51,11 @@ impl LockHolder {
         Self { transaction: transaction.map(str::to_owned), ..self }
     }
 
+    #[doc(hidden)]
+    pub fn awaiting_standby(self, awaits_standby: bool) -> Self {
+        Self { awaits_standby, ..self }
+    }
+
     /// The same session, after it was ended.
     #[doc(hidden)]
     pub fn ended(self) -> Self {
@@ -52,13 +66,17 @@ impl LockHolder {
 impl fmt::Display for LockHolder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
-        let Self { pid, role, application, held_s, transaction: _, ended } = self;
+        let Self { pid, role, application, held_s, transaction: _, awaits_standby, ended } = self;
         write!(f, "process {pid} (role {:?}, application {:?})", known(role), known(application))?;
         if let Some(held_s) = held_s {
             write!(f, ", for {held_s} s")?;
         }
         if *ended {
             f.write_str("; its client is frozen, so it was ended")
+        } else if *awaits_standby {
+            f.write_str(
+                "; its commit is waiting for the synchronous standby, so restore the standby",
+            )
         } else {
             write!(
                 f,

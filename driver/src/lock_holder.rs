@@ -21,7 +21,7 @@ impl Checkout<'_> {
         let question = self.sql().lane_holder(lane, self.frozen_after().as_secs());
         let rows = self.find(&format!("ask who holds {lane}"), &question).await?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let holder = LockHolder::read(row, 0);
+        let holder = read_holder(row, 0);
         if !row.is_true(4) {
             return Ok(Some(holder));
         }
@@ -55,7 +55,7 @@ impl Checkout<'_> {
     ) -> Result<BTreeMap<BatchId, LockHolder>, Error> {
         let question = self.sql().fence_holders(claims);
         let rows = self.find("ask who holds claims' fences", &question).await?;
-        let keyed = |row: &TextRow| Some((row.get(0)?.parse().ok()?, LockHolder::read(row, 1)));
+        let keyed = |row: &TextRow| Some((row.get(0)?.parse().ok()?, read_holder(row, 1)));
         let by_key: BTreeMap<u32, _> = rows.iter().filter_map(keyed).collect();
         let holder = |claim: &BatchId| by_key.get(&Sql::fence_number(*claim)).cloned();
         Ok(claims.iter().filter_map(|claim| Some((*claim, holder(claim)?))).collect())
@@ -74,7 +74,7 @@ impl Checkout<'_> {
 
     async fn find_table_holder(&mut self, question: &str) -> Result<Option<LockHolder>, Error> {
         let rows = self.find("ask who holds tables", question).await?;
-        Ok(rows.first().map(|row| LockHolder::read(row, 0).with_transaction(row.get(4))))
+        Ok(rows.first().map(|row| read_holder(row, 0).with_transaction(row.get(4))))
     }
 
     /// A model has no sessions to name.
@@ -86,6 +86,11 @@ impl Checkout<'_> {
     fn frozen_after(&self) -> Duration {
         self.answer_within * awa_connect::FROZEN_AFTER
     }
+}
+
+/// Reads a holder whose process id is in column `first`. Each query's sixth column is whether it waits for a standby.
+fn read_holder(row: &TextRow, first: usize) -> LockHolder {
+    LockHolder::read(row, first).awaiting_standby(row.is_true(5))
 }
 
 impl Asker for Checkout<'_> {

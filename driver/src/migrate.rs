@@ -75,17 +75,10 @@ pub async fn migrate_within(
             }
             return Ok(done);
         }
-        let session = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
-        let mut holders = Vec::<String>::new();
-        for query in [migrations::prepared(name), session] {
-            let rows = transaction.query_typed(&query, &[]).await.map_err(doing)?;
-            holders.extend(rows.first().map(|row| row.get(0)));
-        }
-        let holder = if holders.is_empty() {
-            "it is free by now".to_owned()
-        } else {
-            holders.join("; also, ")
-        };
+        let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
+        let holder = transaction.query_typed(&holder, &[]).await;
+        let holder = holder.map_err(doing)?.first().map(|row| row.get::<_, String>(0));
+        let holder = holder.unwrap_or_else(|| "it is free by now".to_owned());
         if Instant::now() >= give_up {
             return Err(Error::locked(format!("migrate schema {name:?}"), patience, holder));
         }

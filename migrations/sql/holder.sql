@@ -6,9 +6,12 @@ with earlier as materialized (
   select array(select distinct l.virtualtransaction from pg_catalog.pg_locks l) as transactions,
          pg_catalog.pg_sleep(case when pg_catalog.pg_has_role('pg_read_all_stats', 'usage') then 0 else 2 end)
 )
-select pg_catalog.format('process %s (role %s, application "%s") has had a transaction open for %s s that uses %s: end it, or run '
+select pg_catalog.format(case a.wait_event when 'SyncRep' then
+                           'process %s (role %s, application "%s") is waiting for the synchronous standby: restore the standby'
+                         else
+                         'process %s (role %s, application "%s") has had a transaction open for %s s that uses %s: end it, or run '
                          '`select pg_terminate_backend(%1$s) from pg_locks where pid = %1$s and virtualxid = %6$L` '
-                         'as that role or as a member of pg_signal_backend',
+                         'as that role or as a member of pg_signal_backend' end,
                          a.pid, coalesce(a.usename::text, 'unknown'), coalesce(a.application_name, ''),
                          coalesce(pg_catalog.floor(extract(epoch from pg_catalog.clock_timestamp() - a.xact_start))::text, 'at least 2'),
                          c.relname, l.virtualtransaction)

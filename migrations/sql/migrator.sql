@@ -1,8 +1,11 @@
 -- Columns: which session holds a lock of migrations (lock.sql, lock_installed.sql), and what ends it. No row: there is none
 -- by now.
-select pg_catalog.format('process %s (role %s, application "%s") holds the lock of migrations: if it migrates nothing, run '
+select pg_catalog.format(case a.wait_event when 'SyncRep' then
+                           'process %s (role %s, application "%s") is waiting for the synchronous standby: restore the standby'
+                         else
+                         'process %s (role %s, application "%s") holds the lock of migrations: if it migrates nothing, run '
                          '`select pg_terminate_backend(%1$s) from pg_locks where pid = %1$s and granted and mode = %4$L '
-                         'and coalesce(relation, objid) = %5$L`',
+                         'and coalesce(relation, objid) = %5$L`' end,
                          l.pid, coalesce(a.usename::text, 'unknown'), coalesce(a.application_name, ''), l.mode,
                          coalesce(l.relation, l.objid))
   from pg_catalog.pg_locks l

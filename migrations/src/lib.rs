@@ -275,7 +275,7 @@ pub const fn turn_waits() -> &'static str {
 /// Asks which other session has what those two lock, and what ends it.
 #[must_use]
 pub fn migrator(schema: &str) -> String {
-    spell(include_str!("../sql/migrator.sql"), schema)
+    blockers(include_str!("../sql/migrator.sql"), schema)
 }
 
 /// Has each lock waited for by a moment only, for the rest of the transaction or savepoint.
@@ -302,14 +302,12 @@ pub const fn pause() -> &'static str {
 /// Asks which other session is in a migration's way, and what ends it.
 #[must_use]
 pub fn holder(schema: &str) -> String {
-    spell(include_str!("../sql/holder.sql"), schema)
+    blockers(include_str!("../sql/holder.sql"), schema)
 }
 
-/// Like [`holder`], for prepared transactions.
-#[doc(hidden)]
-#[must_use]
-pub fn prepared(schema: &str) -> String {
-    spell(include_str!("../sql/prepared.sql"), schema)
+/// Adds prepared transactions to a query for a blocking session.
+fn blockers(session: &str, schema: &str) -> String {
+    spell(&include_str!("../sql/blockers.sql").replace("{session}", session), schema)
 }
 
 /// Waits until the synchronous standby has an earlier migration.

@@ -179,9 +179,19 @@ impl Examination<'_> {
         self.judge(Look::Sessions(open_us), pins::sessions).await?;
         self.judge(Look::Prepared(open_us), pins::prepared).await?;
         self.judge(Look::Replication, pins::replicas).await?;
-        self.judge(Inspection::StandbyWaits, server::standby_waits).await?;
+        self.standby_waits().await?;
         self.judge(Look::Catalogs, server::catalogs).await?;
         self.judge(Look::Settings, |_, settings| server::settings(settings)).await
+    }
+
+    /// A long statement may only just have begun to wait, so a wait must be seen twice.
+    async fn standby_waits(&mut self) -> Result<(), Error> {
+        let waits = self.ask::<server::StandbyWaits>(Inspection::StandbyWaits).await?;
+        if waits.unwrap_or_default().is_empty() {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        self.judge(Inspection::StandbyWaits, server::standby_waits).await
     }
 
     async fn judge<T: DeserializeOwned>(
@@ -246,7 +256,7 @@ impl Examination<'_> {
         }
         if !sees_sessions {
             let sentence = format!(
-                "Role {role:?} cannot see the age of other roles' transactions, so long-running transactions may go unreported."
+                "Role {role:?} cannot see the age of other roles' transactions, so long-running transactions and commits that wait for a standby may go unreported."
             );
             let found = not_seen(Severity::Note, sentence);
             self.found.push(found.mended_by(Mend::SeeSessions { role }));

@@ -40,7 +40,12 @@ pub(super) async fn run(
             return error.into();
         }
         let reached = counted(reached, "job");
-        Failed::from(error).with(&format!("Already processed: {reached}. Those changes are committed; run the command again for the rest"))
+        let advice = match (which.limit, error.is_outcome_unknown()) {
+            (None, _) => "run the command again for the rest",
+            (Some(_), false) => "subtract them from --limit, and run the command again for the rest",
+            (Some(_), true) => "more may be, so check before you run the command again: --limit would select further jobs",
+        };
+        Failed::from(error).with(&format!("Already processed: {reached}. Those changes are committed; {advice}"))
     })
 }
 

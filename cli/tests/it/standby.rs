@@ -67,8 +67,12 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     let bench = Bench::on(&server);
     let owner = awa::connect(&*bench.url).await.unwrap();
     let cancel = format!("select pg_cancel_backend(pid) {}", standby::AWAITS_STANDBY);
-    for verb in ["enqueue", "track"] {
-        let mut command = bench.command(&[verb, "--kind", "k", "--args", "{}"]);
+    for (line, advice) in [
+        ("enqueue --kind k --args {}", ""),
+        ("track --kind k --args {}", ""),
+        ("move --kind k --to q --limit 1", "check before you run the command again"),
+    ] {
+        let mut command = bench.command(&Vec::from_iter(line.split(' ')));
         command.env("PGOPTIONS", "-c synchronous_commit=on -c client_min_messages=error");
         let mut child = command.spawn().unwrap();
         until("the command exits", async || {
@@ -76,6 +80,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
             child.try_wait().unwrap().is_some()
         })
         .await;
-        Ended::from(child.wait_with_output().unwrap()).fails(1, &["may or may not be stored"]);
+        Ended::from(child.wait_with_output().unwrap())
+            .fails(1, &["may or may not be stored", advice]);
     }
 }

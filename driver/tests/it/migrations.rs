@@ -105,13 +105,17 @@ async fn a_migration_without_patience_names_who_is_in_its_way() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_blocked_migration_names_a_prepared_transaction() {
-    let settings = vec![("max_prepared_transactions".to_owned(), "2".to_owned())];
+    let settings = vec![("max_prepared_transactions".to_owned(), "3".to_owned())];
     let options = Options { ignore_database_url: true, settings, ..Options::default() };
     let server = Server::acquire(&options).unwrap();
     let connector = Connector::from_text(server.url()).unwrap();
     let mut client = connector.connect().await.unwrap().into_client();
     install(&client, "prepared", 34).await;
     client.batch_execute("begin; prepare transaction 'unrelated'").await.unwrap();
+    client
+        .batch_execute("begin; select from prepared.queues; prepare transaction 'older'")
+        .await
+        .unwrap();
     let name = SchemaName::new("prepared").unwrap();
     for work in
         ["select from prepared.schema_migrations", "lock prepared.schema_migrations in share mode"]
@@ -119,8 +123,10 @@ async fn a_blocked_migration_names_a_prepared_transaction() {
         client.batch_execute(&format!("begin; {work}; prepare transaction 'it''s'")).await.unwrap();
         let refused = migrate_within(&mut client, &name, Duration::ZERO).await.unwrap_err();
         assert!(refused.to_string().contains("prepared transaction 'it''s'"), "{refused}");
+        assert!(!refused.to_string().contains("unrelated"), "{refused}");
         client.batch_execute("commit prepared 'it''s'").await.unwrap();
     }
+    client.batch_execute("commit prepared 'older'").await.unwrap();
     assert_eq!(migrate_within(&mut client, &name, Duration::ZERO).await.unwrap().to, LATEST);
 }
 

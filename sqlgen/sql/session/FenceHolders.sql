@@ -3,8 +3,10 @@
 --
 -- Columns: the key, as an unsigned number; process id; role; application; seconds since its transaction began, or its last
 -- statement where it has none: the lock lasts as long as the session then. NULL where this role may not see it.
+-- The last column is whether its commit waits for a synchronous standby.
 select l.objid, l.pid, a.usename, a.application_name,
-       floor(extract(epoch from clock_timestamp() - coalesce(a.xact_start, a.query_start)))
+       floor(extract(epoch from clock_timestamp() - coalesce(a.xact_start, a.query_start))),
+       a.wait_event = 'SyncRep'
   from pg_locks l
   left join pg_stat_activity a on a.pid = l.pid
  where l.locktype = 'advisory' and l.granted and l.objsubid = 2 and l.pid <> pg_backend_pid()

@@ -4,7 +4,9 @@
 --
 -- Columns: process id; role; application; seconds since its transaction began, NULL where this role may not see it;
 -- virtual transaction id.
-select l.pid, a.usename, a.application_name, floor(extract(epoch from clock_timestamp() - a.xact_start)), l.virtualtransaction
+-- The last column is whether its commit waits for a synchronous standby.
+select l.pid, a.usename, a.application_name, floor(extract(epoch from clock_timestamp() - a.xact_start)), l.virtualtransaction,
+       a.wait_event = 'SyncRep'
   from pg_locks l
   join pg_class c on c.oid = l.relation
   left join pg_stat_activity a on a.pid = l.pid

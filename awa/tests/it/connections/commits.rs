@@ -3,13 +3,16 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use awa::engine::ask::{AwaitStandby, LockLane};
 use awa::{
     Access, Attempt, CancelOutcome, Client, Error, Failure, Job, JobState, Selection, Until, Worker,
 };
 use futures_util::future::join_all;
+use tracing::level_filters::LevelFilter;
 
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
+use crate::common::log::Log;
 use crate::common::standby::{self, AWAITS_STANDBY};
 use crate::common::{
     Bench, SCHEMA, as_role, connect_to, grant, job, make_role, pause, with_settings,
@@ -212,6 +215,48 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     let cancel = soon("the cancellation", client.cancel(&ids, HOUR).into_future());
     let result = tokio::select! { result = cancel => result, never = watchdog => never };
     assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_blocked_migration_does_not_advise_terminating_a_commit() {
+    let (_server, bench, url) = without_standby().await;
+    bench.execute("drop function S.functions_version").await;
+    let schema = awa::SchemaName::new(SCHEMA).unwrap();
+    let mut migrator = connect_to(&bench).await;
+    let holder = awa::connect(url.as_str()).await.unwrap();
+    for work in ["select from S.live_jobs", "lock S.schema_migrations in share mode"] {
+        let commit = bench.spelled(&format!("{work}; select S.await_standby()"));
+        let migrate = async {
+            bench
+                .until(&format!("select count(*) {AWAITS_STANDBY}"), |sessions| sessions > 0)
+                .await;
+            let result = awa_driver::migrate_within(&mut migrator, &schema, Duration::ZERO).await;
+            bench.execute(&format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}")).await;
+            result.unwrap_err().to_string()
+        };
+        let (committed, error) = tokio::join!(holder.batch_execute(&commit), migrate);
+        committed.unwrap();
+        assert!(error.contains("synchronous standby") && !error.contains("terminate"), "{error}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_blocked_worker_does_not_advise_terminating_a_commit() {
+    let (_server, bench, url) = without_standby().await;
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    bench.enqueue(1).await;
+    let holder = Client::connect(&url, SCHEMA).await.unwrap();
+    let commit = (LockLane { lane: bench.lane().await }, AwaitStandby);
+    let blocked = async {
+        bench.until(&format!("select count(*) {AWAITS_STANDBY}"), |sessions| sessions > 0).await;
+        let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
+        let _worker = worker.fallback(await_payment).start().await.unwrap();
+        log.until("a claim was blocked").await;
+    };
+    tokio::select! { done = holder.run(commit) => panic!("{done:?}"), () = blocked => {} }
+    assert!(log.count("restore the standby") > 0 && log.count("pg_terminate_backend") == 0);
 }
 
 /// After an early error in COPY, tokio-postgres gives each response to the wrong request.

@@ -159,7 +159,12 @@ async fn a_role_with_few_rights_learns_what_it_could_not_see() {
         // The least urgent is the last.
         let unseen = notes.pop().unwrap();
         let start = format!("Role {role:?} cannot see the age of other roles' transactions");
-        reads(&unseen, Severity::Note, &start, ", so long-running transactions may go unreported.");
+        reads(
+            &unseen,
+            Severity::Note,
+            &start,
+            ", so long-running transactions and commits that wait for a standby may go unreported.",
+        );
         assert_eq!(unseen.mend, Some(format!("grant pg_read_all_stats to \"{role}\";")));
         let waits = findings(&client, Problem::OldestJobWaits).await;
         if access == Access::Reader {
