@@ -8,9 +8,11 @@
 --
 -- After RESTART WITH or setval(.., false), pg_sequence_last_value returns NULL until the next value is taken. Only the sequence's
 -- row then has that value. If another session takes it meanwhile, the second call sees that.
+-- Without the privilege, PostgreSQL 18's function returns NULL too, so currval raises the error.
 measured as materialized (
   select s.name, coalesce(s.needed, 0) as needed,
-         (coalesce(pg_sequence_last_value(q.id), {schema}.restarted_at(s.name) - s.step, pg_sequence_last_value(q.id))
+         (coalesce(pg_sequence_last_value(q.id), case when not has_sequence_privilege(q.id, 'select, usage') then currval(q.id) end,
+                   {schema}.restarted_at(s.name) - s.step, pg_sequence_last_value(q.id))
           + s.step - 1) / s.step * s.step as last,
          (coalesce(s.needed, 0) + s.margin + s.step - 1) / s.step * s.step as target
     from (select 'position_seq' as name, 1 as step, 1048576 as margin,
