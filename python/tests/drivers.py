@@ -70,6 +70,14 @@ class Driver:
         assert inspect.iscoroutine(result) == ("async" in self.name)
         return self.wait(result)
 
+    def execute(self, sql):
+        """Run a statement of the application's own."""
+        if self.name.startswith(("django", "psycopg2")):
+            with self.connection.cursor() as cursor:
+                cursor.execute(sql)
+        else:
+            self.wait(self.connection.execute(sqlalchemy.text(sql) if self.engine else sql))
+
     def connect(self, library, variant=None, kind=None):
         match library:
             case "psycopg":

@@ -9,16 +9,19 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
 from typing import Any
 
 from ._checks import InvalidArgument
-from ._outcomes import marking_unknown
+from ._standby import SHOW_WARNINGS, Watch, committing, watch_asyncpg, watch_psycopg, watch_psycopg2
 
 Rows = list[tuple[Any, ...]]
 # The status of a libpq connection outside a transaction.
 _IDLE = 0
+# Its status while a statement is running.
+_ACTIVE = 1
 
 
 @dataclass(frozen=True)
@@ -100,67 +103,123 @@ def _is_psycopg(connection: object) -> bool:
     return hasattr(connection, "pgconn")
 
 
-def _commits(driver_connection: Any, statement: Statement) -> bool:
-    """Whether the statement would commit a change by itself, on psycopg or psycopg2."""
-    return statement.writes and driver_connection.autocommit and driver_connection.info.transaction_status == _IDLE
+def _libpq_watch(driver_connection: Any) -> Watch | None:
+    """Return a watch if the next statement may commit by itself, on psycopg or psycopg2."""
+    if not driver_connection.autocommit:
+        return None
+    is_psycopg = _is_psycopg(driver_connection)
+    status = driver_connection.info.transaction_status
+    # While another thread or coroutine uses the connection, libpq doesn't reveal whether a transaction is open.
+    is_shared = status == _ACTIVE and not (is_psycopg and driver_connection.pgconn.pipeline_status)
+    if status != _IDLE and not is_shared:
+        return None
+    return watch_psycopg(driver_connection) if is_psycopg else watch_psycopg2(driver_connection)
+
+
+def _asyncpg_watch(driver_connection: Any) -> Watch | None:
+    """Return a watch if the next statement commits by itself."""
+    if driver_connection.is_closed() or driver_connection.is_in_transaction():
+        return None
+    return watch_asyncpg(driver_connection)
+
+
+@contextmanager
+def _sending(
+    statement: Statement, watch: Watch | None, wrap: Callable[[Exception], Exception] | None = None
+) -> Iterator[Statement]:
+    """Yield the statement to send, and check its commit if it has one."""
+    if watch is None or not statement.writes:
+        yield statement
+        return
+    # The condition is evaluated once, before the call, and keeps the order of its rows.
+    template = f"select * from ({statement.template}) as awa_call where ({SHOW_WARNINGS}) is not null"
+    with committing(watch, wrap):
+        yield replace(statement, template=template)
 
 
 def _psycopg(connection: Any, statement: Statement) -> Rows:
     from psycopg import Cursor
     from psycopg.rows import tuple_row
 
-    text, values = statement.named(connection)
     # `connection.cursor()` would use the caller's cursor and row classes.
-    with Cursor(connection, row_factory=tuple_row) as cursor, marking_unknown(commits=_commits(connection, statement)):
-        return cursor.execute(text, values).fetchall()
+    with Cursor(connection, row_factory=tuple_row) as cursor, _sending(statement, _libpq_watch(connection)) as sent:
+        return cursor.execute(*sent.named(connection)).fetchall()
 
 
 async def _psycopg_async(connection: Any, statement: Statement) -> Rows:
     from psycopg import AsyncCursor
     from psycopg.rows import tuple_row
 
-    text, values = statement.named(connection)
     async with AsyncCursor(connection, row_factory=tuple_row) as cursor:
-        with marking_unknown(commits=_commits(connection, statement)):
-            await cursor.execute(text, values)
+        with _sending(statement, _libpq_watch(connection)) as sent:
+            await cursor.execute(*sent.named(connection))
             return await cursor.fetchall()
 
 
 def _psycopg2(connection: Any, statement: Statement) -> Rows:
     plain = sys.modules["psycopg2.extensions"].cursor
-    with connection.cursor(cursor_factory=plain) as cursor, marking_unknown(commits=_commits(connection, statement)):
-        cursor.execute(*statement.named(connection))
+    with connection.cursor(cursor_factory=plain) as cursor, _sending(statement, _libpq_watch(cursor.connection)) as sent:
+        cursor.execute(*sent.named(connection))
         return list(cursor.fetchall())
 
 
 async def _asyncpg(connection: Any, statement: Statement) -> Rows:
-    text, values = statement.numbered()
-    is_idle = not connection.is_closed() and not connection.is_in_transaction()
-    with marking_unknown(commits=statement.writes and is_idle):
+    # A statement that timed out may still be running, and its warning is not this call's. `fetch` would wait for it too.
+    # asyncpg has no public method for that.
+    if not connection.is_closed() and (settle := getattr(connection._protocol, "_wait_for_cancellation", None)):
+        await settle()
+    with _sending(statement, _asyncpg_watch(connection)) as sent:
+        text, values = sent.numbered()
         return [tuple(record) for record in await connection.fetch(text, *values)]
+
+
+def _django_error(error: Exception) -> Exception:
+    wrapped: Exception = sys.modules["django.db"].OperationalError(*error.args)
+    return wrapped
 
 
 def _django(connection: Any, statement: Statement) -> Rows:
     if connection.vendor != "postgresql":
         raise TypeError(f"Awa needs a PostgreSQL connection, but Django's {connection.alias!r} is {connection.vendor}")
-    with connection.cursor() as cursor, marking_unknown(commits=_commits(connection.connection, statement)):
-        cursor.execute(*statement.named(connection.connection))
+    with connection.cursor() as cursor, _sending(statement, _libpq_watch(cursor.connection), _django_error) as sent:
+        cursor.execute(*sent.named(connection.connection))
         return list(cursor.fetchall())
+
+
+@contextmanager
+def django_transaction(connection: Any) -> Iterator[None]:
+    """An ``atomic`` block whose commit is checked like that of a single call."""
+    from django.db import transaction
+
+    with connection.cursor() as cursor:
+        watch = _libpq_watch(cursor.connection)
+    with ExitStack() as around_commit, transaction.atomic(connection.alias):
+        yield
+        if watch is not None:
+            with connection.cursor() as cursor:
+                cursor.execute(SHOW_WARNINGS)
+            around_commit.enter_context(committing(watch, _django_error))
+
+
+def _sqlalchemy_error(error: Exception) -> Exception:
+    from sqlalchemy.exc import OperationalError
+
+    return OperationalError(None, None, error)
 
 
 def _sqlalchemy(connection: Any, statement: Statement) -> Rows:
     driver = connection.dialect.driver
+    if driver not in ("asyncpg", "psycopg", "psycopg2"):
+        raise TypeError(f"Awa supports SQLAlchemy with psycopg, psycopg2 or asyncpg, not with {driver}")
+    driver_connection = connection.connection.driver_connection
     if driver == "asyncpg":
         # SQLAlchemy's adapter begins a transaction only with its first statement.
-        with marking_unknown(commits=statement.writes and connection.connection.dbapi_connection.autocommit):
-            result = connection.exec_driver_sql(*statement.numbered())
-    elif driver in ("psycopg", "psycopg2"):
-        driver_connection = connection.connection.driver_connection
-        with marking_unknown(commits=_commits(driver_connection, statement)):
-            result = connection.exec_driver_sql(*statement.named(driver_connection))
+        watch = _asyncpg_watch(driver_connection) if connection.connection.dbapi_connection.autocommit else None
     else:
-        raise TypeError(f"Awa supports SQLAlchemy with psycopg, psycopg2 or asyncpg, not with {driver}")
-    return [tuple(row) for row in result]
+        watch = _libpq_watch(driver_connection)
+    with _sending(statement, watch, _sqlalchemy_error) as sent:
+        text, values = sent.numbered() if driver == "asyncpg" else sent.named(driver_connection)
+        return [tuple(row) for row in connection.exec_driver_sql(text, values)]
 
 
 def _sqlalchemy_session(session: Any, statement: Statement) -> Rows:

@@ -16,6 +16,8 @@ def is_outcome_unknown(error: BaseException) -> bool:
 
     In autocommit mode, a call can commit and then be cancelled or lose its connection. To retry an
     enqueue without storing its job twice, use :func:`awa.enqueue_once` from the first try on.
+    This is also true if the commit's wait for a synchronous standby was cancelled: the primary has the
+    change, but a failover can lose it.
 
     A call inside a transaction commits nothing, so this is false for its errors. It is also false
     for an error of your own ``COMMIT``, or from the end of a psycopg pipeline, which Awa never sees.
@@ -33,12 +35,12 @@ def _can_follow_commit(error: BaseException) -> bool:
 
 
 @contextmanager
-def marking_unknown(*, commits: bool) -> Iterator[None]:
+def marking_unknown() -> Iterator[None]:
     """Mark an error that leaves the outcome unknown. It keeps its type, because programs catch their driver's errors."""
     try:
         yield
     except BaseException as error:
-        if commits and _can_follow_commit(error):
+        if _can_follow_commit(error):
             setattr(error, _MARK, True)
             # Python 3.10 has no notes.
             if hasattr(error, "add_note"):

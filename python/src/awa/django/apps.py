@@ -13,11 +13,12 @@ from typing import Any
 from django.apps import AppConfig
 from django.conf import settings
 from django.core.management import CommandError
-from django.db import connections, transaction
+from django.db import connections
 from django.db.migrations.executor import MigrationExecutor
 from django.db.models.signals import post_migrate, pre_migrate
 
 from .._command import command
+from .._drivers import django_transaction
 from .._run import Query, _run
 from .._schema import Schema
 from .._tasks import REGISTRY
@@ -51,7 +52,7 @@ def _after_migrations(using: str, plan: Any = None, **output: Any) -> None:
             _say(_install(backend), **output)
         import_tasks()
         _declare(backend, {queue for registration in REGISTRY.values() for queue in registration.queues})
-        with transaction.atomic(using):
+        with django_transaction(connections[using]):
             for change in _store_schedules(backend) if backends() else ():
                 _say(change, **output)
 
