@@ -80,7 +80,7 @@ fn with_advice(error: awa::Error) -> Failed {
     }
 }
 
-async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Failed> {
+pub(super) async fn limits_of(client: &Client, queue: &str) -> Result<Option<Limits>, Failed> {
     let mut all = client.limited_queues().await?.into_iter();
     Ok(all.find(|limited| limited.queue.as_str() == queue).and_then(|limited| limited.limits))
 }

@@ -82,12 +82,19 @@ pub(super) async fn still_waiting(client: &Client, resumed: awa::Selection) -> V
         eprintln!("awa: {}", Failed::other("could not check for delayed jobs", error));
         None
     });
-    Vec::from_iter(delayed.map(|(job, all)| {
-        format!(
-            "Job {} is still {} until {}, and holds back any later jobs of its ordering key. To run such jobs now: {}",
-            job.job, job.state, instant(job.run_at), suggest::on_jobs("reschedule", &all)
-        )
-    }))
+    let Some((job, all)) = delayed else { return Vec::new() };
+    // The advice is useful even if the limits can't be read.
+    let limits = super::limits::limits_of(client, job.queue.as_str()).await.ok().flatten();
+    let is_ordered = limits.is_some_and(|limits| limits.order_path().is_some());
+    let effect =
+        if is_ordered { ", and holds back any later jobs of its ordering key" } else { "" };
+    vec![format!(
+        "Job {} is still {} until {}{effect}. To run such jobs now: {}",
+        job.job,
+        job.state,
+        instant(job.run_at),
+        suggest::on_jobs("reschedule", &all)
+    )]
 }
 
 /// A line for each pause that holds the queue, or any queue, with the command that ends it.
