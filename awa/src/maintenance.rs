@@ -467,7 +467,7 @@ impl Shared {
             tracing::error!(%ring, slot = held.segment.slot.0, "{held}");
         }
         self.stats.send_if_modified(|s| s.rings.insert(ring, report.clone()) != Some(report));
-        decided.map_err(|fault| Error::fault("decide about a ring", fault))
+        decided.map_err(|fault| Error::fault("plan the maintenance of a ring", fault))
     }
 
     async fn rotate(&self, ring: Ring, from: Segment) -> Result<u64, Error> {

@@ -370,10 +370,10 @@ impl Connector {
         let backend = backend.map_err(|error| Reason::Postgres(error.into()))?;
         let refusal = match wanted {
             _ if backend.is_superseded() => SUPERSEDED,
-            Wanted::ReadWrite if backend.is_read_only => "it takes no writes",
-            Wanted::ReadOnly if !backend.is_read_only => "it takes writes",
+            Wanted::ReadWrite if backend.is_read_only => "it is read-only",
+            Wanted::ReadOnly if !backend.is_read_only => "it is not read-only",
             Wanted::Primary if backend.is_standby => "it is a standby",
-            Wanted::Standby if !backend.is_standby => "it is no standby",
+            Wanted::Standby if !backend.is_standby => "it is not a standby",
             Wanted::ReadWrite
             | Wanted::ReadOnly
             | Wanted::Primary

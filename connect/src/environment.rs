@@ -120,7 +120,7 @@ pub(crate) fn service(
     let own = user_file(environment, ".pg_service.conf", ".pg_service.conf");
     let own = optional(environment, file, own)?;
     if let (Some(file), None) = (file, &own) {
-        return unusable(format!("the service file {file} is not there"));
+        return unusable(format!("the service file {file} does not exist"));
     }
     let debian = (!environment.is_windows()).then(|| "/etc/postgresql-common".to_owned());
     let system = environment.variable("PGSYSCONFDIR").or(debian);

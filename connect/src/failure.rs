@@ -71,6 +71,10 @@ impl fmt::Display for Reason {
                         "; if the server wants TLS, build this program with Awa's Cargo feature `tls`",
                     )?;
                 }
+                #[cfg(feature = "tls")]
+                if let Some(remedy) = crate::tls::remedy(self) {
+                    write!(f, " ({remedy})")?;
+                }
                 if said.is_connection_limit() {
                     f.write_str(
                         "; raise the limit, or lower the pool size (`--connections`) of the programs that share it",
@@ -79,14 +83,14 @@ impl fmt::Display for Reason {
                 Ok(())
             }
             Self::Socket(_) => f.write_str("error connecting to server"),
-            Self::Tls(_) => f.write_str("no TLS session can be made for its name"),
-            Self::Name(_) => f.write_str("its address can't be found"),
+            Self::Tls(_) => f.write_str("TLS can't be set up for its host name"),
+            Self::Name(_) => f.write_str("its host name can't be resolved"),
             Self::Silent(limit) => write!(f, "it did not answer within {limit:?}"),
             Self::Queued(limit) => {
                 write!(f, "after the login, it did not answer within {limit:?}")
             }
             Self::Unsuitable(why) => f.write_str(why),
-            Self::Password(_) => f.write_str("the password callback gave none"),
+            Self::Password(_) => f.write_str("the password callback failed"),
         }
     }
 }

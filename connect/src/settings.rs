@@ -153,7 +153,7 @@ fn one_of<T: Copy>(
         Some((_, value)) => Ok(*value),
         None => {
             let choices: Vec<_> = choices.iter().map(|(choice, _)| *choice).collect();
-            unusable(format!("`{name}` is none of {}", choices.join(", ")))
+            unusable(format!("`{name}` must be one of {}", choices.join(", ")))
         }
     }
 }
@@ -165,7 +165,10 @@ fn number<T: FromStr>(values: &Values, name: &str) -> Result<Option<T>, Unusable
     if given.parse::<i64>().is_ok_and(|number| number <= 0) {
         return Ok(None);
     }
-    given.parse().map(Some).or_else(|_| unusable(format!("`{name}` is no number that it can have")))
+    given
+        .parse()
+        .map(Some)
+        .or_else(|_| unusable(format!("`{name}` must be a whole number, at most 4294967295")))
 }
 
 fn seconds(values: &Values, name: &str) -> Result<Option<Duration>, Unusable> {
@@ -224,17 +227,26 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
     let (hosts, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
     let count = hosts.len().max(addresses.len()).max(1);
     if !hosts.is_empty() && !addresses.is_empty() && hosts.len() != addresses.len() {
-        return unusable(format!("{} `host` and {} `hostaddr`", hosts.len(), addresses.len()));
+        return unusable(format!(
+            "{} `host` and {} `hostaddr` values: set one address per host",
+            hosts.len(),
+            addresses.len()
+        ));
     }
     if ports.len() > 1 && ports.len() != count {
-        return unusable(format!("{} `port` for {count} `host`", ports.len()));
+        return unusable(format!(
+            "{} `port` for {count} `host` values: set one port, or one per host",
+            ports.len()
+        ));
     }
     let server = |at: usize| {
         let port = match ports.get(at).or(ports.first()).map_or("", |port| port.trim()) {
             "" => Some(DEFAULT_PORT),
             port => port.parse().ok().filter(|port| *port > 0),
         };
-        let Some(port) = port else { return unusable("a `port` is no number from 1 to 65535") };
+        let Some(port) = port else {
+            return unusable("each `port` must be a number from 1 to 65535");
+        };
         let host = hosts.get(at).copied().unwrap_or("");
         let place = match addresses.get(at).copied().unwrap_or("") {
             "" if host.is_empty() => Place::Default,
@@ -253,7 +265,7 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
                     let name = if host.is_empty() { given } else { host };
                     Place::Tcp { name: name.to_owned(), address: Some(address) }
                 }
-                Err(_) => return unusable("a `hostaddr` is no IP address"),
+                Err(_) => return unusable("each `hostaddr` must be an IP address"),
             },
         };
         Ok(Server { place, port, passwords: Vec::new() })

@@ -45,7 +45,7 @@ pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
         // URLs of JDBC and the like: taken for a database's name, the text with its
         // password would be sent to the default server.
         None if text.split_once("://").is_some_and(|(scheme, _)| scheme.chars().all(is_scheme)) => {
-            unusable("the URL is of another kind: it must begin with `postgresql://`")
+            unusable("the URL has an unsupported scheme: it must begin with `postgresql://`")
         }
         None if text.is_empty() => Ok(Parameters::default()),
         None if !text.contains('=') => {
@@ -154,7 +154,7 @@ fn keywords(text: &str) -> Result<Vec<(String, String)>, Unusable> {
             let place =
                 pairs.last().map_or("at its start".to_owned(), |p| format!("after `{}`", p.0));
             return unusable(format!(
-                "{place} is a word without `=`: quote a value that has blanks"
+                "{place} is a word without `=`: quote a value that contains spaces"
             ));
         };
         let (value, after) = value(after.trim_start(), name)?;

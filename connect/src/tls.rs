@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::sign::SingleCertAndKey;
-use rustls::{AlertDescription, ClientConfig, Error};
+use rustls::{AlertDescription, CertificateError, ClientConfig, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::environment::Environment;
@@ -62,13 +62,26 @@ pub(crate) fn connector(
 
 /// Logs the likely cause if the server ended the handshake with an alert that gives no details.
 pub(crate) fn explain_failure(server: &str, reason: &Reason) {
-    let cause = reason.source().and_then(|cause| cause.downcast_ref::<io::Error>()?.get_ref());
-    if let Some(Error::AlertReceived(AlertDescription::HandshakeFailure)) =
-        cause.and_then(|cause| cause.downcast_ref())
-    {
+    if let Some(Error::AlertReceived(AlertDescription::HandshakeFailure)) = tls_error(reason) {
         warn(&format!(
             "{server} may use a TLS algorithm that Awa lacks: Awa needs a key of type {KEY_TYPES}, \
              key exchange on X25519, P-256 or P-384, and AES-GCM or ChaCha20"
         ));
     }
+}
+
+/// The remedy if no trusted root certificate has signed the server's certificate.
+pub(crate) fn remedy(reason: &Reason) -> Option<String> {
+    let Error::InvalidCertificate(CertificateError::UnknownIssuer) = tls_error(reason)? else {
+        return None;
+    };
+    Some(format!(
+        "set `sslrootcert` or PGSSLROOTCERT to a file with the server's CA certificate; the \
+         default is {}root.crt",
+        files::DIRECTORY
+    ))
+}
+
+fn tls_error(reason: &Reason) -> Option<&Error> {
+    reason.source()?.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()
 }

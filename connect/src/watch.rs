@@ -166,7 +166,7 @@ impl Watch {
                 Judged::Unseen
             }
             Ok(Err(error)) => Judged::Unreachable(format!("{error:#}")),
-            Err(_) => Judged::Unreachable(format!("none was made within {limit:?}")),
+            Err(_) => Judged::Unreachable(format!("timed out after {limit:?}")),
         }
     }
 
@@ -184,7 +184,8 @@ impl Watch {
         }
         let question = Sql::backend_state(self.backend.pid, self.backend.started_at.as_deref());
         let answer = other.answered_within(self.answer_within, other.simple_query(&question)).await;
-        let answer = answer.map_err(|e| Error::postgres("ask for a server process", e))?;
+        let answer =
+            answer.map_err(|e| Error::postgres("query the state of a server process", e))?;
         Ok(match first_row(&answer).map(|row| row.get(0)) {
             Some(Some("active" | "fastpath function call")) => Judged::Working,
             Some(Some(state)) if state.starts_with("idle") => Judged::Idle(state.to_owned()),

@@ -280,7 +280,7 @@ impl fmt::Display for UserError {
             Self::Misfit { field, why } => write!(f, "{field} doesn't fit its type: {why}"),
             Self::NotDue { jobs } => write!(
                 f,
-                "{jobs} of the jobs have a time of their own, but only jobs due now are accepted here"
+                "{jobs} of the jobs have a run time, but only jobs due now are accepted here"
             ),
             Self::Keyed { jobs } => write!(
                 f,
@@ -290,7 +290,7 @@ impl fmt::Display for UserError {
                 "token has enqueued other jobs in the last 24 hours: give each call a token of its own, and repeat it with the same jobs",
             ),
             Self::NoKey => f.write_str(
-                "the job says how long it holds its unique key, but has no key: give it one by Job::key",
+                "the job sets how long to hold a unique key, but has no key: set one with Job::key",
             ),
             Self::OwnKey { job } => write!(
                 f,
@@ -298,7 +298,7 @@ impl fmt::Display for UserError {
             ),
             Self::NoState { kind, state } => write!(
                 f,
-                "the handler of kind {kind:?} needs a State<{state}>: give the worker one by Worker::state"
+                "the handler of kind {kind:?} needs a State<{state}>: provide it with Worker::state"
             ),
             Self::UnknownQueue { queue } => undeclared(f, queue, None),
             Self::UnknownShard { queue, shard } => undeclared(f, queue, Some(*shard)),
@@ -433,7 +433,7 @@ impl fmt::Display for Fault {
             Self::CountsBelowZero(counts) => counts.fmt(f),
             Self::Negative { what, value } => write!(f, "{what} is {value}"),
             Self::UnexpectedReply { step, reply } => {
-                write!(f, "step «{step}» was answered with «{reply}»")
+                write!(f, "step «{step}» returned the unexpected response «{reply}»")
             }
         }
     }

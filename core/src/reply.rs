@@ -395,7 +395,7 @@ texts! {
         /// Someone held a lock for longer than the step may wait.
         LockTimeout = "another session held a lock for too long",
         /// Another session claims from the lane, and the claim was not to wait.
-        LaneBusy = "another session claims from the lane",
+        LaneBusy = "another session is claiming from the lane",
         /// The queue is paused: its jobs wait until it is resumed.
         QueuePaused = "the queue is paused",
         /// PostgreSQL broke a deadlock, or refused to serialise the caller's own transaction.

@@ -45,7 +45,7 @@ pub use gate::Gate;
 use properties::{PLAIN, Properties};
 use table::steps;
 pub(crate) use text::If;
-use text::{Floored, Listed, Paused, listed};
+use text::{Floored, Listed, Paused, Written, listed};
 
 // Released variants keep their order, so new steps go at the end.
 steps! {
@@ -110,14 +110,14 @@ steps! {
     FindDeltas -> SlotsFound [reads]: "find slots with pending deltas";
     /// Keep everyone out of the slot's pending deltas.
     ExcludeDeltas { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
-        "keep everyone out of the deltas of {slot}, waiting {timeout_ms} ms at most";
+        "exclusively lock the deltas of {slot}, waiting {timeout_ms} ms at most";
     /// Add the slot's pending deltas to its folded counters, in key order.
     FoldDeltas { slot: Slot } -> DeltasFolded: "fold the deltas of {slot}";
     /// Truncate the slot's pending deltas, once they are in the folded counters.
     TruncateDeltas { slot: Slot } -> Truncated: "truncate the deltas of {slot}";
     /// Keep writers out of retryable history and everyone out of all counters.
     ExcludeCounters { timeout_ms: u32 } -> Locked [locks_tables]:
-        "keep everyone out of the counters, waiting {timeout_ms} ms at most";
+        "exclusively lock the counters, waiting {timeout_ms} ms at most";
     /// Recompute the folded counters from retryable history (`R026-26`): pending deltas are in them, and
     /// must be truncated in the same transaction.
     RebuildCounters -> Rebuilt: "rebuild the counters";
@@ -180,13 +180,13 @@ steps! {
     /// still open, or the job is `replaced` by the newest job of the key. Locks the key, and then looks: so the
     /// answer is right until this transaction ends (H80).
     TakeTurn { key: JobKey, of: Receipt, replaced: bool, wait_ms: u32 } -> TurnTaken [waits]:
-        "let {} run in the turn of its key", of.job;
+        "take the unique key to start job {}", of.job;
     /// Let those of the keys that are held for a time be held only until their jobs have ended. Gives them, with their jobs.
-    FreeKeys { keys: Vec<JobKey> } -> HoldersFound [waits]: "free {} unique keys that are held for a time", keys.len();
+    FreeKeys { keys: Vec<JobKey> } -> HoldersFound [waits]: "release {} unique keys that are held for a period", keys.len();
     /// Look at up to `limit` keys beyond `after`, and delete those whose job can never hold them again.
     /// Leaves out those that others have locked.
     ForgetKeys { after: Option<JobKey>, limit: i64 } -> KeysForgotten:
-        "delete unused ones of {limit} unique keys{}", If(" after ", after.as_ref());
+        "check {limit} unique keys for deletion{}", If(" after ", after.as_ref());
 
     // --- Claim ---
     /// Lock the lane for the rest of the transaction: claim, cancel and move exclude one another
@@ -197,7 +197,7 @@ steps! {
     /// Read the last position drawn by anyone, 0 if none was, and the queue ring's state, as they
     /// are now and not as the snapshot has them. Before this transaction has an id. Also read whether
     /// the lane's queue is paused: the claim that follows does nothing then. And whether requests of callers wait.
-    ReadPosition { lane: LaneId } -> PositionRead: "read the last position, and if {lane} is paused";
+    ReadPosition { lane: LaneId } -> PositionRead: "read the last position and whether {lane} is paused";
     /// Take unclaimed visible rows above the window's low bound in lane order, up to `limit` rows
     /// or `bytes_max` bytes of args and payloads, and write their evidence and receipts (`R026-05`,
     /// `R026-09`). Does nothing if this transaction has not locked the lane, or found it paused. An empty claim writes
@@ -209,7 +209,7 @@ steps! {
         "claim up to {limit} jobs or {bytes_max} bytes of {lane} {window}{}{}",
         If(", due in ", deadline.as_ref()), If(" for ", worker.as_ref());
     /// Read the id of this transaction, if it has one.
-    ReadOwnXid -> OwnXid [any_snapshot]: "read the own transaction id";
+    ReadOwnXid -> OwnXid [any_snapshot]: "read this transaction's id";
     /// Find the lanes that hold an unclaimed visible row above their window's low bound: one
     /// statement for all lanes of a worker that waits (H43). Lanes of paused queues are named, and
     /// not searched. Reads only.
@@ -218,7 +218,7 @@ steps! {
     /// attempt or a lease can't be counted or a text is too long (H87). Their args aren't sent to
     /// anybody. Under `LockLane`.
     FailUnclaimable { lane: LaneId, limit: u16 } -> Moved:
-        "fail what can't be claimed of the next {limit} jobs of {lane}";
+        "fail unclaimable jobs among the next {limit} jobs of {lane}";
 
     // --- Ways out of an attempt ---
     /// Take the fences of these claims for the rest of the transaction, in ascending order
@@ -233,9 +233,9 @@ steps! {
     /// Let the next ends of this transaction leave this progress in their jobs' payloads, as JSON text; without one, what
     /// `SaveProgress` has stored. Attempts that succeed leave none.
     LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked:
-        "leave the progress of {} attempts", of.len();
+        "attach the progress of {} attempts", of.len();
     /// Limit each lock wait of the transaction's later steps to a moment.
-    WaitBriefly -> Marked [reads]: "wait briefly for locks";
+    WaitBriefly -> Marked [reads]: "set a short lock timeout";
     /// Close attempts as successes on the compact path; those whose proof fails, that are closed or
     /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
     CompleteCompact { receipts: Vec<Receipt> } -> Closed [rejects_read_only]:
@@ -247,13 +247,13 @@ steps! {
     /// Close attempts that their worker stopped, and append their jobs to their lanes again in the open
     /// segment, the attempt not counted: due as before, with the same errors. Stale ones, those
     /// whose body is missing and those to be cancelled are left alone.
-    HandBack { receipts: Vec<Receipt> } -> Closed: "hand back {} attempts", receipts.len();
+    HandBack { receipts: Vec<Receipt> } -> Closed: "release {} attempts", receipts.len();
 
     /// Find open attempts whose deadline has passed, up to `limit`, the longest overdue first
     /// (`R026-14`), except those of the claims in `except`. Takes the fences of their claims that
     /// are free: workers that wait for one go first.
     FindOverdue { limit: i64, except: Vec<BatchId> } -> Overdue:
-        "find up to {limit} overdue attempts{}", If(" but for ", listed(except));
+        "find up to {limit} overdue attempts{}", If(" except ", listed(except));
 
     // --- Worker processes ---
     /// Record a heartbeat of a worker process, enter the process if it isn't known, and find the
@@ -270,15 +270,15 @@ steps! {
     ReadTimes { within: Span } -> TimesRead [reads]: "sum the times that were reported within {within}";
     /// Find workers whose last heartbeat is longer ago than `after`, or seems to lie ahead because
     /// the clock was set back.
-    FindSilent { after: Span } -> SilentFound [reads]: "find workers that were silent for {after}";
+    FindSilent { after: Span } -> SilentFound [reads]: "find workers that were unresponsive for {after}";
     /// List all worker processes, with the time since the last heartbeat of each.
     ListWorkers -> WorkersListed [reads]: "list all workers";
     /// Find open attempts of a worker as `FindOverdue` does, whatever their deadline is. Reads all claims: they have no index by worker.
     FindAbandoned { worker: WorkerId, limit: i64, except: Vec<BatchId> } -> Overdue:
-        "find up to {limit} open attempts of {worker}{}", If(" but for ", listed(except));
+        "find up to {limit} open attempts of {worker}{}", If(" except ", listed(except));
     /// Lock the worker's row if its last heartbeat is still the one at `beat_at`: the next one waits for the end of the transaction.
     LockSilent { worker: WorkerId, beat_at: Instant } -> Tried [waits]:
-        "lock {worker} if it is still silent";
+        "lock {worker} if it is still unresponsive";
     /// Remove a worker process that has ended, with the progress of its attempts.
     RemoveWorker { worker: WorkerId } -> Marked [waits]: "remove {worker}";
 
@@ -288,7 +288,7 @@ steps! {
     /// Append requests to cancel attempts, and notify their workers; those that have ended are left
     /// alone. Under `Fence`, so that each end of an attempt sees its request.
     RequestCancel { receipts: Vec<Receipt>, grace: Span } -> CancelsFound:
-        "request that {} attempts are cancelled, with a grace of {grace}", receipts.len();
+        "request that {} attempts are cancelled, with a grace period of {grace}", receipts.len();
     /// Find requests whose attempts are to be ended by force, up to `limit`, those that are due first.
     FindDueCancels { limit: i64 } -> CancelsFound [reads]: "find up to {limit} requests to cancel that are due";
     /// Remove the requests to cancel these attempts.
@@ -377,9 +377,9 @@ steps! {
     /// Read a page of jobs; one that can't be read doesn't hide the others.
     ListJobs { filter: ListFilter } -> JobsListed [reads]: "list {filter}";
     /// Read a number above which no job has its id yet.
-    ReadLastId -> LastIdRead [reads]: "read the last id of a job";
+    ReadLastId -> LastIdRead [reads]: "read the last job id";
     /// Have each later step of the transaction fail once it has run for this long.
-    LimitTime { limit: Span } -> Marked [reads]: "give each step {limit}";
+    LimitTime { limit: Span } -> Marked [reads]: "set the statement timeout to {limit}";
 
     // --- Jobs that kill their worker ---
     /// Store the worker's start marker, replacing any other: it runs this suspect. Answers whether the worker is known; otherwise
@@ -444,9 +444,9 @@ steps! {
     /// Find the holds, dumps and standbys that a truncation could harm.
     FindReaders -> ReadersFound: "find holds, dumps and standbys";
     /// Read the stored state of yielding, and what its bounds are compared with.
-    ReadYields -> YieldsRead: "read the state of yielding";
+    ReadYields -> YieldsRead: "read how long pruning has yielded";
     /// Replace the stored state of yielding.
-    StoreYields { state: YieldState } -> Marked [waits]: "store the state of yielding";
+    StoreYields { state: YieldState } -> Marked [waits]: "store how long pruning has yielded";
     /// Count a truncation, so that a dump with an older snapshot can be recognised. The last step before COMMIT.
     CountTruncation -> Marked: "count a truncation";
 
@@ -462,15 +462,15 @@ steps! {
 
     // --- Leadership ---
     /// Limit the transaction's lock waits to a second, and let its commit return before it is durable.
-    PrepareLease -> Executed [reads]: "prepare to ask for the lease of leadership";
+    PrepareLease -> Executed [reads]: "prepare to request the leader lease";
     /// Take or renew the lease of leadership, unless another process holds it. A zero `lease` gives it up.
-    TakeLease { holder: i64, lease: Span } -> LeaseTaken [waits]: "ask for the lease of leadership for {lease}";
+    TakeLease { holder: i64, lease: Span } -> LeaseTaken [waits]: "request the leader lease for {lease}";
     /// Read whether `holder` has the lease of leadership. Locks nothing.
-    CheckLease { holder: i64 } -> LeaseChecked [reads]: "ask whether this process leads";
+    CheckLease { holder: i64 } -> LeaseChecked [reads]: "check whether this process is the leader";
 
     // --- Copies of a database ---
     /// Read whether the installation belongs to the database that it is in.
-    ReadHome -> HomeRead [reads]: "ask whether the database is a copy";
+    ReadHome -> HomeRead [reads]: "check whether the database is a copy";
     /// Record that the installation belongs to this database. Must not run inside a savepoint.
     AcceptCopy -> Executed: "accept a copy";
     /// Approve copies that are first used within a day, unless this database is an unaccepted copy.
@@ -488,14 +488,14 @@ steps! {
     /// Assign this transaction an id: transactions with later ids see the sequences as they are now.
     DrawWitness -> WitnessDrawn: "allocate a transaction id";
     /// Read whether all transactions older than the witness have ended. Not in the witness's own transaction.
-    CheckWitness { witness: Witness } -> WitnessChecked [reads]: "ask for open transactions";
+    CheckWitness { witness: Witness } -> WitnessChecked [reads]: "check for older open transactions";
     /// Count, by lane, the unclaimed jobs of the slot whose positions count as spent.
-    FindPassedOver { slot: Slot } -> PassedOverFound [reads]: "look for jobs in {slot} that were passed over";
+    FindPassedOver { slot: Slot } -> PassedOverFound [reads]: "find jobs in {slot} that claims skipped";
     /// Read whether the slot's row at `position` is unclaimed although another slot's evidence covers it.
     CheckPassedOver { slot: Slot, position: LaneSeq } -> PassedOverChecked [reads]:
-        "ask whether {position} in {slot} was passed over";
+        "check whether claims skipped {position} in {slot}";
     /// Requeue the jobs that `FindPassedOver` counts, or none if they can't be identified. Under `LockRing` and `LockLane`.
-    RequeuePassedOver { slot: Slot, lane: LaneId } -> JobsRequeued: "requeue passed-over jobs of {lane} in {slot}";
+    RequeuePassedOver { slot: Slot, lane: LaneId } -> JobsRequeued: "requeue skipped jobs of {lane} in {slot}";
 
     // --- Activation ---
     /// Activate the installation, and exclude `Deactivate` for the rest of the transaction. Writes nothing if it is activated
@@ -514,7 +514,7 @@ steps! {
     /// Leave the stored progress of overdue attempts, as `LeaveProgress` does, and make later steps of the transaction skip
     /// claims in which one of them has been extended since the snapshot of `FindOverdue`. Under the claims' fences.
     ConfirmOverdue { receipts: Vec<Receipt> } -> Marked:
-        "confirm that {} attempts are overdue, and leave their progress", receipts.len();
+        "confirm that {} attempts are overdue, and attach their progress", receipts.len();
 
     // --- Dead letters ---
     /// Find failed jobs in the queue ring that match the filter and, if given, are among `jobs`; oldest job first, beyond `after`.
@@ -535,12 +535,12 @@ steps! {
     /// Store a promise of an open attempt unless it exists, and begin or settle its wait. Under the attempt's lock. Activates
     /// the installation. Waits only a moment for an uncommitted signal.
     WritePromise { attempt: AttemptId, entry: Entry } -> PromiseWritten [waits]:
-        "write the {} {:?} of job {}", entry.kind, entry.name, attempt.receipt.job;
+        "write the {} of job {}", Written(entry), attempt.receipt.job;
     /// Store the outcomes of distinct jobs or batches, enqueue the hooks that are due, and append a wake-up. A success is
     /// final; another outcome yields to a higher run lease.
     SettleJobs { settlements: Vec<Settlement> } -> Executed [waits]: "settle {} jobs", settlements.len();
     /// Cancel a batch unless it has finished, and append a request to cancel each member that has not succeeded.
-    CancelBatch { batch: Handle, grace: Span } -> BatchCancelled [waits]: "cancel batch {} with a grace of {grace}", batch.id();
+    CancelBatch { batch: Handle, grace: Span } -> BatchCancelled [waits]: "cancel batch {} with a grace period of {grace}", batch.id();
 
     // --- Wake-ups ---
     /// Store or replace the watches of distinct jobs or batches. They need an `AppendWakeUp` in the same transaction.
@@ -554,7 +554,7 @@ steps! {
     /// registration against new members.
     LockWatches { on: Vec<JobId>, limit: i64 } -> WatchesLocked: "lock up to {limit} due watches on {} jobs", on.len();
     /// Find an unsettled need of each job or batch: the first after the given one, or else the first of all.
-    FindOpenNeeds { after: Vec<(JobId, JobId)> } -> NeedsFound [reads]: "find the open needs of {} jobs", after.len();
+    FindOpenNeeds { after: Vec<(JobId, JobId)> } -> NeedsFound [reads]: "find the unmet dependencies of {} jobs", after.len();
     /// Promote the deferred jobs that still have these run leases.
     ResumeJobs { jobs: Vec<(JobId, RunLease)> } -> Moved [waits]: "resume {} jobs", jobs.len();
     /// Delete these jobs' watches, except where the job is still deferred with the watch's run lease. Returns the jobs
@@ -640,7 +640,7 @@ steps! {
     /// every later step of a limited claim needs.
     LockLanes { queue: QueueName } -> LanesFound [waits]: "lock the lanes of queue {queue}";
     /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
-    ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow of queue {queue}";
+    ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow control state of queue {queue}";
     /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys. Superseded by `FindWaiting`.
     FindArrivals { queue: QueueName, window: Window } -> ArrivalsFound [reads]: "find the new jobs of queue {queue} {window}";
     /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open.
@@ -674,10 +674,10 @@ steps! {
     ServeJobs { queue: QueueName, takes: Vec<Take>, spent_to: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
         -> JobsServed [waits]: "serve {} lines of queue {queue}", takes.len();
     /// Store what a limited claim has changed.
-    StoreFlow { changes: Box<FlowChanges> } -> Executed: "store the flow of queue {}", changes.queue;
+    StoreFlow { changes: Box<FlowChanges> } -> Executed: "store the flow control state of queue {}", changes.queue;
     /// Delete a queue's groups, ordering keys and attempts. With `removed_at`, also delete its state, and its settings if
     /// they still have that version.
-    ClearFlow { queue: QueueName, removed_at: Option<i64> } -> Executed [waits]: "clear the flow of queue {queue}";
+    ClearFlow { queue: QueueName, removed_at: Option<i64> } -> Executed [waits]: "clear the flow control state of queue {queue}";
 
     // --- Operators ---
     /// Append parked jobs to other lanes, by arrival, but each head before its successors. One that is in its new lane already stays parked, and counts as moved.
@@ -732,7 +732,7 @@ steps! {
     RestoreDependants { jobs: Vec<JobId> } -> Moved [waits]: "restore the pruned dependants among {} jobs", jobs.len();
     /// Read up to `limit` of the needs that these jobs and batches have, or that others have `on_them`.
     ReadNeeds { jobs: Vec<JobId>, on_them: bool, limit: i64 } -> NeedsRead [reads]:
-        "read the needs {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
+        "read the dependencies {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
     /// Make the sleeps that these scheduled jobs are due for end at another time; `None` for now.
     MoveSleeps { jobs: Vec<JobId>, to: Option<Instant> } -> Executed [waits]: "move the sleeps of {} jobs", jobs.len();
 
@@ -784,7 +784,7 @@ steps! {
     FindJobs { query: Box<crate::JobQuery>, between: (JobId, JobId), limit: i64 } -> JobsFound [reads]:
         "find up to {limit} jobs between {} and {}", between.0, between.1;
     /// Let the next ends of this transaction replace the logs in their jobs' payloads, as JSON text.
-    LeaveLogs { of: Vec<(Receipt, String)> } -> Marked: "leave the logs of {} attempts", of.len();
+    LeaveLogs { of: Vec<(Receipt, String)> } -> Marked: "attach the logs of {} attempts", of.len();
     /// Store the retention of completed jobs as v057 does, which breaks the doctors of v053 and v057. Superseded by `RetainCompleted`.
     StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
         "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
@@ -862,7 +862,7 @@ steps! {
 
     // --- Errors as operators see them ---
     /// Let the next `CloseAttempts` of this transaction store these details beside the errors.
-    LeaveDetails { of: Vec<(Receipt, String)> } -> Marked: "leave the error details of {} attempts", of.len();
+    LeaveDetails { of: Vec<(Receipt, String)> } -> Marked: "attach the error details of {} attempts", of.len();
 
     // --- Synchronous replication ---
     /// Make the commit wait for the synchronous standby although the transaction changes nothing. A commit that it has read may

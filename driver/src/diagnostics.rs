@@ -24,7 +24,7 @@ impl Checkout<'_> {
 
     /// Like [`Checkout::check`], but fails within seconds if a table is locked.
     pub async fn check_briefly(&mut self) -> Result<(), Error> {
-        self.query("look at the schema", &Sql::begin_look()).await?;
+        self.query("inspect the schema", &Sql::begin_look()).await?;
         let checked = self.check().await;
         checked.and(self.query("rollback", "rollback").await.map(drop))
     }

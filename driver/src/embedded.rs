@@ -58,7 +58,7 @@ impl Embedded {
         if !self.is_postgres {
             return Ok(self.drive(transaction, ObserveRing { ring: Ring::Queue }).await?.now);
         }
-        let doing = "ask for the clock";
+        let doing = "read the server's clock";
         let row = ask(transaction, Sql::clock(), doing).await?;
         row.at::<Timestamptz>(0).map(|now| now.0).map_err(|e| misshapen(doing, e))
     }
@@ -168,7 +168,7 @@ async fn ask<E: Executor>(mut executor: E, text: &str, doing: &str) -> Result<E:
         Some(Answer::Rows(mut rows)) => rows.pop(),
         Some(Answer::Done | Answer::Copied(_)) | None => None,
     };
-    row.ok_or_else(|| misshapen(doing, Misshapen { what: "no row came back".to_owned() }))
+    row.ok_or_else(|| misshapen(doing, Misshapen { what: "no row was returned".to_owned() }))
 }
 
 fn misshapen(doing: &str, Misshapen { what }: Misshapen) -> Error {
@@ -177,7 +177,7 @@ fn misshapen(doing: &str, Misshapen { what }: Misshapen) -> Error {
 
 /// Refuses `step` unless each statement of the transaction has a fresh snapshot (READ COMMITTED).
 async fn fresh_snapshots(executor: impl Executor, step: &Step) -> Result<(), Error> {
-    let doing = "ask for the isolation level";
+    let doing = "read the isolation level";
     let row = ask(executor, Sql::isolation(), doing).await?;
     // PostgreSQL treats READ UNCOMMITTED as READ COMMITTED.
     match row.at::<&str>(0).map_err(|e| misshapen(doing, e))? {

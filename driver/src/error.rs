@@ -375,7 +375,7 @@ impl Kind {
                 "{doing}: the connection was lost before the server answered, so the change may or may not be stored"
             ),
             Self::Overdue { doing, limit } => write!(f, "{doing}: timed out after {limit:?}"),
-            Self::NotLeading => f.write_str("another process does the maintenance now"),
+            Self::NotLeading => f.write_str("another process is now the maintenance leader"),
             Self::Pooled { doing } => write!(
                 f,
                 "{doing}: not possible through a transaction pooler: connect to the server directly"
@@ -439,7 +439,7 @@ mod tests {
             Error::isolation("rotate", "serializable".to_owned()),
         ];
         let expected = [
-            "another process does the maintenance now",
+            "another process is now the maintenance leader",
             "schema \"awa\" is at v001 and this build needs v002: run `awa migrate`",
             "migrate: waited 600s for a lock: process 1; then try again",
             "rotate: needs a read committed transaction, and this one is serializable",

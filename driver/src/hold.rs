@@ -52,6 +52,6 @@ impl Hold {
 /// PostgreSQL's.
 pub async fn has_replayed(standby: &Link, barrier: Xid) -> Result<bool, Error> {
     let answer = standby.simple_query(&Sql::has_replayed(barrier)).await;
-    let answer = answer.map_err(|e| Error::postgres("ask the standby what it has replayed", e))?;
+    let answer = answer.map_err(|e| Error::postgres("read the standby's replay position", e))?;
     Ok(first_row(&answer).and_then(|row| row.get(0)) == Some("t"))
 }

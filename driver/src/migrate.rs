@@ -78,7 +78,7 @@ pub async fn migrate_within(
         let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
         let holder = transaction.query_typed(&holder, &[]).await;
         let holder = holder.map_err(doing)?.first().map(|row| row.get::<_, String>(0));
-        let holder = holder.unwrap_or_else(|| "it is free by now".to_owned());
+        let holder = holder.unwrap_or_else(|| "the lock has since been released".to_owned());
         if Instant::now() >= give_up {
             return Err(Error::locked(format!("migrate schema {name:?}"), patience, holder));
         }
@@ -250,7 +250,7 @@ async fn restrict_functions(
 /// Rebuilds the empty list of migrations from their traces in the schema, and returns the newest.
 async fn list_anew(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<u32, Error> {
     let name = schema.as_str();
-    let doing = |e| Error::postgres(format!("list the migrations of schema {name:?} anew"), e);
+    let doing = |e| Error::postgres(format!("rebuild the migration list of schema {name:?}"), e);
     let marks = transaction.query_typed(&migrations::marks(name), &[]).await.map_err(doing)?;
     let mut newest = 0;
     for row in marks {

@@ -217,7 +217,7 @@ impl Client {
             }
         };
         answer.unwrap_or_else(|_| {
-            let why = "the runtime that ran the transaction has ended";
+            let why = "the Tokio runtime that ran the transaction has shut down";
             Err(Error::unknown("enqueue", ClientError::of_client(true, why)))
         })
     }

@@ -389,7 +389,7 @@ fn named(token: Option<&str>, jobs: &[JobParts]) -> String {
 /// The error of an enqueue that waited for too long, or had to give way. `then`: how to go on.
 fn busy(names: &str, refusal: Refusal, then: &str) -> Error {
     let why = match refusal {
-        Refusal::Conflict => "it was in the way of another transaction",
+        Refusal::Conflict => "it conflicted with another transaction",
         Refusal::LockTimeout | Refusal::LaneBusy | Refusal::QueuePaused => {
             "another transaction, perhaps your own, has enqueued the same and is still open"
         }

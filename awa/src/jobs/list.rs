@@ -77,7 +77,7 @@ impl Listing<'_> {
         let scope = Scope::of(&client, &self.jobs.selection).await?;
         let (&[state], Order::Newest | Order::Oldest) = (&scope.states[..], self.order) else {
             return Err(UserError::Unsupported {
-                why: "a list in steps has one state, and is sorted by id",
+                why: "in_steps requires exactly one state and an order by id",
             }
             .into());
         };

@@ -165,7 +165,7 @@ impl Run<'_> {
             let newer = Selection { states: self.scope.states.clone(), until: None, ..given }
                 .since(cutoff.after(Span::from_us(1)));
             if !self.client.jobs(newer).list(1).await?.is_empty() {
-                let why = "ordering keys move whole, but some jobs are newer than the cutoff: move the queue without one";
+                let why = "the jobs of an ordering key move together, but some are newer than the cutoff: move the queue without a cutoff";
                 return Err(UserError::Unsupported { why }.into());
             }
         }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::{LEASE_WITHIN, Leader};
 use crate::client::{Client, Dedicated};
 
-const ASKING: &str = "ask for the lease of leadership";
+const ASKING: &str = "request the leader lease";
 
 /// A process that wants to lead. Its own connection renews the lease even while the pool is busy.
 pub(crate) struct Candidate {

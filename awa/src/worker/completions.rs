@@ -273,13 +273,13 @@ impl Trouble {
 /// Runs the transactions of a flush, up to the first that fails.
 async fn store(client: &Client, flush: &mut Flush) -> Result<(), Trouble> {
     while let Some(close) = flush.next() {
-        match operate("store how attempts ended", client.run(close)).await {
+        match operate("store attempt outcomes", client.run(close)).await {
             Ok(Ok(did)) => flush.take(did),
             Ok(Err(
                 Refusal::LockTimeout | Refusal::LaneBusy | Refusal::QueuePaused | Refusal::Conflict,
             )) => {
                 let claims = flush.ends().map(|end| end.receipt.batch).collect();
-                let holders = operate("ask who holds locks", blocked_by(client, claims)).await;
+                let holders = operate("find lock holders", blocked_by(client, claims)).await;
                 return Err(holders.unwrap_or_else(Trouble::Failed));
             }
             Err(error) => return Err(Trouble::Failed(error)),

@@ -169,10 +169,18 @@ impl std::fmt::Display for ShutdownError {
                 write!(f, "a task of the worker ended early: {error}")
             }
             Cause::Panicked(_) => f.write_str("a task of the worker ended early"),
+            Cause::GivenUp { unstored: 0 } => f.write_str(
+                "shutdown timed out before the worker's tasks finished: any jobs that it still \
+                 holds are retried within a minute",
+            ),
+            Cause::GivenUp { unstored: 1 } => f.write_str(
+                "the outcome of 1 attempt could not be stored in time: its job is retried within \
+                 a minute",
+            ),
             Cause::GivenUp { unstored } => write!(
                 f,
-                "the results of {unstored} attempt(s) could not be stored in time: their jobs are tried \
-                 again within a minute"
+                "the outcomes of {unstored} attempts could not be stored in time: their jobs are \
+                 retried within a minute"
             ),
         }
     }

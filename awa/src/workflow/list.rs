@@ -35,7 +35,7 @@ impl FromStr for WorkflowCursor {
         let cursor = text.split_once(':').and_then(|(state, id)| {
             Some(Self { state: WorkflowState::from_word(state)?, id: JobId(id.parse().ok()?) })
         });
-        let why = "a place in the list of workflows is a state and an id, such as failed:17";
+        let why = "a cursor for the list of workflows is a state and an id, such as failed:17";
         cursor.ok_or(UserError::Unsupported { why })
     }
 }

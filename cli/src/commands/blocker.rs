@@ -31,7 +31,7 @@ pub(super) async fn describe(
         Err(error) => Err(error),
     };
     described.unwrap_or_else(|error| {
-        eprintln!("awa: {}", Failed::other("could not find the job that is in the way", error));
+        eprintln!("awa: {}", Failed::other("could not find the job that blocks the prune", error));
         outcome.to_string()
     })
 }

@@ -51,7 +51,7 @@ async fn place_of(client: &Client, job: Option<JobId>) -> Result<Option<(Instant
             Ok(Some((row.run_at, job)))
         }
         Some(_) | None => Err(Failed::input(format!(
-            "job {job} is no longer waiting for its time: leave out --after"
+            "job {job} is no longer scheduled or retryable: omit --after"
         ))),
     }
 }

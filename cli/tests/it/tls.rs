@@ -73,6 +73,7 @@ async fn certificates_are_checked_as_far_as_was_asked_for() {
         (&old, "verify-full", &known, "encrypted"),
         (&right, "verify-ca", &other, "UnknownIssuer"),
         (&right, "require", &other, "UnknownIssuer"),
+        (&right, "require", &other, "set `sslrootcert`"),
         // As with libpq: the handshake fails, and a connection without TLS will do.
         (&right, "prefer", &other, "plain"),
         (&misnamed, "verify-ca", &known, "encrypted"),
@@ -154,9 +155,9 @@ async fn a_client_certificate_logs_in() {
         |key: &str| text(&server, &format!("sslmode=require sslcert={certificate} sslkey={key}"));
     assert!(encrypted(&with(&key)).await.unwrap());
     assert!(refusal(&text(&server, "")).await.contains("certificate"));
-    assert!(refusal(&with("/nowhere")).await.contains("/nowhere is not there"));
+    assert!(refusal(&with("/nowhere")).await.contains("/nowhere does not exist"));
     set_mode(&key, 0o644);
-    assert!(refusal(&with(&key)).await.contains("others have access to the key"));
+    assert!(refusal(&with(&key)).await.contains("other users have access to the key"));
 }
 
 /// H63: a silent first server keeps nobody from the second.

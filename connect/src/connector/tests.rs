@@ -70,7 +70,7 @@ async fn a_server_that_never_answers_is_left_for_the_next() {
 async fn a_password_callback_has_a_limit_and_its_error_is_told() {
     let never = connector("host=/nowhere user=a connect_timeout=1")
         .with_password(std::future::pending::<Result<String, Error>>);
-    let expected = "connect to /nowhere/.s.PGSQL.5432 failed: the password callback gave none: ";
+    let expected = "connect to /nowhere/.s.PGSQL.5432 failed: the password callback failed: ";
     assert_eq!(format!("{:#}", refused(&never).await), format!("{expected}it took more than 1s"));
     let failing = connector("host=/nowhere user=a")
         .with_password(|| async { Err::<String, _>("the metadata service is down") });

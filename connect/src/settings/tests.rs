@@ -120,10 +120,16 @@ fn several_servers_have_ports_and_addresses() {
         "ada@a=10.0.0.1:5432,b=10.0.0.2:5432/ada"
     );
     assert_eq!(of("hostaddr=::1"), "ada@::1=::1:5432/ada");
-    assert_eq!(of("host=a,b port=1,2,3"), "error: 3 `port` for 2 `host`");
-    assert_eq!(of("host=a,b hostaddr=::1"), "error: 2 `host` and 1 `hostaddr`");
-    assert_eq!(of("host=a port=0"), "error: a `port` is no number from 1 to 65535");
-    assert_eq!(of("hostaddr=db"), "error: a `hostaddr` is no IP address");
+    assert_eq!(
+        of("host=a,b port=1,2,3"),
+        "error: 3 `port` for 2 `host` values: set one port, or one per host"
+    );
+    assert_eq!(
+        of("host=a,b hostaddr=::1"),
+        "error: 2 `host` and 1 `hostaddr` values: set one address per host"
+    );
+    assert_eq!(of("host=a port=0"), "error: each `port` must be a number from 1 to 65535");
+    assert_eq!(of("hostaddr=db"), "error: each `hostaddr` must be an IP address");
 }
 
 #[test]
@@ -159,7 +165,7 @@ fn a_service_goes_before_the_environment() {
     made.variables.insert("PGSERVICE", "live");
     assert_eq!(summary("", &made), "eve@db:9/app");
     made.variables.insert("PGSERVICEFILE", "/nowhere");
-    assert_eq!(summary("", &made), "error: the service file /nowhere is not there");
+    assert_eq!(summary("", &made), "error: the service file /nowhere does not exist");
 }
 
 /// URLs copied from vendors' pages, with other names.
@@ -209,10 +215,13 @@ fn a_setting_that_would_be_less_safe_if_ignored_is_refused() {
     }
     let error = |text| Settings::read(text, &none).err().unwrap().to_string();
     assert_eq!(error("prot=1"), "there is no parameter `prot`");
-    assert!(error("sslmode=on").starts_with("`sslmode` is none of disable, allow, prefer,"));
+    assert!(error("sslmode=on").starts_with("`sslmode` must be one of disable, allow, prefer,"));
     assert!(error("sslrootcert=system sslmode=require").contains("verify-full"));
     assert!(error("sslnegotiation=direct").contains("sslmode=require"));
-    assert_eq!(error("connect_timeout=soon"), "`connect_timeout` is no number that it can have");
+    assert_eq!(
+        error("connect_timeout=soon"),
+        "`connect_timeout` must be a whole number, at most 4294967295"
+    );
 }
 
 #[test]

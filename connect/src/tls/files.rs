@@ -19,7 +19,8 @@ use crate::text::{Unusable, unusable};
 use crate::warning::warn;
 
 /// libpq's directory for certificates and keys, as error messages name it.
-const DIRECTORY: &str = if cfg!(windows) { r"%APPDATA%\postgresql\" } else { "~/.postgresql/" };
+pub(super) const DIRECTORY: &str =
+    if cfg!(windows) { r"%APPDATA%\postgresql\" } else { "~/.postgresql/" };
 
 /// A file that libpq looks for in [`DIRECTORY`].
 fn default(environment: &dyn Environment, name: &str) -> Option<PathBuf> {
@@ -86,7 +87,7 @@ pub(super) fn trust(
             }
             None if encryption.mode >= SslMode::VerifyCa || encryption.names_revocations() => {
                 return unusable(format!(
-                    "the root certificates {} are not there: name a file with `sslrootcert`, or say \
+                    "the root certificate file {} does not exist: name a file with `sslrootcert`, or set \
                      `sslrootcert=system`",
                     named.unwrap_or(&format!("{DIRECTORY}root.crt"))
                 ));
@@ -206,13 +207,13 @@ fn private_key(
     let key = optional(environment, named, default(environment, "postgresql.key"))?;
     let Some((path, key)) = key else {
         let path = named.map_or_else(|| format!("{DIRECTORY}postgresql.key"), str::to_owned);
-        return unusable(format!("the client certificate has no key: {path} is not there"));
+        return unusable(format!("the client certificate has no key: {path} does not exist"));
     };
     // A key that root owns may be readable for a group.
     let forbidden = if key.is_owned_by_root { 0o037 } else { 0o077 };
     if key.mode & forbidden != 0 {
         return unusable(format!(
-            "others have access to the key {}: chmod 0600 it",
+            "other users have access to the key {}: chmod 0600 it",
             path.display()
         ));
     }

@@ -5,6 +5,7 @@ use core::fmt;
 use super::Gate;
 use crate::names::QueueName;
 use crate::rules::Cutoff;
+use crate::workflow::promise::{Entry, PromiseKind};
 
 impl fmt::Display for Gate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,6 +40,20 @@ impl fmt::Display for Paused<'_> {
         match self.0 {
             Some(queue) => write!(f, "queue {queue}"),
             None => f.write_str("all queues"),
+        }
+    }
+}
+
+/// The promise that an attempt writes. A job's own promise has no name.
+pub(super) struct Written<'a>(pub(super) &'a Entry);
+
+impl fmt::Display for Written<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Entry { kind, name, .. } = self.0;
+        if *kind == PromiseKind::Job && name.is_empty() {
+            f.write_str("tracking record")
+        } else {
+            write!(f, "{kind} {name:?}")
         }
     }
 }

@@ -173,7 +173,7 @@ async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
     ring_full_of_waiting_jobs(&bench).await;
     bench.execute("delete from S.queue_lanes where queue = 'idle'").await;
     let service = service(&bench).await;
-    let unreachable = |lines: &Vec<String>| lines.iter().any(|l| l.contains("no queue has"));
+    let unreachable = |lines: &Vec<String>| lines.iter().any(|l| l.contains("to no queue"));
     let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(unreachable)).await.unwrap().unwrap();
     let statement =
         said.iter().find_map(|line| line.split('`').find(|part| part.contains("delete")));

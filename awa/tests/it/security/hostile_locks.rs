@@ -172,7 +172,7 @@ async fn a_flood_of_notifications_costs_few_questions() {
     soon("the worker works", stats.wait_for(|s| s.completed == 1)).await.unwrap();
 
     // Each claim is one flush, of which the last step is named.
-    let count_claims = || log.count("read the own transaction id") + log.count("claim up to");
+    let count_claims = || log.count("read this transaction's id") + log.count("claim up to");
     let (looks, claims) = (log.count("find the lanes of"), count_claims());
     let (lane, begun) = (bench.lane().await, Instant::now());
     for number in 0..2_000 {

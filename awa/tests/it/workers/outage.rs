@@ -39,7 +39,7 @@ async fn a_worker_ends_though_the_server_is_gone() {
     go.send(true).unwrap();
     let lost = working.shutdown(Duration::ZERO).await.unwrap_err();
     assert_eq!(lost.unstored(), Some(3), "{lost}");
-    assert!(lost.to_string().contains("results of 3 attempt(s)"), "{lost}");
+    assert!(lost.to_string().contains("outcomes of 3 attempts"), "{lost}");
 }
 
 /// Kubernetes must not restart a worker because its database is away: it is alive, not ready, and ready again by itself.

@@ -85,7 +85,7 @@ async fn a_duty_that_panics_is_done_again() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_claim_that_panics_is_made_again() {
-    for step in ["read the own transaction id", "poll"] {
+    for step in ["read this transaction's id", "poll"] {
         let bench = Bench::new().await;
         let (sprung, _scope) = trap(step);
         let worker = Worker::new(bench.another_client().await).queue("q", 8);

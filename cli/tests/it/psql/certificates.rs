@@ -26,7 +26,11 @@ pub const CASES: &[(&str, &str, Expected)] = &[
     ("good", "sslcrl=namesake.crl", Rejected("no revocation list")),
     ("good", "sslcrl=odd.crl", Rejected("no revocation list")),
     ("good", "sslcrl=missing sslmode=prefer", OnlyPsql("missing can't be read")),
-    ("good", "sslcrl=good.crl sslmode=require sslrootcert=missing", OnlyPsql("are not there")),
+    (
+        "good",
+        "sslcrl=good.crl sslmode=require sslrootcert=missing",
+        OnlyPsql("does not exist: name a file"),
+    ),
     ("chained", "sslcrl=complete.crl", Encrypted),
     ("chained", "sslcrl=none.crl", Rejected("no revocation list")),
     ("chained", "sslcrl=none.crl sslrootcert=with-list.crt", Encrypted),

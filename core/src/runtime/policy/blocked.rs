@@ -163,7 +163,7 @@ impl fmt::Display for BlockedSlot {
             let slot = segment.slot.0;
             write!(
                 f,
-                ", and is not tried again: failed tries left {left_bytes} bytes of dead rows, as much as the \
+                ", and is not retried: failed tries left {left_bytes} bytes of dead rows, as much as the \
                  slot holds. Remove the cause (the error of each try was logged), then run `awa prune --slot \
                  {slot}`"
             )?;
@@ -176,13 +176,17 @@ impl fmt::Display for BlockedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Contended(holder) => {
-                f.write_str("another transaction reads or writes its tables for too long")?;
+                f.write_str("another transaction held a lock on its tables for too long")?;
                 holder.as_ref().map_or(Ok(()), |holder| write!(f, ": {holder}"))
             }
             Self::Active => f.write_str("an attempt of one of its jobs has not ended"),
             Self::Waiting(jobs) => match &jobs.queue {
                 Some(queue) => write!(f, "job {} of queue {queue:?} waits", jobs.oldest),
-                None => write!(f, "job {} waits in {}, which no queue has", jobs.oldest, jobs.lane),
+                None => write!(
+                    f,
+                    "job {} waits in {}, which belongs to no queue",
+                    jobs.oldest, jobs.lane
+                ),
             },
             Self::Faulty => f.write_str("the log has the error of the last try"),
         }

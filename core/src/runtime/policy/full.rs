@@ -94,7 +94,7 @@ impl fmt::Display for FullCause {
             ),
             Self::Unreachable { lane, slots } => write!(
                 f,
-                "{slots} of its slots hold rows of lanes that no queue has, as {lane}: somebody inserted them by hand, and \
+                "{slots} of its slots hold rows of lanes that belong to no queue, such as {lane}: they were inserted manually, and \
                  no worker can claim them",
             ),
             Self::Blocked(blocked) => write!(f, "{blocked}: {}", blocked.reason),

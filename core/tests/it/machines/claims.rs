@@ -80,9 +80,9 @@ fn a_claim_is_one_flush() {
         "\
 turn 1, last, with COMMIT
   lock lane 7
-  read the last position, and if lane 7 is paused
+  read the last position and whether lane 7 is paused
   claim up to 512 jobs or 67108864 bytes of lane 7 since 50:60:55
-  read the own transaction id
+  read this transaction's id
 "
     );
     assert!(said.starts_with("Ok(Claimed { jobs: [ClaimedJob"), "{said}");

@@ -170,7 +170,7 @@ turn 2, ask
   probe for active leases of slot 0
   probe for pending ready rows in slot 0
 turn 3, ask
-  keep everyone out of the deltas of slot 0, waiting 50 ms at most
+  exclusively lock the deltas of slot 0, waiting 50 ms at most
   probe for open receipts of slot 0
 turn 4, last, with COMMIT
   fold the deltas of slot 0
@@ -248,7 +248,7 @@ fn counters_are_rebuilt_and_trusted() {
 turn 1, ask
   lock the queue ring
   lock the dead_letter ring
-  keep everyone out of the counters, waiting 50 ms at most
+  exclusively lock the counters, waiting 50 ms at most
 turn 2, ask
   rebuild the counters
   find slots with pending deltas

@@ -50,13 +50,13 @@ fn attempts_of_a_silent_worker_are_ended_under_their_fences() {
     let text = plan(rescue(), script.clone());
     let steps = "\
 turn 1, ask
-  wait briefly for locks
+  set a short lock timeout
   find up to 10 open attempts of worker 7
 turn 2, ask
-  lock worker 7 if it is still silent
+  lock worker 7 if it is still unresponsive
   read the worker deaths of 1 attempts
 turn 3, ask
-  leave the progress of 1 attempts
+  attach the progress of 1 attempts
   close 1 attempts
 turn 4, last, with COMMIT
   record the worker deaths of 1 jobs

@@ -221,10 +221,10 @@ fn overdue_attempts_are_ended_under_their_fences() {
         plan(rescue(10), script.clone()),
         "\
 turn 1, ask
-  wait briefly for locks
+  set a short lock timeout
   find up to 10 overdue attempts
 turn 2, last, with COMMIT
-  confirm that 3 attempts are overdue, and leave their progress
+  confirm that 3 attempts are overdue, and attach their progress
   close 3 attempts
 commit: Ok(Rescued { closed: [ReceiptId(4096), ReceiptId(8192)], found: 3, free: {BatchId(4096), BatchId(8192)}, held: {}, failed: [] })
 "
@@ -281,10 +281,7 @@ fn held_fences_keep_no_other_attempt_from_being_rescued() {
         vec![Reply::Marked, Reply::Closed(ids(&[12_288]))],
     ];
     let text = plan(rescue(2), script.clone());
-    assert!(
-        text.contains("find up to 2 overdue attempts but for batch 4096, batch 8192"),
-        "{text}"
-    );
+    assert!(text.contains("find up to 2 overdue attempts except batch 4096, batch 8192"), "{text}");
     let rescued = outcome(rescue(2), script).expect("it goes on");
     assert_eq!(rescued.held, [BatchId(4096), BatchId(8192)].into());
     assert_eq!(rescued.closed, ids(&[12_288]));
@@ -300,7 +297,7 @@ fn only_ripe_claims_are_ended() {
         vec![Reply::Marked, Reply::Closed(ids(&[8192]))],
     ];
     let text = plan(ripe.clone(), script.clone());
-    assert!(text.contains("find up to 9 overdue attempts but for batch 12288"), "{text}");
+    assert!(text.contains("find up to 9 overdue attempts except batch 12288"), "{text}");
     assert!(text.contains("close 1 attempts"), "{text}");
     assert_eq!(outcome(ripe, script).expect("one is ripe").free.len(), 2);
     let none = rescue(9).only([].into(), [].into());
@@ -338,7 +335,7 @@ fn what_is_handed_back_goes_to_its_lane_again() {
             Finished::handed_back(&job, "the worker shut down"),
         ];
         let (steps, done) = finish(batch, [&[4096], &[4097], &[]]);
-        assert_eq!(steps, ["complete 1 attempts compactly", "hand back 1 attempts"]);
+        assert_eq!(steps, ["complete 1 attempts compactly", "release 1 attempts"]);
         assert_eq!(done.closed, ids(&[4096, 4097]), "attempt {attempt}");
         assert!(done.stale.is_empty());
     }
@@ -354,7 +351,7 @@ fn what_could_not_be_handed_back_takes_the_general_path() {
     };
     let batch = || vec![back(1, 1), back(2, 32_766), back(3, 32_767)];
     let (steps, done) = finish(batch(), [&[], &[4096], &[4097]]);
-    assert_eq!(steps, ["hand back 3 attempts", "close 2 attempts"]);
+    assert_eq!(steps, ["release 3 attempts", "close 2 attempts"]);
     assert_eq!((done.closed, done.stale), (ids(&[4096, 4097]), ids(&[4098])));
 
     let mut plan = Finish::new(batch());
