@@ -7,7 +7,6 @@ mod route;
 mod timeout;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_driver::core::ask::{
@@ -20,7 +19,9 @@ use awa_driver::{ClientError, Driver, Era, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tracing::Dispatch;
 use tracing::instrument::{Instrument as _, WithSubscriber as _};
+use tracing::subscriber::NoSubscriber;
 
 use self::route::Route;
 use crate::attempt::cancels::Cancels;
@@ -45,7 +46,9 @@ pub(crate) struct Heartbeats {
     times: Arc<Times>,
     confirmed: watch::Receiver<Instant>,
     ended: oneshot::Receiver<()>,
-    claim_lost: Arc<AtomicBool>,
+    claim_lost_at: watch::Receiver<Option<Instant>>,
+    /// How long a lost claim may still commit.
+    claim_lingers: Duration,
     holdings: Holdings,
 }
 
@@ -58,7 +61,7 @@ pub(crate) struct HeldLease {
     clock: HostClock,
     /// The beginning of the lease under which handlers run now.
     since: Option<Tick>,
-    claim_lost: Arc<AtomicBool>,
+    claim_lost_at: watch::Sender<Option<Instant>>,
     holdings: Holdings,
 }
 
@@ -103,7 +106,7 @@ pub(crate) async fn start(
         client.process().spawn(sender.run_guarded(starting, ending));
     }
     started.await.unwrap_or_else(|error| Err(not_started(error)))?;
-    let claim_lost = Arc::new(AtomicBool::new(false));
+    let (note_loss, claim_lost_at) = watch::channel(None);
     let client = client.clone();
     let counted = Arc::<Times>::default();
     client.process().spawn(Arc::clone(&counted).report_with(
@@ -118,14 +121,21 @@ pub(crate) async fn start(
         lasts: times.lease.into(),
         clock,
         since: None,
-        claim_lost: Arc::clone(&claim_lost),
+        claim_lost_at: note_loss,
         holdings: holdings.clone(),
     };
-    let times = counted;
-    Ok((
-        Heartbeats { client, worker, cancels, times, confirmed, ended, claim_lost, holdings },
-        held,
-    ))
+    let heartbeats = Heartbeats {
+        client,
+        worker,
+        cancels,
+        times: counted,
+        confirmed,
+        ended,
+        claim_lost_at,
+        claim_lingers: times.removed_after.into(),
+        holdings,
+    };
+    Ok((heartbeats, held))
 }
 
 /// This process, as a worker of these queues and kinds.
@@ -176,14 +186,16 @@ impl Heartbeats {
     /// Takes until `end_by`, and a second, at most.
     pub(crate) async fn end(self, is_done: bool, end_by: Instant) {
         let limit = end_by.min(Instant::now() + LEAVE_WITHIN);
-        let Self { client, worker, times, ended, claim_lost, holdings, .. } = self;
+        let Self { client, worker, times, ended, claim_lost_at, claim_lingers, holdings, .. } =
+            self;
         let leave = async {
             if !is_done {
                 return Ok(());
             }
+            let may_still_commit =
+                claim_lost_at.borrow().is_some_and(|at| at.elapsed() < claim_lingers);
             holdings.release_all(&client, worker).await?;
-            // Such a claim may still commit.
-            if claim_lost.load(Ordering::Acquire) {
+            if may_still_commit {
                 return Ok(());
             }
             // This fails when the thread has ended. A heartbeat after that would enter the worker again.
@@ -271,7 +283,7 @@ impl HeldLease {
 
     /// Records that a claim got no answer that can be read: its jobs may be claimed, and nobody runs them.
     pub(crate) fn note_claim_lost(&self) {
-        self.claim_lost.store(true, Ordering::Release);
+        self.claim_lost_at.send_replace(Some(Instant::now()));
         self.holdings.handle_claim_unknown();
     }
 }
@@ -311,10 +323,15 @@ impl Sender {
     fn run_on_thread(self, starting: Starting, ending: oneshot::Sender<()>) -> Result<(), Error> {
         let span = self.route.client.process().span();
         let blocked = blocking::watch(self.process.worker).instrument(span.clone());
-        let blocked = blocked.with_current_subscriber();
+        let subscriber = Dispatch::default();
         let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
-                runtime.spawn(blocked);
+                // Setting even an empty subscriber would stop `tracing` from forwarding events to the `log` crate.
+                if subscriber.is::<NoSubscriber>() {
+                    runtime.spawn(blocked);
+                } else {
+                    runtime.spawn(blocked.with_subscriber(subscriber));
+                }
                 runtime.block_on(self.run_guarded(starting, ending).instrument(span));
             }
             Err(error) => drop(starting.send(Err(not_started(error)))),
@@ -438,7 +455,7 @@ mod tests {
             lasts: Duration::from_secs(20),
             clock: HostClock::start(),
             since: None,
-            claim_lost: Arc::default(),
+            claim_lost_at: watch::Sender::default(),
             holdings: Holdings::new(HeartbeatTimes::DEFAULT),
         };
         assert!(!held.changed().await, "it begins");

@@ -6,6 +6,7 @@ mod activity;
 mod conformance;
 mod fleet;
 mod installation;
+mod lost_claims;
 mod lost_heartbeats;
 mod progress;
 mod schedules;
