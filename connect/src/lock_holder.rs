@@ -56,6 +56,11 @@ impl LockHolder {
         Self { awaits_standby, ..self }
     }
 
+    #[doc(hidden)]
+    pub fn was_ended(&self) -> bool {
+        self.ended
+    }
+
     /// The same session, after it was ended.
     #[doc(hidden)]
     pub fn ended(self) -> Self {
@@ -78,6 +83,10 @@ impl fmt::Display for LockHolder {
                 "; its commit is waiting for the synchronous standby, so restore the standby",
             )
         } else {
+            // A role that can't see the session's age can't see its wait event either.
+            if held_s.is_none() {
+                f.write_str("; leave it alone if its wait event is SyncRep")?;
+            }
             write!(
                 f,
                 "; `select pg_terminate_backend({pid})` ends it, for a member of pg_signal_backend"

@@ -41,6 +41,8 @@ pub struct Watch {
 enum Judged {
     /// The process works on the exchange.
     Working,
+    /// The process has committed, and waits for the synchronous standby.
+    AwaitsStandby,
     /// The process waits for the client: the request or its answer is lost, or late.
     Idle(String),
     /// The process is gone, or its server isn't the primary any more.
@@ -55,7 +57,7 @@ impl Judged {
     /// The time without data after which the connection counts as lost, as a multiple of `answer_within`.
     fn patience(&self, is_long: bool) -> Option<u32> {
         match self {
-            Self::Working => None,
+            Self::Working | Self::AwaitsStandby => None,
             Self::Gone(_) => Some(0),
             Self::Idle(_) => Some(2),
             Self::Unreachable(_) => Some(3),
@@ -69,6 +71,9 @@ impl fmt::Display for Judged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Working => f.write_str("the server is still executing the query"),
+            Self::AwaitsStandby => f.write_str(
+                "the commit is waiting for the synchronous standby, and interrupting it won't undo it; restore the standby",
+            ),
             Self::Idle(state) => {
                 write!(
                     f,
@@ -127,25 +132,24 @@ impl Watch {
                 answer = &mut exchange => return answer,
                 judged = self.judge(installation) => judged,
             };
-            if judged != Judged::Working && std::mem::take(&mut has_worked) {
+            let patience = judged.patience(is_long);
+            if patience.is_some() && has_worked {
                 // The server was busy at the last check: its answer may be on the way.
                 quiet_since = Instant::now();
             }
             let (quiet, pid) = (quiet_since.elapsed() + half, self.backend.pid);
             tracing::debug!(%judged, ?quiet, pid, "a response from PostgreSQL is overdue");
-            let Some(times) = judged.patience(is_long) else {
-                (has_worked, wait) = (true, self.answer_within * 2);
-                continue;
-            };
-            wait = self.answer_within;
-            if quiet >= self.answer_within * times {
+            has_worked = patience.is_none();
+            wait = if has_worked { self.answer_within * 2 } else { self.answer_within };
+            if patience.is_some_and(|times| quiet >= self.answer_within * times) {
                 if !self.connector.is_unreachable() {
                     tracing::warn!(why = %judged, ?quiet, pid, "a connection to PostgreSQL is lost: closing it");
                 }
                 break;
             }
             // The connector logs an outage.
-            if judged == Judged::Unseen && !std::mem::replace(&mut told, true) {
+            let needs_warning = matches!(judged, Judged::Unseen | Judged::AwaitsStandby);
+            if needs_warning && !std::mem::replace(&mut told, true) {
                 tracing::warn!(why = %judged, ?quiet, pid, "PostgreSQL has not responded; still waiting");
             }
         }
@@ -188,6 +192,7 @@ impl Watch {
             answer.map_err(|e| Error::postgres("query the state of a server process", e))?;
         Ok(match first_row(&answer).map(|row| row.get(0)) {
             Some(Some("active" | "fastpath function call")) => Judged::Working,
+            Some(Some("SyncRep")) => Judged::AwaitsStandby,
             Some(Some(state)) if state.starts_with("idle") => Judged::Idle(state.to_owned()),
             // Activity isn't tracked, or is hidden from this role.
             Some(Some(_) | None) => Judged::Unseen,

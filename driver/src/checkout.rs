@@ -283,5 +283,5 @@ pub(crate) fn unexpected(doing: &str, reply: impl Into<String>) -> Error {
 
 pub(crate) fn number<N: std::str::FromStr>(row: &TextRow, column: usize) -> Result<N, Error> {
     let text = row.get(column).unwrap_or_default();
-    text.parse().map_err(|_| unexpected("read a row", format!("{text:?} is no number")))
+    text.parse().map_err(|_| unexpected("read a row", format!("{text:?} is not a number")))
 }

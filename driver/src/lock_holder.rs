@@ -19,7 +19,7 @@ impl Checkout<'_> {
     /// lane for ever. That undoes its claim, so that the jobs are available again.
     pub async fn end_frozen_holder(&mut self, lane: LaneId) -> Result<Option<LockHolder>, Error> {
         let question = self.sql().lane_holder(lane, self.frozen_after().as_secs());
-        let rows = self.find(&format!("ask who holds {lane}"), &question).await?;
+        let rows = self.find(&format!("find the holder of {lane}"), &question).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         let holder = read_holder(row, 0);
         if !row.is_true(4) {
@@ -54,7 +54,7 @@ impl Checkout<'_> {
         claims: &[BatchId],
     ) -> Result<BTreeMap<BatchId, LockHolder>, Error> {
         let question = self.sql().fence_holders(claims);
-        let rows = self.find("ask who holds claims' fences", &question).await?;
+        let rows = self.find("find the holders of claims' fences", &question).await?;
         let keyed = |row: &TextRow| Some((row.get(0)?.parse().ok()?, read_holder(row, 1)));
         let by_key: BTreeMap<u32, _> = rows.iter().filter_map(keyed).collect();
         let holder = |claim: &BatchId| by_key.get(&Sql::fence_number(*claim)).cloned();
@@ -73,7 +73,7 @@ impl Checkout<'_> {
     }
 
     async fn find_table_holder(&mut self, question: &str) -> Result<Option<LockHolder>, Error> {
-        let rows = self.find("ask who holds tables", question).await?;
+        let rows = self.find("find the holder of table locks", question).await?;
         Ok(rows.first().map(|row| read_holder(row, 0).with_transaction(row.get(4))))
     }
 

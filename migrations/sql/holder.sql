@@ -11,7 +11,9 @@ select pg_catalog.format(case a.wait_event when 'SyncRep' then
                          else
                          'process %s (role %s, application "%s") has had a transaction open for %s s that uses %s: end it, or run '
                          '`select pg_terminate_backend(%1$s) from pg_locks where pid = %1$s and virtualxid = %6$L` '
-                         'as that role or as a member of pg_signal_backend' end,
+                         'as that role or as a member of pg_signal_backend'
+                         || case when a.state is null and pg_catalog.current_setting('synchronous_standby_names') <> ''
+                                 then '; but leave it alone if its wait event is SyncRep' else '' end end,
                          a.pid, coalesce(a.usename::text, 'unknown'), coalesce(a.application_name, ''),
                          coalesce(pg_catalog.floor(extract(epoch from pg_catalog.clock_timestamp() - a.xact_start))::text, 'at least 2'),
                          c.relname, l.virtualtransaction)

@@ -5,7 +5,9 @@ select pg_catalog.format(case a.wait_event when 'SyncRep' then
                          else
                          'process %s (role %s, application "%s") holds the lock of migrations: if it migrates nothing, run '
                          '`select pg_terminate_backend(%1$s) from pg_locks where pid = %1$s and granted and mode = %4$L '
-                         'and coalesce(relation, objid) = %5$L`' end,
+                         'and coalesce(relation, objid) = %5$L`'
+                         || case when a.state is null and pg_catalog.current_setting('synchronous_standby_names') <> ''
+                                 then '; but leave it alone if its wait event is SyncRep' else '' end end,
                          l.pid, coalesce(a.usename::text, 'unknown'), coalesce(a.application_name, ''), l.mode,
                          coalesce(l.relation, l.objid))
   from pg_catalog.pg_locks l

@@ -28,6 +28,11 @@ impl Client {
         }
     }
 
+    /// Counts a failure that has its own message. Returns whether to log it: the first time, and then periodically.
+    pub(crate) fn is_warning_due(&self, what: &str, cause: &str) -> bool {
+        self.shared.failures.record(what, cause).is_some()
+    }
+
     /// Logs the end of repeated failures. Called after each successful operation.
     pub(super) fn log_recovered(&self) {
         let repeated = self.shared.failures.stopped().into_iter().filter(|(_, count)| *count > 1);

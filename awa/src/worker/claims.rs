@@ -397,7 +397,7 @@ impl Claimer {
                 let (from, outcome) =
                     claim_readable(&mut session, lane, from, how, deadline, worker).await?;
                 if let Err(Refusal::LockTimeout) = outcome {
-                    tell_holder(&mut session, lane).await;
+                    tell_holder(&client, &mut session, lane).await;
                 }
                 drop(session);
                 let is_covered = |now| lease.covers(now)(begun);

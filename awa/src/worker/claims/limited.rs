@@ -251,7 +251,7 @@ impl Claimer {
                 let pending = lease.holdings().begin_claim();
                 let mut outcome = claim_readable(&mut session, claim).await?;
                 if let (Err(Refusal::LockTimeout), Some(lane)) = (&outcome, first_lane) {
-                    tell_holder(&mut session, lane).await;
+                    tell_holder(&client, &mut session, lane).await;
                 }
                 drop(session);
                 let mut cancelled = Vec::new();

@@ -5,16 +5,20 @@ use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
 use awa_driver::core::{HistoryId, LaneId, Refusal, Span, Window, WorkerId, limits};
 use awa_driver::{Checkout, Error};
 
+use crate::client::Client;
+
 /// Logs which session kept a claim waiting, and ends that session if its client is frozen.
-pub(super) async fn tell_holder(session: &mut Checkout<'_>, lane: LaneId) {
+pub(super) async fn tell_holder(client: &Client, session: &mut Checkout<'_>, lane: LaneId) {
+    let is_due = |cause: String| client.is_warning_due(&format!("claiming from {lane}"), &cause);
     match session.end_frozen_holder(lane).await {
-        Ok(Some(holder)) => {
+        Ok(Some(holder)) if holder.was_ended() || is_due(holder.pid().to_string()) => {
             tracing::warn!(%lane, %holder, "a claim was blocked by another session's lock; retrying")
         }
-        Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
-        Err(error) => {
+        Err(error) if is_due(error.to_string()) => {
             tracing::warn!(%lane, error = %format_args!("{error:#}"), "a claim was blocked by another session's lock; retrying");
         }
+        Ok(Some(_)) | Err(_) => tracing::debug!(%lane, "a claim is still blocked"),
+        Ok(None) => tracing::debug!(%lane, "a claim waited for a session that is done by now"),
     }
 }
 
