@@ -35,6 +35,17 @@ pub struct ServerError {
     pub constraint: Option<String>,
 }
 
+#[derive(Debug)]
+struct CancelledWait;
+
+impl fmt::Display for CancelledWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the primary committed, but its wait for the synchronous standby was cancelled")
+    }
+}
+
+impl Error for CancelledWait {}
+
 impl ClientError {
     /// An error that the server returned, and the client's own form of it.
     pub fn of_server(server: ServerError, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
@@ -56,6 +67,18 @@ impl ClientError {
             is_of_commit: false,
             source: source.into(),
         }
+    }
+
+    /// A commit's wait for the synchronous standby was cancelled, so a failover may lose it. PostgreSQL reports success
+    /// for such a commit, after a warning from its routine `SyncRepWaitForLSN`.
+    #[must_use]
+    pub fn of_cancelled_wait() -> Self {
+        Self::of_client(true, CancelledWait).of_commit()
+    }
+
+    #[doc(hidden)]
+    pub fn is_cancelled_wait(&self) -> bool {
+        self.source.is::<CancelledWait>()
     }
 
     /// Records that the last statement of the batch was never sent, so nothing can have committed.

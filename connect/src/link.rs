@@ -49,9 +49,23 @@ pub struct Closer {
     hang_up: Arc<Notify>,
     /// Its sender is dropped when the task ends.
     running: watch::Receiver<()>,
+    replication: Arc<Replication>,
+}
+
+/// See [`Opened::require_replication`].
+#[derive(Debug, Default)]
+struct Replication {
+    is_required: AtomicBool,
+    was_cancelled: AtomicBool,
 }
 
 impl Closer {
+    /// Whether the connection was closed because a commit's wait for the synchronous standby was cancelled.
+    #[doc(hidden)]
+    pub fn saw_cancelled_wait(&self) -> bool {
+        self.replication.was_cancelled.load(Ordering::Acquire)
+    }
+
     /// Drops `client`, whose requests may be unanswered, and waits until the peer has closed the
     /// connection.
     ///
@@ -86,7 +100,6 @@ pub(crate) struct Opened {
     pub(crate) client: Client,
     notified: Notified,
     pub(crate) closer: Closer,
-    requires_replication: Arc<AtomicBool>,
 }
 
 impl Opened {
@@ -105,8 +118,8 @@ impl Opened {
         let missed = Arc::clone(&notified.missed);
         let (hang_up, (runs, running)) = (Arc::new(Notify::new()), watch::channel(()));
         let (hung_up, socket) = (Arc::clone(&hang_up), Arc::clone(&traffic));
-        let requires_replication = Arc::<AtomicBool>::default();
-        let driving = drive(connection, sender, missed, Arc::clone(&requires_replication));
+        let replication = Arc::<Replication>::default();
+        let driving = drive(connection, sender, missed, Arc::clone(&replication));
         let task = tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -118,18 +131,18 @@ impl Opened {
             }
             drop(runs);
         });
-        let closer = Closer { task: task.abort_handle(), traffic, hang_up, running };
-        Self { client, notified, closer, requires_replication }
+        let closer = Closer { task: task.abort_handle(), traffic, hang_up, running, replication };
+        Self { client, notified, closer }
     }
 
     /// If a commit's wait for the synchronous standby is cancelled, PostgreSQL warns and then reports success. This closes the
     /// connection between the two, so that the caller sees an unknown outcome.
     pub(crate) fn require_replication(&self) {
-        self.requires_replication.store(true, Ordering::Relaxed);
+        self.closer.replication.is_required.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn admitted(self, backend: Backend) -> Link {
-        let Self { client, notified, closer, .. } = self;
+        let Self { client, notified, closer } = self;
         Link { client, notified, closer, backend }
     }
 }
@@ -144,7 +157,7 @@ async fn drive<S, T>(
     mut connection: Connection<S, T>,
     notify: Sender<Notification>,
     missed: Arc<AtomicBool>,
-    requires_replication: Arc<AtomicBool>,
+    replication: Arc<Replication>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
     T: AsyncRead + AsyncWrite + Unpin,
@@ -162,8 +175,9 @@ async fn drive<S, T>(
             }
             Ok(AsyncMessage::Notice(notice))
                 if notice.routine() == Some(AWAITS_STANDBY)
-                    && requires_replication.load(Ordering::Relaxed) =>
+                    && replication.is_required.load(Ordering::Relaxed) =>
             {
+                replication.was_cancelled.store(true, Ordering::Release);
                 tracing::warn!(
                     reason = notice.message(),
                     "a commit may not have reached the synchronous standby; closing its connection"

@@ -135,7 +135,7 @@ impl Error {
         Self(Arc::new(Kind::Isolation { doing: doing.into(), level }))
     }
 
-    /// Whether `COMMIT` was cancelled, or the connection was lost after it was sent, so the operation may or may not
+    /// Whether `COMMIT` or its wait for a standby was cancelled, or the connection was lost after it was sent, so the operation may or may not
     /// have taken effect. Check before retrying; only completions are safe to retry unchecked.
     #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
@@ -369,6 +369,12 @@ impl Kind {
             Self::Postgres { doing, .. } => write!(f, "{doing} failed"),
             Self::Unknown { doing, source } if source.code() == Some(&SqlState::QUERY_CANCELED) => {
                 write!(f, "{doing} was cancelled, so the change may or may not be stored")
+            }
+            Self::Unknown { doing, source } if source.is_cancelled_wait() => {
+                write!(
+                    f,
+                    "{doing}: the standby has not confirmed it, so the change may or may not be stored"
+                )
             }
             Self::Unknown { doing, .. } => write!(
                 f,

@@ -34,6 +34,15 @@ pub trait Driver: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
+    /// Called when a client is created on a server with a synchronous standby. Return `Ok` if a commit whose wait for the
+    /// standby is cancelled will fail with [`ClientError::of_cancelled_wait`].
+    ///
+    /// # Errors
+    /// By default, a driver can't detect that. The error is the remedy, which the client logs in a warning.
+    fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
+        Err("use Client::connect, or a driver that implements Driver::detect_cancelled_waits")
+    }
+
     /// Whether the database is PostgreSQL, and not a model that runs only steps.
     fn is_postgres(&self) -> bool {
         true

@@ -264,6 +264,10 @@ impl Driver for Sessions {
         })
     }
 
+    fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
+        if self.connector().0.is_for_engine() { Ok(()) } else { Err("use Client::connect") }
+    }
+
     /// At a connection limit, a spare connection of the pool makes way, and failing that the listener.
     fn connect(
         &self,

@@ -152,6 +152,10 @@ impl Session {
         self.is_interrupted.load(Ordering::Relaxed)
     }
 
+    fn saw_cancelled_wait(&self) -> bool {
+        self.watch.as_ref().is_some_and(|watch| watch.closer.saw_cancelled_wait())
+    }
+
     /// Closes the session, and waits until the server has ended it or the connection is lost.
     ///
     /// Behind a pooler, a running statement is left to finish. The pooler would replace an
@@ -187,6 +191,9 @@ impl Session {
                 if let Some(refused) = self.refused.take() {
                     Box::pin(self.sweep(refused)).await;
                 }
+            }
+            Err(error) if error.is_outcome_unknown() && self.saw_cancelled_wait() => {
+                return Err(flush.lost(ClientError::of_cancelled_wait()));
             }
             Err(error) => {
                 // A READ ONLY transaction rejects writes on a primary, too.

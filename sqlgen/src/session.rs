@@ -389,6 +389,13 @@ impl Sql {
         include_str!("../sql/session/ShowWarnings.sql")
     }
 
+    /// Returns a row if commits wait for a synchronous standby. Its column is whether the session hides warnings.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn find_standby() -> &'static str {
+        include_str!("../sql/session/FindStandby.sql")
+    }
+
     /// Restores the search path and planner settings of a caller's transaction.
     #[must_use]
     pub const fn restore_search_path() -> &'static str {

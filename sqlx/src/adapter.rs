@@ -27,6 +27,7 @@ macro_rules! adapter {
 
             use crate::begin::$module::{on_connection, on_pool};
             use crate::probe::$module::{caches, keeps_backend};
+            use crate::standby::replicated;
             use crate::{Sqlx, SqlxRow, SqlxTransaction};
 
             type Cause = Box<dyn StdError + Send + Sync>;
@@ -116,10 +117,13 @@ macro_rules! adapter {
                     let count = statements.len();
                     let mut given = Vec::with_capacity(count);
                     for (at, statement) in statements.into_iter().enumerate() {
-                        match self.send(statement).await {
+                        let may_commit = at + 1 == count;
+                        let sent = self.send(statement);
+                        let answer = if may_commit { replicated(sent).await } else { sent.await };
+                        match answer {
                             Ok(answer) => given.push(answer),
                             Err(mut error) => {
-                                if at + 1 < count {
+                                if !may_commit {
                                     error.set_before_commit();
                                 }
                                 return Answers { given, failed: Some((at, error)) };
@@ -179,7 +183,8 @@ macro_rules! adapter {
                 }
 
                 async fn commit(self) -> Result<(), AwaError> {
-                    self.0.commit().await.map_err(|e| AwaError::of_commit(client_error(e)))
+                    let commit = async { self.0.commit().await.map_err(client_error) };
+                    replicated(commit).await.map_err(AwaError::of_commit)
                 }
 
                 async fn rollback(self) -> Result<(), AwaError> {

@@ -52,6 +52,7 @@ mod adapter;
 mod begin;
 mod pool;
 mod probe;
+mod standby;
 mod tls;
 
 use std::sync::Arc;

@@ -23,6 +23,8 @@ const PROBING: &str = "check whether the connection can cache statements";
 const CONNECTING: &str = "open a connection with the sqlx pool's options";
 const LISTENING: &str = "listen for new jobs";
 
+const NEEDS_SUBSCRIBER: &str = "install a `tracing` subscriber instead of a `log` logger, and don't compile warnings out; or use Client::connect";
+
 macro_rules! pool {
     ($module:ident, $core:ident, $postgres:ident) => {
         mod $module {
@@ -44,10 +46,11 @@ macro_rules! pool {
 
             use super::{
                 ACQUIRING, CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING,
-                PROBING, UNAVAILABLE,
+                NEEDS_SUBSCRIBER, PROBING, UNAVAILABLE,
             };
             use crate::adapter::$module::{Sender, client_error, script};
             use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
+            use crate::standby::{replicated, watch_all};
             use crate::tls::$module::report_weaknesses;
             use crate::{SqlxDriver, probe::Findings};
 
@@ -73,6 +76,10 @@ macro_rules! pool {
                         let source = Source::Dedicated(own, self.pool.clone());
                         Ok(Box::new(Held { source, findings: Arc::clone(&self.findings) }) as _)
                     })
+                }
+
+                fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
+                    if watch_all() { Ok(()) } else { Err(NEEDS_SUBSCRIBER) }
                 }
 
                 fn listen<'a>(
@@ -217,11 +224,11 @@ macro_rules! pool {
                     let text_row = |row: &PgRow| -> Result<TextRow, SqlxError> {
                         (0..row.len()).map(|column| row.try_get_unchecked(column)).collect()
                     };
-                    Box::pin(async move {
+                    Box::pin(replicated(async move {
                         let rows = script(self.source.raw(), text).await;
                         let rows = rows.and_then(|rows| rows.iter().map(text_row).collect());
                         rows.map_err(client_error)
-                    })
+                    }))
                 }
 
                 fn discard(&mut self) {

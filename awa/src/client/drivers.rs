@@ -145,6 +145,10 @@ impl Client {
             connection.report_sequences_behind().await;
         }
         let home = connection.run(ReadHome).await;
+        // Last, because a driver may then depend on the logging setup, which a service can finish after it has connected.
+        if self.driver().is_postgres() && connection.is_reusable() {
+            connection.detect_cancelled_waits(&**self.driver()).await?;
+        }
         drop(connection);
         self.accept_for_test(home.and_then(|home| home.map_err(|r| Error::refused("read", r))))
             .await;

@@ -13,4 +13,5 @@ mod refusals;
 mod sessions;
 mod settings;
 mod sqlx_tls;
+mod sqlx_warnings;
 mod stalled;

@@ -82,7 +82,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "tracing",
         ],
     ),
-    ("awa-sqlx", &["awa-driver", "sqlx-core", "sqlx-postgres", "tokio"]),
+    ("awa-sqlx", &["awa-driver", "log", "sqlx-core", "sqlx-postgres", "tokio", "tracing"]),
     (
         "awa-page",
         &["awa", "axum", "futures-util", "maud", "serde", "serde_json", "sha2", "tokio", "tracing"],

@@ -37,7 +37,7 @@ pub async fn client_on(driver: &str, url: &str, schema: &str) -> Client {
 }
 
 /// sqlx reads only URLs.
-fn sqlx_url(url: &str) -> String {
+pub fn sqlx_url(url: &str) -> String {
     let config: Config = url.parse().unwrap();
     let host = match &config.get_hosts()[0] {
         Host::Unix(directory) => directory.display().to_string(),

@@ -32,3 +32,14 @@ pub async fn is_awaited_by(owner: &Client, call: impl Future) -> bool {
     until("the session has ended", async || !any("pg_terminate_backend(pid)").await).await;
     true
 }
+
+/// Runs `call` while every wait for the standby is cancelled.
+#[allow(dead_code, reason = "not every crate that includes this file cancels waits")]
+pub async fn with_watchdog<T>(owner: &Client, call: impl IntoFuture<Output = T>) -> T {
+    let cancel = format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}");
+    let watchdog = until("the call returns", async || owner.batch_execute(&cancel).await.is_err());
+    tokio::select! {
+        result = call => result,
+        () = watchdog => panic!("the watchdog could not cancel a wait"),
+    }
+}

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use awa::engine::ask::{AwaitStandby, LockLane};
 use awa::{
-    Access, Attempt, CancelOutcome, Client, Error, Failure, Job, JobState, Selection, Until, Worker,
+    Access, Attempt, CancelOutcome, Client, ClientOptions, Error, Failure, Job, JobState,
+    Selection, Until, Worker,
 };
 use futures_util::future::join_all;
 use tracing::level_filters::LevelFilter;
 
+use super::sqlx_warnings::UNDETECTED;
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
 use crate::common::log::Log;
@@ -191,30 +193,63 @@ async fn a_repeated_step_transaction_waits_for_the_synchronous_standby() {
 }
 
 /// PostgreSQL confirms such a commit, and only adds a warning.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 #[ignore = "slow tier"]
 async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
-    let (_server, bench, url) = without_standby().await;
-    let client = Client::connect(&url, SCHEMA).await.unwrap();
-    for number in 0..WAYS {
-        let result = cancel_wait(&bench, "an enqueue", enqueue(&client, number)).await;
-        assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{number}: {result:?}");
+    let (_server, bench, quiet_url) = without_standby().await;
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let url = with_settings(&bench.url, &["synchronous_commit=on"]);
+    let clients = DRIVERS.map(|driver| (driver, &url)).into_iter().chain([("own", &quiet_url)]);
+    let mut wrong = Vec::new();
+    for (driver, url) in clients {
+        let client = drivers::client_on(driver, url, SCHEMA).await;
+        let mut results = Vec::new();
+        for number in 0..WAYS {
+            results.push(cancel_wait(&bench, "an enqueue", enqueue(&client, number)).await);
+        }
+        // A cancellation retries, but gives up too.
+        let ids = bench.enqueue(1).await;
+        results.push(standby::with_watchdog(&bench.sql, client.cancel(&ids, HOUR)).await.map(drop));
+        let is_right = |error: &Error| {
+            error.is_outcome_unknown() && format!("{error:#}").contains("synchronous standby")
+        };
+        results.retain(|result| !result.as_ref().is_err_and(is_right));
+        wrong.extend(results.iter().map(|result| format!("{driver}: {result:?}")));
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert_eq!(log.count(UNDETECTED), 0);
     for migration in ["a migration", "a repeated migration"] {
-        let result = cancel_wait(&bench, migration, awa::migrate(&url, "other")).await;
+        let result = cancel_wait(&bench, migration, awa::migrate(&quiet_url, "other")).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{migration}: {result:?}");
     }
-    // A cancellation retries, but gives up too.
-    let ids = bench.enqueue(1).await;
-    let watchdog = async {
-        loop {
-            bench.execute(&format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}")).await;
-            pause().await;
-        }
-    };
-    let cancel = soon("the cancellation", client.cancel(&ids, HOUR).into_future());
-    let result = tokio::select! { result = cancel => result, never = watchdog => never };
-    assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_client_warns_if_its_settings_hide_cancelled_waits() {
+    let (_server, bench, quiet_url) = without_standby().await;
+    for driver in DRIVERS {
+        let (log, _guard) = Log::start(LevelFilter::WARN);
+        drivers::client_on(driver, &quiet_url, SCHEMA).await;
+        assert_eq!(log.count(UNDETECTED), usize::from(driver != "own"), "{driver}");
+        let local = with_settings(&bench.url, &["client_min_messages=error"]);
+        let (log, _guard) = Log::start(LevelFilter::WARN);
+        drivers::client_on(driver, &local, SCHEMA).await;
+        assert_eq!(log.count(UNDETECTED), 0, "{driver}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_long_wait_for_the_standby_is_logged() {
+    let (_server, _bench, url) = without_standby().await;
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let options = ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() };
+    let client = Client::connect_with(&url, SCHEMA, options).await.unwrap();
+    tokio::select! {
+        result = enqueue(&client, 0) => panic!("{result:?}"),
+        () = log.until("is waiting for the synchronous standby") => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -245,7 +280,7 @@ async fn a_blocked_migration_does_not_advise_terminating_a_commit() {
 #[ignore = "slow tier"]
 async fn a_blocked_worker_does_not_advise_terminating_a_commit() {
     let (_server, bench, url) = without_standby().await;
-    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let (log, _guard) = Log::start(LevelFilter::DEBUG);
     bench.enqueue(1).await;
     let holder = Client::connect(&url, SCHEMA).await.unwrap();
     let commit = (LockLane { lane: bench.lane().await }, AwaitStandby);
@@ -253,10 +288,11 @@ async fn a_blocked_worker_does_not_advise_terminating_a_commit() {
         bench.until(&format!("select count(*) {AWAITS_STANDBY}"), |sessions| sessions > 0).await;
         let worker = Worker::new(bench.client.clone()).queue("q", 1).maintenance(None);
         let _worker = worker.fallback(await_payment).start().await.unwrap();
-        log.until("a claim was blocked").await;
+        log.until("a claim is still blocked").await;
     };
     tokio::select! { done = holder.run(commit) => panic!("{done:?}"), () = blocked => {} }
-    assert!(log.count("restore the standby") > 0 && log.count("pg_terminate_backend") == 0);
+    assert_eq!(log.count("a claim was blocked"), 1);
+    assert!(log.count("so restore the standby") > 0 && log.count("pg_terminate_backend") == 0);
 }
 
 /// After an early error in COPY, tokio-postgres gives each response to the wrong request.

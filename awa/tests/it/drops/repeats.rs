@@ -9,6 +9,7 @@ use super::calls;
 use super::harness::Effect;
 use super::stage::{Case, Stage};
 use crate::common::drivers::{self, DRIVERS};
+use crate::common::faults::soon;
 use crate::common::{Bench, MAINTAINER, SCHEMA, connect_to, standby, with_settings};
 
 const MAINTENANCE: &str = "the leader repeats maintenance that a failover has undone";
@@ -61,6 +62,29 @@ async fn every_repeated_change_waits_for_the_synchronous_standby() {
         }
     }
     assert!(hasty.is_empty(), "{hasty:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn no_change_succeeds_while_its_waits_for_the_standby_are_cancelled() {
+    let server = standby::server();
+    let mut confirmed = Vec::new();
+    for (cases, driver) in calls::ALL.iter().flat_map(|cases| [(cases, "own"), (cases, "sqlx-0.8")])
+    {
+        let mut stage = Stage::on(Bench::on(&server).await).await;
+        let synchronous = with_settings(&stage.bench.url, &["synchronous_commit=on"]);
+        for case in cases.iter().filter(must_wait) {
+            stage.connect_by(stage.bench.client.clone(), stage.bench.url.clone());
+            stage.arrange(case.needs).await;
+            let client = drivers::client_on(driver, &synchronous, SCHEMA).await;
+            stage.connect_by(client, standby::synchronous(&stage.bench.url));
+            let call = AssertUnwindSafe((case.call)(&stage)).catch_unwind();
+            if standby::with_watchdog(&stage.bench.sql, soon(case.names, call)).await.is_ok() {
+                confirmed.push(format!("{} on {driver}", case.names));
+            }
+        }
+    }
+    assert!(confirmed.is_empty(), "{confirmed:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

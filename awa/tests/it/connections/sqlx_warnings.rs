@@ -1,0 +1,85 @@
+//! sqlx reports a cancelled wait for the standby only in its log. Logging is global, so each setup runs in its own process.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use awa::{Attempt, Error, Failure, Worker};
+use tracing_subscriber::prelude::*;
+
+use crate::common::process::{self, Process};
+use crate::common::{Bench, SCHEMA, drivers, job, standby, with_settings};
+
+const SERVERS_WARNING: &str = "canceling wait for synchronous replication";
+pub(super) const UNDETECTED: &str = "cannot detect a cancelled wait";
+
+struct Stdout;
+
+impl log::Log for Stdout {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        println!("{}", record.args());
+    }
+
+    fn flush(&self) {}
+}
+
+#[tokio::test]
+#[ignore = "a process of the test below"]
+async fn service() {
+    let Some(local) = process::client().await else { return };
+    match process::setting("LOGGING").as_str() {
+        "none" => {}
+        "log" => {
+            log::set_logger(&Stdout).unwrap();
+            log::set_max_level(log::LevelFilter::Warn);
+        }
+        filter => {
+            let filter: tracing_subscriber::filter::Targets = filter.parse().unwrap();
+            let layer = tracing_subscriber::fmt::layer().with_filter(filter);
+            tracing_subscriber::registry().with(layer).init();
+        }
+    }
+    let worker = Worker::new(local).queue("q", 1).maintenance(None);
+    let worker = worker.fallback(|_: Attempt| async { Ok::<_, Failure>(()) });
+    worker.start().await.unwrap().shutdown(Duration::from_secs(60)).await.unwrap();
+
+    let url = with_settings(&process::setting("URL"), &["synchronous_commit=on"]);
+    let client = drivers::client_on("sqlx-0.8", &url, SCHEMA).await;
+    client.counts("q").await.unwrap();
+    // The first warning decides whether `tracing` ever reports another.
+    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+    let warn = sqlx_core_0_8::raw_sql::raw_sql("do $$ begin raise warning 'unrelated'; end $$");
+    warn.execute(&pool).await.unwrap();
+
+    let result = client.enqueue(job(1)).await;
+    println!("unknown: {}", result.as_ref().is_err_and(Error::is_outcome_unknown));
+    tracing::error!("still logging");
+    process::released().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
+    let server = standby::server();
+    let bench = Bench::on(&server).await;
+    let lines = ["unknown: true", UNDETECTED, SERVERS_WARNING, "still logging"];
+    let mut found = Vec::new();
+    let expected = [
+        ("log", [0, 1, 1, 1]),
+        ("none", [1, 0, 0, 0]),
+        ("error", [1, 0, 0, 1]),
+        ("info,sqlx=off", [1, 0, 0, 1]),
+        ("debug", [1, 0, 1, 1]),
+    ];
+    for (logging, _) in expected {
+        let test = "connections::sqlx_warnings::service";
+        let service = Process::start(&bench, test, &[("LOGGING", logging)], Stdio::inherit());
+        let output = tokio::task::spawn_blocking(|| service.finish());
+        let output = standby::with_watchdog(&bench.sql, output).await.unwrap();
+        found.push((logging, lines.map(|line| output.matches(line).count())));
+    }
+    assert_eq!(found, expected);
+}
